@@ -90,6 +90,6 @@ def test_failing_url_with_its_own_job_repeats_no_other_alert(tmp_path):
             webhooks[name] = {"Job": f"send-{name}"}
         configuration = json.dumps({"Webhooks": webhooks, "Configurations": jobs})
         with node(tmp_path / "data", SlimFaas__JobsConfiguration=configuration) as served:
-            served.client.request("POST", "/job/dump")
+            served.trigger("dump")
             until(lambda: received.count("/chat") >= 2 and "/mail" in received, "the failed alert is sent again")
     assert received.count("/mail") == 1

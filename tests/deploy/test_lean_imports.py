@@ -10,7 +10,6 @@ from typing import Final
 import pytest
 
 from tests.support import nodes
-from tests.support.http_requests import request
 
 # Without `click.testing`, which imports `pdb`, and from Python 3.14 on `asyncio` with it.
 SERVED: Final = """
@@ -101,11 +100,12 @@ def test_process_runner_loads_nothing_for_containers() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.real_start
 def test_node_that_has_run_a_process_has_loaded_nothing_for_containers_or_hooks(tmp_path: Path) -> None:
     with nodes.node(tmp_path, {"job": {"Command": ["true"]}}, PYTHONPROFILEIMPORTTIME="1") as node:
         node.until_status("job", node.trigger("job"), "Succeeded")
-        assert request(node.port, "POST", "/hooks/job").status == 404
-        assert node.stop() == 0
+        assert node.request("POST", "/hooks/job").status == 404
+        node.stop()
     loaded = [each["event"].split()[-1] for each in node.logged("import time:")]
     assert "slimjobs.core.orchestrators.process.runner" in loaded
     assert [name for name in loaded if "slimjobs" in name and "container" in name] == []

@@ -16,7 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.documents import REPOSITORY, blocks
+from tests.support.clocks import seconds_to_midday, shifted_clock
+from tests.support.documents import REPOSITORY, blocks, read
 from tests.support.ports import free_ports
 from tests.support.processes import environment
 from tests.support.transcripts import Transcript, saved_files
@@ -38,7 +39,7 @@ FAILING_COMMANDS = {
 }
 
 
-def run_in_shell(script, directory, files):
+def run_in_shell(script, directory, files, **settings):
     """The script's output. Fails if the script leaves a process behind."""
     port, receiver_port = free_ports(2)
     replacements = {"5000": str(port), "5001": str(receiver_port), "/tmp/": f"{directory}/"}
@@ -65,7 +66,7 @@ def run_in_shell(script, directory, files):
     with subprocess.Popen(
         ["bash", "-c", localise(script)],
         cwd=directory,
-        env=environment(variables),
+        env=environment(variables | settings),
         stdin=subprocess.DEVNULL,
         stdout=terminal,
         stderr=terminal,
@@ -112,5 +113,7 @@ def test_readme_runs_replays_and_simulates(tmp_path):
 def test_commands_print_what_the_page_shows(name, tmp_path):
     page = f"docs/{name}.md"
     transcript = Transcript(page)
-    output = run_in_shell(transcript.script, tmp_path, saved_files(page))
+    can_fire = "Schedules:" in read(page) and "slimjobs serve" in transcript.script
+    clock = shifted_clock(seconds_to_midday()) if can_fire else {}
+    output = run_in_shell(transcript.script, tmp_path, saved_files(page), **clock)
     transcript.check(output, failing=FAILING_COMMANDS.get(name, ()))

@@ -29,20 +29,25 @@ def test_token_names_the_actor_and_is_rotated_without_restart(tmp_path):
     with node(tmp_path / "data", JOBS, SlimFaas__LogLevel="debug", **settings) as served:
         assert slimjobs("run", "secret", SLIMJOBS_URL=served.url, SLIMJOBS_TOKEN=OLD).returncode == 0
         mount(tmp_path, "2", f"alice:{NEW}\n{OLD}\n")
-        until(lambda: served.logged("read the changed access tokens"), "the file is read again")
+        served.expect_log("read the changed access tokens")
         refused = slimjobs("run", "secret", SLIMJOBS_URL=served.url, SLIMJOBS_TOKEN=OLD)
         assert (refused.returncode, "token is not accepted" in refused.stderr) == (ExitCode.FAILED, True)
         signed_in = {"Authorization": f"Bearer {NEW}"}
         [run] = served.client.request("GET", "/runs?caller=alice", None, signed_in).body
         assert (run["Caller"]["Kind"], run["Caller"]["User"]) == ("Internal", "alice")
-        [problem] = served.client.request("GET", "/jobs/status", None, signed_in).body["Problems"]
+        [problem] = until(lambda: served.get("/jobs/status", headers=signed_in)["Problems"], "the problem is listed")
         assert "line 2" in problem
-        assert served.stop() == 0
+        served.stop()
     stored = b"".join(each.read_bytes() for each in (tmp_path / "data").rglob("*") if each.is_file())
     assert [token for token in (OLD, NEW) if token in json.dumps(served.messages) or token.encode() in stored] == []
 
 
 def test_node_does_not_start_with_a_weak_token(tmp_path):
     (tmp_path / "tokens").write_text("alice:hunter2\n")
-    failed = slimjobs("serve", SlimFaas__AccessTokenFile=str(tmp_path / "tokens"), SlimData__Directory=str(tmp_path))
+    failed = slimjobs(
+        "serve",
+        SlimFaas__AccessTokenFile=str(tmp_path / "tokens"),
+        SlimData__Directory=str(tmp_path),
+        SlimFaas__HttpPort="0",
+    )
     assert (failed.returncode, "line 1" in failed.stderr, "hunter2" in failed.stderr) == (ExitCode.USAGE, True, False)

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import json
-import tempfile
-from contextlib import ExitStack
 
 import pytest
 
 from tests.support.builds import extract_release
-from tests.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs
-from tests.support.processes import until
+from tests.support.clusters import Cluster
+from tests.support.nodes import configuration, node, slimjobs
 
 FAILING = {
     "Command": ["sh", "-c", "seq 100000; echo no database >&2; exit 3"],
@@ -25,25 +23,16 @@ def events(served, query):
     return [json.loads(line) for line in b"".join(served.client.stream(f"/events?{query}")).splitlines()]
 
 
-def released(directory):
-    build = extract_release(directory / "released")
-    return ["env", f"PYTHONPATH={build.environment({})['PYTHONPATH']}", *build.command(directory / "imports")]
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("runner", ["own", "shared", "released"])
 def test_output_of_each_failed_attempt_is_kept(tmp_path, runner):
-    with ExitStack() as stack:
-        settings = dict(QUICK)
-        if runner != "own":
-            settings["SlimFaas__Runner"] = f"unix:{stack.enter_context(tempfile.TemporaryDirectory())}/runner.sock"
-            program = released(tmp_path) if runner == "released" else SLIMJOBS
-            shared = Node({"SlimData__Directory": str(tmp_path / "runner"), **settings}, "runner", program)
-            stack.callback(shared.kill)
-            shared.ready()
-        served = stack.enter_context(node(tmp_path / "data", {"failing": FAILING}, **settings))
+    settings = {"SlimFaas__JobsConfiguration": configuration({"failing": FAILING}), **QUICK}
+    with Cluster(tmp_path, settings, names=["node"], shared_runner=runner != "own") as nodes:
+        if runner == "released":
+            nodes.runner.build = extract_release(tmp_path / "released")
+        [served] = nodes.start().ready()
         run = served.trigger("failing")
-        until(lambda: len(events(served, f"run={run}&type=OutputKept")) == 2, "both outputs are kept")
+        served.until(lambda: len(events(served, f"run={run}&type=OutputKept")) == 2, "both outputs are kept")
         printed = slimjobs("events", "--run", f"failing/{run}", "--type", "OutputKept", "--json", "--url", served.url)
     kept = [json.loads(line) for line in printed.stdout.splitlines()]
     assert [(each["Attempt"], each["Output"], each["Truncated"]) for each in kept] == [
@@ -58,7 +47,7 @@ def test_configuration_and_recovery_name_their_source(tmp_path):
     settings = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file), "SlimData__Name": "a"}
     with node(data, **settings) as served:
         [declared] = events(served, "type=DefinitionDeclared&job=failing")
-        assert served.stop() == 0
+        served.stop()
     assert declared["Actor"] == {"Kind": "Configuration", "Name": str(file), "Node": "a"}
     recovered = slimjobs("cluster", "recover", "--yes", "--directory", str(data))
     assert recovered.returncode == 0, recovered.stderr

@@ -4,8 +4,8 @@ import pytest
 
 from slimjobs.client import RequestRefused
 from tests.deploy.support.volumes import max_bytes, tmpfs
-from tests.support.nodes import SLIMJOBS, Node, configuration
-from tests.support.processes import until
+from tests.support.builds import CURRENT
+from tests.support.nodes import Node, configuration
 
 pytestmark = pytest.mark.slow
 
@@ -33,11 +33,11 @@ def test_bulk_action_frees_full_disk(tmp_path, volume, action):
     }
     with (
         volume(tmp_path / "data") as volumes,
-        Node(settings | volumes.settings, program=(*volumes.prefix, *SLIMJOBS)) as node,
+        Node(settings | volumes.settings, build=CURRENT.under(*volumes.prefix)) as node,
     ):
         client, queued = node.ready().client, 0
         while is_accepted(client):
             queued += len(BATCH)
         assert queued >= 1000
         assert client.request("POST", f"/runs/{action}?job=waiting&status=Queued").body == {"Count": queued}
-        until(lambda: is_accepted(client), "new work is accepted")
+        node.until(lambda: is_accepted(client), "new work is accepted")

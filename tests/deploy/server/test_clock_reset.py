@@ -5,27 +5,30 @@ import time
 
 import pytest
 
-from tests.support.clocks import shifted_clock
-from tests.support.nodes import Node, configuration, node, slimjobs
+from tests.support.clocks import seconds_to_midday, shifted_clock
+from tests.support.nodes import node, slimjobs
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}}
 
 
-def output(*arguments):
-    done = slimjobs(*arguments)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
-
-
 @pytest.mark.slow
 def test_reset_clock_keeps_the_log_readable(tmp_path):
-    settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__JobsConfiguration": configuration(JOBS)}
-    with Node(settings | shifted_clock(86_400)) as wrong:
+    shift = seconds_to_midday()  # the hourly schedule must not fire
+
+    def now_ms():
+        return int((time.time() + shift) * 1000)
+
+    def output(*arguments):
+        done = slimjobs(*arguments, **shifted_clock(shift))
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    with node(tmp_path, JOBS, **shifted_clock(shift + 86_400)) as wrong:
         early = wrong.trigger("asleep")
         wrong.client.request("POST", "/job-schedules/asleep", {"Schedule": "0 * * * *"})
         wrong.client.request("POST", "/job-schedules/asleep", {"Schedule": "0 * * * *", "Paused": True})
 
-    with node(tmp_path, JOBS) as running:
+    with node(tmp_path, JOBS, **shifted_clock(shift)) as running:
         [problem] = running.client.request("GET", "/jobs/status").body["Problems"]
         assert "slimjobs cluster reset-clock" in problem
         assert output("cluster", "reset-clock", "--url", running.url).startswith("the log's time was reset from ")
@@ -33,15 +36,15 @@ def test_reset_clock_keeps_the_log_readable(tmp_path):
         assert again == {"Reset": False, "From": again["To"], "To": again["To"]}
         assert running.client.request("GET", "/jobs/status").body["Problems"] == []
         schedule, paused = running.client.request("GET", "/job-schedules/asleep").body
-        assert schedule["NextExecutionTimestamp"] <= time.time() * 1000 + 3_600_000
+        assert schedule["NextExecutionTimestamp"] <= now_ms() + 3_600_000
         assert paused["NextExecutionTimestamp"] == -1
         running.client.request("DELETE", f"/job/asleep/{early}")
         late = running.trigger("asleep")
-        assert running.stop() == 0
+        running.stop()
 
     directory = ("--directory", str(tmp_path))
     assert output("log", "verify", *directory).startswith("usable")
-    replayed = output("replay", "--at", str(int(time.time() * 1000)), "--job", "asleep", *directory)
+    replayed = output("replay", "--at", str(now_ms()), "--job", "asleep", *directory)
     assert late in replayed
     assert early not in replayed
     lines = output("explain", f"asleep/{early}", *directory).splitlines()

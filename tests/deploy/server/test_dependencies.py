@@ -10,36 +10,29 @@ import os
 import signal
 import socket
 import sys
-import tempfile
-from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
 import pytest
 
 from tests.core.orchestrators.process.support.service_world import LISTENING, started
+from tests.support.clusters import Cluster
+from tests.support.jobs import HeldJob
 from tests.support.nodes import Node, node
-from tests.support.ports import free_port, free_ports
+from tests.support.ports import free_port
 from tests.support.processes import alive, assert_orphans_end, descendants, until
 
-# Like LISTENING, but it waits for a file first.
-GATED: Final = f"""
-import os, sys, time
-with open(os.path.join(sys.argv[2], "begun"), "a") as begun:
-    begun.write("once\\n")
-while not os.path.exists(os.path.join(sys.argv[2], "go")):
-    time.sleep(0.02)
-{LISTENING}
-"""
 LONG: Final = 300
 
 
 def service_definition(
-    directory: Path, port: int, program: str = LISTENING, sleep_after: int = LONG
+    directory: Path, port: int, gate: HeldJob | None = None, sleep_after: int = LONG
 ) -> Mapping[str, Any]:
+    """With a gate, the service listens only once that is released."""
+    prefix = gate.command('hold; exec "$@"') if gate else []
     return {
-        "Command": [sys.executable, "-I", "-S", "-c", program, str(port), str(directory)],
+        "Command": [*prefix, sys.executable, "-I", "-S", "-c", LISTENING, str(port), str(directory)],
         "ReadyPort": port,
         "TimeoutSecondBeforeSetReplicasMin": sleep_after,
     }
@@ -51,15 +44,19 @@ def configured(service: Mapping[str, Any]) -> str:
     return json.dumps({"Configurations": {"fibonacci": job}, "Dependencies": {"fibonacci1": service}})
 
 
-@contextmanager
-def node_with_service(directory: Path, service: Mapping[str, Any], **settings: str) -> Iterator[Node]:
-    given = {"SlimFaas__JobsConfiguration": configured(service), "SlimFaas__BackoffSeconds": "0.05"}
-    with node(directory / "data", **{**given, **settings}) as running:
-        yield running
+def settings_for(service: Mapping[str, Any]) -> dict[str, str]:
+    return {"SlimFaas__JobsConfiguration": configured(service), "SlimFaas__BackoffSeconds": "0.05"}
+
+
+def node_with_service(directory: Path, service: Mapping[str, Any], **settings: str) -> Node:
+    return node(directory / "data", **settings_for(service) | settings)
 
 
 def wait_reasons(running: Node, run_id: str) -> list[str]:
-    return [reason["Detail"] for reason in running.row("fibonacci", run_id).get("Why", [])]
+    """Empty during an election."""
+    response = running.request("GET", f"/job/fibonacci/{run_id}")
+    assert response.status == 200 or response.is_retryable, response
+    return [reason["Detail"] for reason in response.body.get("Why", [])]
 
 
 def until_started(directory: Path, processes: int) -> None:
@@ -68,7 +65,7 @@ def until_started(directory: Path, processes: int) -> None:
 
 def until_waits(running: Node, run_id: str, reason: str) -> None:
     expected = f"'fibonacci1' is not ready: {reason}"
-    until(
+    running.until(
         lambda: any(detail.startswith(expected) for detail in wait_reasons(running, run_id)),
         f"{run_id} waits: {reason}",
     )
@@ -79,17 +76,17 @@ def until_waits(running: Node, run_id: str, reason: str) -> None:
 
 @pytest.mark.slow
 def test_service_is_scaled_up_for_a_waiting_run(tmp_path: Path) -> None:
-    port = free_port()
-    with node_with_service(tmp_path, service_definition(tmp_path, port, GATED)) as running:
+    port, gate = free_port(), HeldJob(tmp_path)
+    with node_with_service(tmp_path, service_definition(tmp_path, port, gate)) as running:
         running.ready()
-        assert not (tmp_path / "begun").exists()
+        assert not gate.pids()
         run_id = running.trigger("fibonacci")
         until_waits(running, run_id, f"nothing answers on port {port} yet")
         assert running.row("fibonacci", run_id)["Status"] == "Queued"
-        (tmp_path / "go").touch()
+        gate.release()
         running.until_status("fibonacci", run_id, "Succeeded")
-        assert (tmp_path / "begun").read_text() == "once\n"
-        assert running.stop() == 0
+        assert len(gate.pids()) == 1
+        running.stop()
         assert not any(map(alive, started(tmp_path)))
 
 
@@ -168,89 +165,51 @@ def test_changed_command_replaces_the_process(tmp_path: Path) -> None:
 def test_service_dies_with_its_node(
     tmp_path: Path,
 ) -> None:
-    service = service_definition(tmp_path, free_port(), GATED)
+    gate = HeldJob(tmp_path)
+    service = service_definition(tmp_path, free_port(), gate)
     with node_with_service(tmp_path, service) as running:
         run_id = running.trigger("fibonacci")
-        begun = tmp_path / "begun"
-        until(lambda: begun.exists() and begun.read_text(), "it is being started")
+        gate.ready()
         children = descendants(running.pid)
         running.popen.kill()  # `kill` would wait until its descendants have closed stderr
         assert_orphans_end(children)
-    (tmp_path / "go").touch()
+    gate.release()
     with node_with_service(tmp_path, service) as running:
         running.until_status("fibonacci", run_id, "Succeeded")
-        assert begun.read_text() == "once\nonce\n"
+        assert len(gate.pids()) == 2
         assert sum(map(alive, started(tmp_path))) == 1
 
 
 # A shared runner ------------------------------------------------------------------------------------------------------
 
 
-@contextmanager
-def three_nodes(directory: Path, service: Mapping[str, Any]) -> Iterator[tuple[Node, dict[str, Node]]]:
-    """A runner and three nodes that share it, all ready."""
-    ports = free_ports(3)
-    peers = ",".join(f"node-{number}=127.0.0.1:{port}" for number, port in enumerate(ports))
-    with ExitStack() as stack:
-        address = f"unix:{stack.enter_context(tempfile.TemporaryDirectory())}/runner.sock"
-        shared = {"SlimFaas__Runner": address, "SlimFaas__BackoffSeconds": "0.05"}
-        runner = Node({**shared, "SlimData__Directory": str(directory / "runner")}, "runner")
-        stack.callback(runner.kill)
-        runner.ready()
-        nodes = {}
-        for name in ("node-0", "node-1", "node-2"):
-            own = {"SlimData__Name": name, "SlimData__Peers": peers, **shared}
-            nodes[name] = stack.enter_context(node_with_service(directory / name, service, **own))
-        for each in nodes.values():
-            each.ready()
-        yield runner, nodes
-
-
-def leader(nodes: Mapping[str, Node]) -> str:
-    """The leader, as any of these nodes says."""
-    found: list[str] = []
-
-    def known() -> bool:
-        body = next(iter(nodes.values())).client.request("GET", "/cluster?consistency=stale").body
-        found.append(body["Leader"])
-        return found[-1] in nodes
-
-    until(known, "one of them leads")
-    return found[-1]
-
-
 @pytest.mark.slow
 def test_service_start_survives_a_failover(tmp_path: Path) -> None:
-    port = free_port()
-    with three_nodes(tmp_path, service_definition(tmp_path, port, GATED, sleep_after=1)) as (runner, nodes):
-        lost = leader(nodes)
-        run_id = nodes[lost].trigger("fibonacci")
-        until(lambda: (tmp_path / "begun").exists(), "it is being started")
-        nodes.pop(lost).kill()
-        next_leader = nodes[leader(nodes)]
+    port, gate = free_port(), HeldJob(tmp_path)
+    with Cluster(tmp_path, settings_for(service_definition(tmp_path, port, gate, sleep_after=1))) as nodes:
+        run_id = nodes.start().ready().trigger("fibonacci")
+        gate.ready()
+        nodes.leader().kill()
+        next_leader = nodes.leader()
         until_waits(next_leader, run_id, f"nothing answers on port {port} yet")
-        (tmp_path / "go").touch()
+        gate.release()
         next_leader.until_status("fibonacci", run_id, "Succeeded")
-        assert (tmp_path / "begun").read_text() == "once\n"
+        assert len(gate.pids()) == 1
         until(lambda: not any(map(alive, started(tmp_path))), "it is scaled to 0 again")
-        children = descendants(runner.pid)
-        runner.popen.kill()  # `kill` would wait until its descendants have closed stderr
+        children = descendants(nodes.runner.pid)
+        nodes.runner.popen.kill()  # `kill` would wait until its descendants have closed stderr
         assert_orphans_end(children)
 
 
 @pytest.mark.slow
 def test_restarted_runner_restarts_services(tmp_path: Path) -> None:
-    with three_nodes(tmp_path, service_definition(tmp_path, free_port(), GATED)) as (runner, nodes):
-        some = nodes["node-0"]
-        run_id = some.trigger("fibonacci")
-        until(lambda: (tmp_path / "begun").exists(), "it is being started")
-        runner.kill()
-        (tmp_path / "go").touch()
-        settings = {"SlimData__Directory": str(tmp_path / "runner"), "SlimFaas__Runner": runner_address(runner)}
-        with Node(settings, "runner"):
-            some.until_status("fibonacci", run_id, "Succeeded")
-            assert len(started(tmp_path)) == 1
-
-
-def runner_address(runner: Node) -> str:
-    return str(runner.logged("ready")[0]["runner"])
+    gate = HeldJob(tmp_path)
+    with Cluster(tmp_path, settings_for(service_definition(tmp_path, free_port(), gate))) as nodes:
+        run_id = nodes.start().ready().trigger("fibonacci")
+        first = gate.ready()
+        nodes.runner.kill()
+        assert_orphans_end([first])
+        gate.release()
+        nodes.runner.start()
+        nodes["node-0"].until_status("fibonacci", run_id, "Succeeded")
+        assert len(started(tmp_path)) == 1

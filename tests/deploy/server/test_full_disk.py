@@ -7,38 +7,27 @@ be allocated (EFBIG, which storage treats like ENOSPC), while everything else wo
 from __future__ import annotations
 
 import resource
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from slimjobs.client import Client, RequestRefused, ServiceUnreachable
-from slimjobs.deploy.cli.client import connect
+from slimjobs.client import RequestRefused
 from slimjobs.eventlog.storage.space import FIRST_SEGMENT_BYTES
+from tests.support.builds import CURRENT
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import Definitions, Node, configuration, node
-from tests.support.ports import free_ports
+from tests.support.ports import free_port
 from tests.support.processes import until
 
-DEFINITIONS: Definitions = {"long": {"Command": ["/bin/sleep", "1000"]}, "echo": {"Command": ["/bin/echo"]}}
+DEFINITIONS: Definitions = {"long": {"Command": ENDLESS}, "echo": {"Command": ["/bin/echo"]}}
 LARGE_QUEUE = {"SlimFaas__MaxQueuedJobs": "1000000", "SlimFaas__MaxQueuedBytes": "1Gi"}
 DISK_FULL = 507
 LARGE = {"Environments": [{"name": "FILL", "value": "x" * 100_000}]}
+ON_A_FULL_DISK = CURRENT.under("prlimit", f"--fsize={FIRST_SEGMENT_BYTES - 1}:")
 
 
 def limit_files(running: Node, size: int) -> None:
     resource.prlimit(running.pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
-
-
-@contextmanager
-def limited(size: int) -> Iterator[None]:
-    """What is started in this block finds the disk full from the beginning, since child processes inherit the limit."""
-    before = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (size, before[1]))
-    try:
-        yield
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, before)
 
 
 def fits(running: Node, job: str, body: object) -> bool:
@@ -81,7 +70,7 @@ def test_full_disk_refuses_only_writes(tmp_path: Path) -> None:
         assert "disk is full" in running.client.request("GET", "/jobs/status").body["Problems"][0]
         limit_files(running, resource.RLIM_INFINITY)
         until(lambda: fits(running, "echo", {}), "writes return")
-        assert running.stop() == 0
+        running.stop()
     with node(tmp_path, DEFINITIONS, **LARGE_QUEUE) as again:
         assert queued(again.ready(), "long") == accepted
 
@@ -96,7 +85,7 @@ def test_run_can_be_deleted_on_a_full_disk(tmp_path: Path) -> None:
         assert running.client.request("DELETE", f"/job/long/{first}").status == 200
         with pytest.raises(RequestRefused, match="404"):
             running.row("long", first)
-        assert running.stop() == 0
+        running.stop()
 
 
 @pytest.mark.slow
@@ -105,7 +94,7 @@ def test_node_starts_on_a_full_disk(tmp_path: Path) -> None:
         limit_files(running.ready(), FIRST_SEGMENT_BYTES - 1)
         accepted = fill(running)
         running.kill()
-    with limited(FIRST_SEGMENT_BYTES - 1), node(tmp_path, DEFINITIONS, **LARGE_QUEUE) as again:
+    with node(tmp_path, DEFINITIONS, build=ON_A_FULL_DISK, **LARGE_QUEUE) as again:
         assert queued(again, "long") == accepted
         assert not fits(again, "long", LARGE)
         limit_files(again, resource.RLIM_INFINITY)
@@ -114,19 +103,10 @@ def test_node_starts_on_a_full_disk(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:
-    [port] = free_ports(1)
-    client = connect(f"http://127.0.0.1:{port}")
-    with limited(FIRST_SEGMENT_BYTES - 1), node(tmp_path, DEFINITIONS, SlimFaas__HttpPort=str(port)):
-        until(lambda: is_alive(client), "the node responds")
+    with node(tmp_path, DEFINITIONS, build=ON_A_FULL_DISK, SlimFaas__HttpPort=free_port()) as running:
+        running.until(lambda: running.try_request("GET", "/health").status == 200, "the node responds")
         with pytest.raises(RequestRefused, match="the disk accepts no writes"):
-            client.request("POST", "/job/long", {})
-
-
-def is_alive(client: Client) -> bool:
-    try:
-        return client.request("GET", "/health").status == 200
-    except ServiceUnreachable:
-        return False
+            running.client.request("POST", "/job/long", {})
 
 
 def defined(running: Node, job: str) -> bool:
@@ -152,8 +132,8 @@ def test_configuration_change_waits_for_space(tmp_path: Path) -> None:
         "SlimFaas__JobsConfigurationFile": str(file),
         "SlimFaas__HttpPort": "0",
     }
-    with limited(FIRST_SEGMENT_BYTES - 1), node(directory, **LARGE_QUEUE, **in_file) as again:
-        until(lambda: bool(again.logged("the configuration is not active yet")), "it says so")
+    with node(directory, build=ON_A_FULL_DISK, **LARGE_QUEUE, **in_file) as again:
+        again.expect_log("the configuration is not active yet")
         assert queued(again, "long") == accepted
         assert not defined(again, "added")
         limit_files(again, resource.RLIM_INFINITY)

@@ -10,8 +10,8 @@ from slimjobs.core.node.history.store.limits import ballast_of
 from slimjobs.core.node.history.store.schema import STORE_NAME
 from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.deploy.support.volumes import VOLUME_BYTES, tmpfs
-from tests.support.nodes import SLIMJOBS, Node, configuration
-from tests.support.processes import until
+from tests.support.builds import CURRENT
+from tests.support.nodes import Node, configuration
 
 pytestmark = pytest.mark.slow
 
@@ -29,8 +29,8 @@ def serving(tmp_path):
             "SlimData__Name": NODE,
             "SlimFaas__JobsConfiguration": configuration({JOBS[0]: {"Command": ["/bin/true"], "DependsOn": ["none"]}}),
         }
-        with Node(settings, program=(*volumes.prefix, *SLIMJOBS)) as running:
-            until(lambda: count_runs(running.ready()) == RUNS, "the history is built", 60)
+        with Node(settings, build=CURRENT.under(*volumes.prefix)) as running:
+            running.until(lambda: count_runs(running.ready()) == RUNS, "the history is built", 60)
             yield running, volumes.path(tmp_path / "data") / "other"
 
 
@@ -66,20 +66,20 @@ def fill(path):
 
 def test_full_volume_costs_at_most_the_oldest_rows(tmp_path):
     with serving(tmp_path) as (running, other):
-        until(lambda: ballast_of(other.with_name(STORE_NAME)).exists(), "the store is prepared")
+        running.until(lambda: ballast_of(other.with_name(STORE_NAME)).exists(), "the store is prepared")
         fill(other)
         accepted = sum(is_accepted(running) for _ in range(5))
-        until(lambda: count_runs(running) == RUNS + accepted, "no row is lost while the log needs no space")
+        running.until(lambda: count_runs(running) == RUNS + accepted, "no row is lost while the log needs no space")
         assert not history_problems(running)
 
         for _ in range(40):
             accepted += is_accepted(running, 20_000)
             if has_dropped_history(running):
                 break
-        until(lambda: has_dropped_history(running), "the loss is listed")
+        running.until(lambda: has_dropped_history(running), "the loss is listed")
         other.unlink()
-        until(lambda: is_accepted(running), "new work is accepted")
-        until(lambda: count_runs(running) is not None, "the history is available")
-        assert RUNS / 2 < count_runs(running) < RUNS + accepted
+        running.until(lambda: is_accepted(running), "new work is accepted")
+        kept = running.until(lambda: count_runs(running), "the history is available")
+        assert RUNS / 2 < kept < RUNS + accepted
         [problem] = history_problems(running)
         assert "dropped its oldest history" in problem

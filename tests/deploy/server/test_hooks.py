@@ -3,7 +3,6 @@
 import pytest
 
 from tests.support.hook_senders import SECRET, github
-from tests.support.http_requests import request
 from tests.support.nodes import node, slimjobs
 from tests.support.processes import until
 
@@ -16,7 +15,7 @@ def job(**secret):
 
 
 def deliver(served):
-    return request(served.ready().port, "POST", "/hooks/deploy", BODY, headers=github(BODY)).json()["Id"]
+    return served.request("POST", "/hooks/deploy", BODY, headers=github(BODY)).json()["Id"]
 
 
 def problems(served):
@@ -35,6 +34,8 @@ def test_secret_and_body_are_kept_nowhere_and_a_repetition_is_known_after_a_cras
         until(lambda: "job 'other' refuses all requests" in "".join(problems(first)), "the secret is missed")
         file.write_text(SECRET)
         until(lambda: not problems(first), "the secret is found")
+        first.request("GET", "/job/deploy/last-request")
+        first.expect_log("", path="last-request")  # all earlier messages have then arrived
         first.kill()
     stored = b"".join(each.read_bytes() for each in data.rglob("*") if each.is_file()).decode("latin-1")
     assert "picked-value" in stored

@@ -10,8 +10,11 @@ from typing import Final
 import pytest
 
 from tests.http.hostile.support.clients import BEHAVIOURS, hostile_clients
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import STOP_SECONDS, node
 from tests.support.processes import memory_mib
+
+pytestmark = pytest.mark.real_start
 
 CLIENTS: Final = 300
 TRIGGERS: Final = 30
@@ -20,7 +23,7 @@ MAX_GROWTH_MIB: Final = 20
 IDLE_CONNECTIONS, IDLE_ADDRESSES = 3000, 15
 
 
-JOBS: Final = {"fibonacci": {"Command": ["/bin/sleep", "3600"]}}
+JOBS: Final = {"fibonacci": {"Command": ENDLESS}}
 
 
 @pytest.mark.slow

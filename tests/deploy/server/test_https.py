@@ -16,6 +16,7 @@ from tests.support.nodes import STOP_SECONDS, node, slimjobs
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.real_start
 def test_commands_reach_a_node_with_a_private_ca(tmp_path):
     authority = Authority(tmp_path)
     files = authority.files("localhost")
@@ -55,7 +56,7 @@ def test_node_does_not_start_with_a_wrong_certificate(tmp_path):
         (missing, "set both or neither"),
         ({**missing, "SlimFaas__HttpTlsKey": "k"}, "cannot read"),
     ):
-        failed = slimjobs("serve", **settings)
+        failed = slimjobs("serve", SlimFaas__HttpPort="0", **settings)
         assert (failed.returncode, message in failed.stderr) == (ExitCode.USAGE, True), failed.stderr
 
 
@@ -65,11 +66,13 @@ def test_sigterm_ends_a_node_whose_client_never_reads(tmp_path):
         client.connect(("127.0.0.1", served.port))
         client.sendall(b"GET /openapi.json HTTP/1.1\r\nhost: x\r\n\r\n" * 500)
         assert client.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"
-        counts = []
-        while len(counts) < 2 or counts[-1] != counts[-2]:  # until the node's write blocks
-            time.sleep(0.3)
-            lines = b"".join(served.client.stream("/metrics")).splitlines()
-            counts.append(b"".join(line for line in lines if b"/openapi.json" in line))
+        counts = [None]
+
+        def has_stopped_responding():
+            counts.append([line for line in served.get("/metrics").splitlines() if "/openapi.json" in line])
+            return counts[-1] == counts[-2]
+
+        served.until(has_stopped_responding, "the node's write blocks", pause=0.3)
         stopped = time.monotonic()
         assert served.stop_within(STOP_SECONDS) == 0
         assert time.monotonic() - stopped >= GRACE_SECONDS

@@ -1,25 +1,16 @@
 """The settings for idempotency keys, on a real node."""
 
-from http.client import HTTPConnection
-
 import pytest
 
 from slimjobs.deploy.server.node_settings import machine_settings
 from tests.core.configuration.support.settings import settings
 from tests.support.nodes import node
-from tests.timing import HANG_SECONDS
 
 JOBS = {name: {"Command": ["/bin/true"]} for name in ("busy", "quiet")}
 
 
-def request(running, method, path, **headers):
-    connection = HTTPConnection("127.0.0.1", running.port, timeout=HANG_SECONDS)
-    try:
-        connection.request(method, path, headers={name.replace("_", "-"): value for name, value in headers.items()})
-        response = connection.getresponse()
-        return response.status, response.headers, response.read().decode()
-    finally:
-        connection.close()
+def key(value):
+    return {"Idempotency-Key": str(value)}
 
 
 @pytest.mark.parametrize(
@@ -49,15 +40,15 @@ def test_job_at_its_key_limit_is_reported_and_refused(tmp_path):
     limits = {"SlimFaas__MaxIdempotencyKeysPerJob": "5", "SlimFaas__IdempotencyKeySeconds": "7200"}
     with node(tmp_path, JOBS, **limits) as running:
         for used in range(1, 6):
-            assert request(running, "POST", "/job/busy", Idempotency_Key=str(used))[0] == 202
-            status = request(running, "GET", "/jobs/status")[2]
+            assert running.request("POST", "/job/busy", headers=key(used)).status == 202
+            status = running.request("GET", "/jobs/status").text
             assert ("Job 'busy' uses at least 80 % of its 5 idempotency keys" in status) == (used >= 4)
-        assert request(running, "POST", "/job/quiet", Idempotency_Key="1")[0] == 202
+        assert running.request("POST", "/job/quiet", headers=key(1)).status == 202
     with node(tmp_path, JOBS, **limits | {"SlimFaas__IdempotencyKeySeconds": "60"}) as running:
-        assert request(running, "POST", "/job/busy", Idempotency_Key="1")[1]["Idempotent-Replayed"] == "true"
-        status, headers, _ = request(running, "POST", "/job/busy", Idempotency_Key="6")
-        assert status == 429
-        assert 7000 < int(headers["Retry-After"]) <= 7200
-        metrics = request(running, "GET", "/metrics")[2]
+        assert running.request("POST", "/job/busy", headers=key(1)).headers["Idempotent-Replayed"] == "true"
+        refused = running.request("POST", "/job/busy", headers=key(6))
+        assert refused.status == 429
+        assert 7000 < int(refused.headers["Retry-After"]) <= 7200
+        metrics = running.request("GET", "/metrics").text
         for name, value in (("limit", 5), ("limit_used", 5), ("limit_refusals_total", 1)):
             assert f'slimfaas_jobs_{name}{{limit="definition_idempotency_keys"}} {value}' in metrics

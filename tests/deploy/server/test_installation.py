@@ -12,6 +12,7 @@ from slimjobs.deploy.cli.arguments.options import load_settings
 from slimjobs.deploy.server.installation import MOUNT_INFO, warn_without_volume, with_installation
 from slimjobs.deploy.server.peer_discovery import OwnPod
 from tests.support.nodes import node, slimjobs
+from tests.support.ports import free_port
 
 
 @pytest.fixture
@@ -80,9 +81,14 @@ def test_warns_only_for_a_directory_outside_every_volume(tmp_path, directory, wa
 def test_node_warns_of_the_root_file_system_only_in_a_pod(tmp_path, in_pod):
     if tmp_path.stat().st_dev != Path("/").stat().st_dev or " /tmp " in MOUNT_INFO.read_text():
         pytest.skip("the temporary directory is on a mount of its own")
-    pod = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "SlimData__Name": "a", "SlimData__Peers": "a=127.0.0.1:3262"}
+    pod = {
+        "KUBERNETES_SERVICE_HOST": "127.0.0.1",
+        "SlimData__Name": "a",
+        "SlimData__Peers": f"a=127.0.0.1:{free_port()}",
+    }
     with node(tmp_path, **(pod if in_pod else {})) as serving:
-        assert len(serving.ready().logged("the data directory is not on a volume")) == in_pod
+        serving.ready().stop()
+        assert len(serving.logged("the data directory is not on a volume")) == in_pod
 
 
 def test_symbolic_link_to_a_real_mount_gives_no_warning(tmp_path):

@@ -4,39 +4,16 @@ from __future__ import annotations
 
 import json
 import signal
-from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from tests.support.nodes import Node, node
+from tests.support.clusters import cluster
+from tests.support.jobs import HeldJob
 from tests.support.processes import alive, descendants, until
 
 pytestmark = pytest.mark.slow
 
-EXPORT = """
-cd "$1"
-trap 'touch cleaning; until [ -e go ]; do sleep 0.01; done; touch cleaned; exit 0' TERM
-touch started
-while :; do sleep 0.01; done
-"""
 SETTINGS = {"SlimFaas__GraceSeconds": "3600"}
-
-
-@contextmanager
-def service(directory, shared):
-    """Yields a node, and the process that owns its jobs."""
-    definitions = {
-        "export": {"Command": ["sh", "-c", EXPORT, "sh", str(directory)], "BackoffLimit": 0, "OnSuccess": ["publish"]},
-        "publish": {"Command": ["true"]},
-    }
-    settings = SETTINGS | ({"SlimFaas__Runner": f"unix:{directory}/s"} if shared else {})
-    with ExitStack() as stack:
-        runner = None
-        if shared:
-            runner = Node(settings | {"SlimData__Directory": str(directory / "runner")}, "runner")
-            stack.callback(runner.kill)
-        running = stack.enter_context(node(directory / "data", definitions, **settings))
-        yield running, (runner or running).ready()
 
 
 @pytest.mark.parametrize("shared", [False, True], ids=["own runner", "shared runner"])
@@ -44,21 +21,30 @@ def service(directory, shared):
     ("second", "exit_code"), [(None, 0), (signal.SIGTERM, 1), (signal.SIGKILL, -9)], ids=["waits", "TERM", "KILL"]
 )
 def test_interrupted_job_is_lost(tmp_path, shared, second, exit_code):
-    with service(tmp_path, shared) as (running, owner):
+    job = HeldJob(tmp_path)
+    export = job.command(f"trap 'hold cleanup; touch {tmp_path}/cleaned; exit 0' TERM; hold")
+    definitions = {
+        "export": {"Command": export, "BackoffLimit": 0, "OnSuccess": ["publish"]},
+        "publish": {"Command": ["true"]},
+    }
+    with cluster(tmp_path, definitions, SETTINGS, names=["node"], shared_runner=shared) as nodes:
+        [running] = nodes
+        owner = nodes.runner or running
         run_id = running.trigger("export")
-        until((tmp_path / "started").exists, "the job runs")
+        job.ready()
         children = descendants(owner.pid)
         owner.signal(signal.SIGTERM)
-        until((tmp_path / "cleaning").exists, "the job cleans up")
+        job.ready("cleanup")
+        owner.expect_log("waiting for jobs to end")
         if second is None:
-            (tmp_path / "go").touch()
+            job.release("cleanup")
         else:
             owner.signal(second)
         assert owner.exit_code() == exit_code
         until(lambda: not any(map(alive, children)), "its children are gone")
-        assert owner.logged("waiting for jobs to end")
         assert (tmp_path / "cleaned").exists() == (second is None)
-    with service(tmp_path, shared) as (running, _):
+        running.kill()
+        nodes.start().ready()
         running.until_status("export", run_id, "Failed")
         assert "NodeLost" in json.dumps(running.row("export", run_id)["Events"])
         assert running.client.request("GET", "/job/publish").body == []

@@ -9,7 +9,9 @@ from slimjobs.core.configuration.stateful_set import StatefulSet
 from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.server.job_url import service_variables
 from tests.eventlog.transport.support.certificates import Authority
-from tests.support.nodes import SLIMJOBS, Node, node, slimjobs
+from tests.support.clocks import seconds_to_midday, shifted_clock
+from tests.support.clusters import cluster
+from tests.support.nodes import SLIMJOBS, node, slimjobs
 
 SHOW = {"Command": ["sh", "-c", 'env; test "$SLIMFAAS_JOB_ATTEMPT" != 1']}
 JOBS = {
@@ -32,35 +34,34 @@ def environment_of(served, job, run):
 @pytest.mark.dated
 @pytest.mark.slow
 def test_made_up_run_on_a_shared_runner_knows_its_context(tmp_path):
-    shared = {"SlimFaas__Runner": f"unix:{tmp_path / 'socket'}", **QUICK}
-    with Node({"SlimData__Directory": str(tmp_path / "runner"), **shared}, "runner") as runner:
-        runner.ready()
-        with node(tmp_path / "data", JOBS, **shared) as served:
-            plan = {"Schedule": "0 0 L * *", "TimeZone": "Europe/Paris"}
-            schedule = served.client.request("POST", "/job-schedules/monthly", plan).body["Id"]
-            target = f"/job-schedules/monthly/{schedule}/run?for=2024-02-29T00:00%2B01:00"
-            run = served.client.request("POST", target).body["Id"]
-            assert served.client.request("POST", target).body["Id"] == run
-            assert environment_of(served, "monthly", run) == {
-                "SLIMFAAS_JOB_ID": run,
-                "SLIMFAAS_JOB_PATH": "",
-                "SLIMFAAS_JOB_NAME": "monthly",
-                "SLIMFAAS_JOB_ATTEMPT": "2",
-                "SLIMFAAS_SCHEDULED_AT": "2024-02-28T23:00:00Z",
-                "SLIMFAAS_SCHEDULED_DATE": "2024-02-29",
-                "SLIMJOBS_URL": served.url,
-            }
-            shown = served.client.request("GET", f"/runs/{run}").body
-            assert (shown["Schedule"], shown["ScheduledTimestamp"]) == (schedule, 1_709_161_200_000)
-            [line] = slimjobs("schedule", "audit", "--json", "--directory", str(served.directory)).stdout.splitlines()
-            assert json.loads(line).items() >= {"Verdict": "MadeUp", "Id": run, "Instant": 1_709_161_200_000}.items()
-            retried = served.client.request("POST", f"/runs/{run}/retry").body["Id"]
-            again = environment_of(served, "monthly", retried)
-            assert again["SLIMFAAS_SCHEDULED_AT"] == "2024-02-28T23:00:00Z"
-            assert again["SLIMFAAS_SCHEDULED_DATE"] == "2024-02-29"
-            own = environment_of(served, "own", served.trigger("own"))
-            assert (own["SLIMJOBS_URL"], own["SLIMFAAS_JOB_ATTEMPT"]) == ("own", "own")
-            assert not own.keys() & {"SLIMFAAS_SCHEDULED_AT", "SLIMFAAS_SCHEDULED_DATE"}
+    clock = shifted_clock(seconds_to_midday())  # the schedule must not fire
+    with cluster(tmp_path, JOBS, QUICK | clock, names=["node"], shared_runner=True) as [served]:
+        plan = {"Schedule": "0 0 L * *", "TimeZone": "Europe/Paris"}
+        schedule = served.client.request("POST", "/job-schedules/monthly", plan).body["Id"]
+        target = f"/job-schedules/monthly/{schedule}/run?for=2024-02-29T00:00%2B01:00"
+        run = served.client.request("POST", target).body["Id"]
+        assert served.client.request("POST", target).body["Id"] == run
+        assert environment_of(served, "monthly", run) == {
+            "SLIMFAAS_JOB_ID": run,
+            "SLIMFAAS_JOB_PATH": "",
+            "SLIMFAAS_JOB_NAME": "monthly",
+            "SLIMFAAS_JOB_ATTEMPT": "2",
+            "SLIMFAAS_SCHEDULED_AT": "2024-02-28T23:00:00Z",
+            "SLIMFAAS_SCHEDULED_DATE": "2024-02-29",
+            "SLIMJOBS_URL": served.url,
+        }
+        shown = served.client.request("GET", f"/runs/{run}").body
+        assert (shown["Schedule"], shown["ScheduledTimestamp"]) == (schedule, 1_709_161_200_000)
+        audited = slimjobs("schedule", "audit", "--json", "--directory", str(served.directory), **clock)
+        [line] = audited.stdout.splitlines()
+        assert json.loads(line).items() >= {"Verdict": "MadeUp", "Id": run, "Instant": 1_709_161_200_000}.items()
+        retried = served.client.request("POST", f"/runs/{run}/retry").body["Id"]
+        again = environment_of(served, "monthly", retried)
+        assert again["SLIMFAAS_SCHEDULED_AT"] == "2024-02-28T23:00:00Z"
+        assert again["SLIMFAAS_SCHEDULED_DATE"] == "2024-02-29"
+        own = environment_of(served, "own", served.trigger("own"))
+        assert (own["SLIMJOBS_URL"], own["SLIMFAAS_JOB_ATTEMPT"]) == ("own", "own")
+        assert not own.keys() & {"SLIMFAAS_SCHEDULED_AT", "SLIMFAAS_SCHEDULED_DATE"}
 
 
 @pytest.mark.slow

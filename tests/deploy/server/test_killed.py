@@ -24,6 +24,7 @@ import msgspec
 import pytest
 
 from tests.support.nodes import Node, configuration, node, slimjobs
+from tests.support.ports import free_port
 from tests.support.processes import until
 
 ROUNDS: Final = 100 if os.environ.get("SLIMJOBS_SOAK") else 10
@@ -31,7 +32,7 @@ SEED: Final = int(os.environ.get("SLIMJOBS_SEED") or secrets.randbits(32))
 CLIENTS: Final = 16
 WATCHERS: Final = 2
 CAPS: Final[Mapping[str, int]] = {"wide": 3, "narrow": 1}
-CLOSED_PORT: Final = 1  # a port without a node, for requests at the moment of a death
+CLOSED_PORT: Final = free_port()  # a port without a node, for requests at the moment of a death
 ENDED: Final = ("Succeeded", "Failed")
 
 # Each run has a file. Its process writes there its argument, when it begins and when it ends. The kernel holds
@@ -115,7 +116,7 @@ def run_client(shared: SharedState, number: int) -> None:
     while not shared.stopping.is_set():
         token = f"{number}-{len(shared.accepted)}-{rng.getrandbits(40)}"
         intent = Intent(rng.choice(list(CAPS)), token, keyed=rng.random() < 0.5)
-        accepted = trigger(shared, caller, intent)
+        accepted = send_until_accepted(shared, caller, intent)
         if accepted and intent.keyed and rng.random() < 0.3:
             caller.close()
             repeat(shared, caller, intent)
@@ -123,7 +124,7 @@ def run_client(shared: SharedState, number: int) -> None:
     caller.close()
 
 
-def trigger(shared: SharedState, caller: ReconnectingClient, intent: Intent) -> bool:
+def send_until_accepted(shared: SharedState, caller: ReconnectingClient, intent: Intent) -> bool:
     """Retry until it is accepted. Without a key, a client must not retry if the outcome is unknown."""
     while True:
         try:
@@ -214,6 +215,7 @@ def all_ended(running: Node) -> bool:
 
 
 @pytest.mark.slow
+@pytest.mark.real_start
 def test_acknowledged_runs_survive_repeated_kills(tmp_path: Path) -> None:
     report(f"SLIMJOBS_SEED={SEED}")
     run_files, directory, shared = tmp_path / "runs", tmp_path / "data", SharedState()
@@ -244,9 +246,9 @@ def test_acknowledged_runs_survive_repeated_kills(tmp_path: Path) -> None:
                 shared.stopping.set()
                 for other in others:
                     other.result()
-                until(lambda: all_ended(running), "every run has ended", 60 + ROUNDS)
+                running.until(lambda: all_ended(running), "every run has ended", 60 + ROUNDS)
                 rows = [row for job in CAPS for row in all_rows(running, job)]
-                assert running.stop() == 0
+                running.stop()
         finally:
             shared.stopping.set()
             shared.abandoned = True

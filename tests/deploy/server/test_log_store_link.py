@@ -6,6 +6,7 @@ import pytest
 
 from slimjobs.client import Client
 from tests.core.node.notifications.support.receiver import receiver
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import node, slimjobs
 from tests.support.processes import until
 
@@ -18,7 +19,7 @@ JOBS = {
         "StoreOutputDays": 0,
         "Notify": [{"Webhook": name, "On": ["Succeeded"]} for name in ("ops", "chat")],
     },
-    "long": {"Command": ["sleep", "600"], "Visibility": "Public"},
+    "long": {"Command": ENDLESS, "Visibility": "Public"},
     "group": {"GroupOf": ["item"]},
     "item": {"Command": ["true"]},
 }
@@ -41,14 +42,10 @@ def served(tmp_path_factory, hooks):
         yield running.ready()
 
 
-def get(served, path, **options):
-    return Client(served.url).request("GET", path, **options).body
-
-
 def test_expired_run_has_the_same_link_everywhere(served, hooks):
     run = served.trigger("brief")
-    until(lambda: get(served, "/job/brief") == [] and len(hooks.requests) >= 2, "the run has expired and is reported")
-    shown = get(served, f"/runs/{run}")
+    until(lambda: served.get("/job/brief") == [] and len(hooks.requests) >= 2, "the run has expired and is reported")
+    shown = served.get(f"/runs/{run}")
     link = (
         f"https://logs.example/{shown['Name']}/{shown['StartTimestamp'] - 60_000}/{shown['FinishTimestamp'] + 60_000}"
     )
@@ -63,13 +60,13 @@ def test_link_needs_a_role_and_an_attempt(served):
     active, queued = served.trigger("long"), served.trigger("long")
     served.until_status("long", active, "Running")
     for route in ("/job/long", "/runs"):
-        shown = get(served, f"{route}/{active}")
+        shown = served.get(f"{route}/{active}")
         assert int(shown["LogsUrl"].rpartition("/")[2]) > shown["StartTimestamp"] + 3_600_000
-        assert "LogsUrl" not in get(served, f"{route}/{active}", headers={"X-Forwarded-For": "192.0.2.1"})
-        assert "LogsUrl" not in get(served, f"{route}/{queued}")
+        assert "LogsUrl" not in served.get(f"{route}/{active}", headers={"X-Forwarded-For": "192.0.2.1"})
+        assert "LogsUrl" not in served.get(f"{route}/{queued}")
 
 
 def test_group_has_no_link(served):
-    group = Client(served.url).request("POST", "/job/group", {"Items": [{}]}).body["Id"]
+    group = served.trigger("group", Items=[{}])
     served.until_status("group", group, "Succeeded")
-    assert "LogsUrl" not in get(served, f"/runs/{group}")
+    assert "LogsUrl" not in served.get(f"/runs/{group}")

@@ -8,7 +8,6 @@ from slimjobs.core.orchestrators.kubernetes.namespace_pods import MAX_STALE_SECO
 from tests.core.orchestrators.kubernetes.support.clients import api
 from tests.deploy.support.pods import pod
 from tests.support.api_server import FORBIDDEN, SILENCE, CannedResponse, stateful_set
-from tests.support.nodes import connect
 from tests.support.ports import free_ports
 from tests.support.processes import until
 
@@ -65,10 +64,9 @@ def test_leaderless_pod_is_ready_only_to_get_later_pods(policy, running, is_read
         "SlimFaas__HttpPort": str(http_port),
         "SlimData__Port": str(peer_port),
     }
-    with pod("slimjobs-1", tmp_path / "data", api.service_account, api.environment, **settings):
+    with pod("slimjobs-1", tmp_path / "data", api.service_account, api.environment, **settings) as node:
         until(lambda: any("/pods" in each.path and "watch" in each.query for each in api.requests), "pods are watched")
-        client = connect(f"http://127.0.0.1:{http_port}")
         if is_ready:
-            assert client.request("GET", "/ready").status == 200
+            node.until(lambda: node.is_ready, "it is ready without a leader")
         with pytest.raises(RequestRefused, match=r"the cluster is not formed yet.* \(HTTP 503\)"):
-            client.request(*(("POST", "/job/echo") if is_ready else ("GET", "/ready")))
+            node.client.request(*(("POST", "/job/echo") if is_ready else ("GET", "/ready")))

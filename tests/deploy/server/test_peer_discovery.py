@@ -17,7 +17,6 @@ from tests.core.orchestrators.kubernetes.support.clients import PodApiServer, ap
 from tests.deploy.support.pods import pod
 from tests.support.api_server import FORBIDDEN, not_found, stateful_set
 from tests.support.nodes import STOP_SECONDS, Node
-from tests.support.processes import until
 
 __all__ = ["api"]
 
@@ -131,9 +130,9 @@ def test_single_pod_founds_its_cluster(api: PodApiServer, tmp_path: Path) -> Non
     api.respond_with(stateful_set(1))
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert names(node) == ["slimjobs-0"]
+        node.stop()
         (message,) = node.logged("using the pods of the StatefulSet as peers")
         assert (message["name"], message["peers"]) == ("slimjobs", ["slimjobs-0"])
-        assert node.stop() == 0
 
 
 @pytest.mark.slow
@@ -141,15 +140,15 @@ def test_single_node_logs_that_it_is_alone(api: PodApiServer, tmp_path: Path) ->
     api.respond_with(not_found())
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert names(node) == ["slimjobs-0"]
+        node.stop()
         assert len(node.logged("running as a single node")) == 1
-        assert node.stop() == 0
 
 
 @pytest.mark.slow
 def test_sigterm_during_lookup_starts_nothing(api: PodApiServer, tmp_path: Path) -> None:
     api.respond_with(FORBIDDEN)
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
-        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
+        node.expect_log("cannot read the StatefulSet; retrying")
         assert node.stop_within(STOP_SECONDS) == 0
     assert not (tmp_path / "data").exists()
 

@@ -8,19 +8,19 @@ import json
 import os
 import resource
 import subprocess
-import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from itertools import takewhile
 
 import pytest
 
-from tests.support.http_requests import request
-from tests.support.nodes import SLIMJOBS, Node, configuration
+from tests.support.builds import CURRENT
+from tests.support.clusters import cluster
+from tests.support.jobs import ENDLESS
 from tests.support.processes import descendants
 from tests.timing import HANG_SECONDS
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.real_start]
 
 # Root has no limit on its processes. This user keeps only root's access to files.
 UNPRIVILEGED = (
@@ -35,7 +35,8 @@ UNPRIVILEGED = (
     ]
 )
 JOBS = {
-    "long": {"Command": ["sh", "-c", "echo started; exec sleep 600"], "BackoffLimit": 0},
+    # A `HeldJob` forks while it waits, which the limit on processes would refuse.
+    "long": {"Command": ["sh", "-c", 'echo started; exec "$@"', "sh", *ENDLESS], "BackoffLimit": 0},
     "short": {"Command": ["true"], "BackoffLimit": 0, "NumberParallelJob": 16},
 }
 
@@ -43,16 +44,11 @@ JOBS = {
 @pytest.fixture(params=["own runner", "shared runner"])
 def service(request, tmp_path):
     """A node, and all processes that were started for it. The first of them runs the jobs."""
-    settings = {"SlimFaas__JobsConfiguration": configuration(JOBS), "SlimData__SnapshotIntervalEntries": "20"}
-    with ExitStack() as stack:
-        commands, started = ["serve"], []
-        if request.param == "shared runner":
-            settings["SlimFaas__Runner"] = f"unix:{stack.enter_context(tempfile.TemporaryDirectory())}/socket"
-            commands.insert(0, "runner")
-        for command in commands:
-            own = settings | {"SlimData__Directory": str(tmp_path / command)}
-            started.append(stack.enter_context(Node(own, command, [*UNPRIVILEGED, *SLIMJOBS])).ready())
-        yield started[-1], started
+    settings, is_shared = {"SlimData__SnapshotIntervalEntries": "20"}, request.param == "shared runner"
+    build = CURRENT.under(*UNPRIVILEGED)
+    with cluster(tmp_path, JOBS, settings, names=["node"], build=build, shared_runner=is_shared) as nodes:
+        [node] = nodes
+        yield node, [nodes.runner, node] if is_shared else [node]
 
 
 @contextmanager
@@ -67,11 +63,11 @@ def limited(pids, name, value):
 
 
 def output(node, job, run):
-    return request(node.port, "GET", f"/job/{job}/{run}/logs").content
+    return node.request("GET", f"/job/{job}/{run}/logs").content
 
 
 def run_short(node):
-    return request(node.port, "POST", "/job/short?wait=120", {}).json()
+    return node.request("POST", "/job/short?wait=120", {}).json()
 
 
 def start_long(node):
@@ -114,4 +110,5 @@ def test_service_survives_refusals(service):
     node, started = service
     survive_without_tasks(node, started)
     survive_without_descriptors(node, started)
-    assert [each.stop() for each in reversed(started)] == [0] * len(started)
+    for each in reversed(started):
+        each.stop()

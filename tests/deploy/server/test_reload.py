@@ -9,12 +9,13 @@ from typing import Any
 
 import pytest
 
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import RELOAD_SECONDS, Node, configuration, node
 from tests.support.processes import until
 
 
 def job(cap: int) -> str:
-    return configuration({"long": {"Command": ["/bin/sleep", "1000"], "NumberParallelJob": cap}})
+    return configuration({"long": {"Command": ENDLESS, "NumberParallelJob": cap}})
 
 
 def replace(file: Path, text: str) -> None:
@@ -61,8 +62,7 @@ def test_invalid_change_keeps_the_configuration(tmp_path: Path) -> None:
         assert problem.startswith(f"The changed configuration in {file} is invalid, so the previous one stays active: ")
         assert "unknown key 'NumberParalelJob'; did you mean 'NumberParallelJob'?" in problem
         assert definition(running)["NumberParallelJob"] == 1
-        until(lambda: bool(running.logged("the changed configuration is invalid")), "it is in the messages")
-        assert running.logged("the changed configuration is invalid")[0]["file"] == str(file)
+        assert running.expect_log("the changed configuration is invalid")["file"] == str(file)
         running.trigger("long")
         replace(file, job(2))
         running.within(
@@ -89,13 +89,13 @@ def test_unchanged_file_writes_nothing(tmp_path: Path) -> None:
     file.write_text(job(1))
     given = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file)}
     with node(tmp_path / "data", **given) as first:
-        until(lambda: bool(first.logged("new configuration active")), "the configuration is logged")
-        assert first.stop() == 0
+        first.expect_log("new configuration active")
+        first.stop()
     with node(tmp_path / "data", **given) as second:
         second.ready()
         file.touch()
         time.sleep(1.2)  # longer than until the next check
-        assert second.stop() == 0
+        second.stop()
         assert not second.logged("new configuration active")
 
 
@@ -107,7 +107,7 @@ def test_absent_configuration_keeps_definitions(tmp_path: Path) -> None:
     for given, expected in ((job(1), ["default", "long"]), ("", ["default", "long"]), ("{}", ["default"])):
         with node(tmp_path / "data", SlimFaas__JobsConfiguration=given) as running:
             assert names(running) == expected
-            assert running.stop() == 0
+            running.stop()
 
 
 @pytest.mark.slow
@@ -117,6 +117,8 @@ def test_orphaned_schedule_is_reported(tmp_path):
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:
         running.client.request("POST", "/job-schedules/long", {"Schedule": "@yearly"})
         replace(file, job(1).replace('"long"', '"longer"'))
-        until(lambda: bool(running.logged("new problem")), "the problem is logged")
-        assert [each["problem"] for each in running.logged("new problem")] == status(running)["Problems"]
-        assert b"\nslimfaas_jobs_problems 1.0\n" in b"".join(running.client.stream("/metrics"))
+        running.expect_log("new problem")
+        problems = running.until(lambda: status(running)["Problems"], "the problem is listed")
+        running.until(lambda: "\nslimfaas_jobs_problems 1.0\n" in running.get("/metrics"), "the problem is counted")
+        running.stop()
+        assert [each["problem"] for each in running.logged("new problem")] == problems

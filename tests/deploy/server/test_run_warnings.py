@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.support.http_requests import request
 from tests.support.nodes import node, slimjobs
 
 pytestmark = pytest.mark.slow
@@ -24,14 +23,14 @@ def served(tmp_path_factory):
 
 
 def post(served, path, **body):
-    return request(served.port, "POST", path, body).json()
+    return served.request("POST", path, body).json()
 
 
 def test_masked_result_is_marked(served):
     ended = post(served, "/job/dump?wait=60", Args=["s3://shop-dumps"])
     assert (ended["Result"], ended["ResultMasked"]) == ("s3://***-dumps", True)
     assert served.client.get(ended["Id"]).result_masked
-    assert request(served.port, "GET", f"/runs/{ended['Id']}").json()["ResultMasked"]
+    assert served.request("GET", f"/runs/{ended['Id']}").json()["ResultMasked"]
     for job, result in (("dump", "42"), ("plain", "***")):
         ended = post(served, f"/job/{job}?wait=60", Args=[result])
         assert (ended["Result"], "ResultMasked" in ended) == (result, False)
@@ -46,8 +45,8 @@ def test_command_prints_the_warnings_beside_the_output(served):
 def test_only_administrators_see_the_warnings_of_attempts(served):
     run = post(served, "/job/dump?wait=60")["Id"]
     for path in (f"/job/dump/{run}", f"/runs/{run}"):
-        assert request(served.port, "GET", path).json()["Warnings"] == [EMPTY]
-        external = request(served.port, "GET", path, headers={"X-Forwarded-For": "192.0.2.1"})
+        assert served.request("GET", path).json()["Warnings"] == [EMPTY]
+        external = served.request("GET", path, headers={"X-Forwarded-For": "192.0.2.1"})
         assert (external.status, EMPTY.encode() in external.content) == (200, False)
 
 

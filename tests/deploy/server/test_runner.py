@@ -9,10 +9,7 @@ import inspect
 import re
 import signal
 import subprocess
-import sys
-import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -21,35 +18,52 @@ import pytest
 from slimjobs.deploy.cli.operations import serve_and_runner
 from slimjobs.deploy.server import runner as runner_module
 from tests.deploy.support.locks import WAITING_FOR_THE_LOCK
+from tests.support.builds import patched
+from tests.support.clusters import Cluster
+from tests.support.jobs import HeldJob
 from tests.support.nodes import (
     DEFAULT_SIGINT,
     STOP_SECONDS,
     TIMEOUT_SECONDS,
-    Definitions,
     Node,
     client,
+    configuration,
     node,
     slimjobs,
 )
-from tests.support.ports import free_port, free_ports
+from tests.support.ports import free_port
 from tests.support.processes import alive, descendants, until
 
 QUICK: Final = {"SlimFaas__BackoffSeconds": "0.01"}
 
 
 @pytest.fixture
-def address() -> Iterator[str]:
-    """The runner's address. The path of a Unix socket must be short, and pytest's folders are not."""
-    with tempfile.TemporaryDirectory() as folder:
-        yield f"unix:{folder}/runner.sock"
+def job(tmp_path: Path) -> HeldJob:
+    return HeldJob(tmp_path)
 
 
-@contextmanager
-def runner(directory: Path, address: str, **settings: str) -> Iterator[Node]:
-    """A runner in this directory. It ends with the block."""
-    own = {"SlimData__Directory": str(directory), "SlimFaas__Runner": address}
-    with Node(own | QUICK | settings, "runner") as started:
-        yield started.ready()
+@pytest.fixture
+def nodes(tmp_path: Path, job: HeldJob) -> Iterator[Cluster]:
+    """One node and its runner, neither of them started."""
+    jobs = {
+        "patient": {"Command": job.command("echo begun; hold; echo done"), "BackoffLimit": 2},
+        "echo": {"Command": ["/bin/echo", "hello"]},
+    }
+    with Cluster(
+        tmp_path, {"SlimFaas__JobsConfiguration": configuration(jobs)}, names=["node"], shared_runner=True
+    ) as launched:
+        launched.runner.settings |= QUICK
+        yield launched
+
+
+@pytest.fixture
+def runner(nodes: Cluster) -> Node:
+    return nodes.runner
+
+
+@pytest.fixture
+def address(runner: Node) -> str:
+    return runner.settings["SlimFaas__Runner"]
 
 
 def refused_runner(directory: Path, **settings: str) -> subprocess.CompletedProcess[str]:
@@ -57,130 +71,96 @@ def refused_runner(directory: Path, **settings: str) -> subprocess.CompletedProc
     return slimjobs("runner", "--directory", str(directory), **settings)
 
 
-def gated_job(directory: Path) -> Definitions:
-    """A job that writes a line for each attempt, and succeeds once the file `go` exists."""
-    script = f"echo attempt >> {directory}/attempts; while ! [ -e {directory}/go ]; do sleep 0.02; done"
-    return {"patient": {"Command": ["/bin/sh", "-c", script], "BackoffLimit": 2}}
-
-
-def attempts(directory: Path) -> int:
-    written = directory / "attempts"
-    return len(written.read_text().splitlines()) if written.exists() else 0
-
-
 # What it is for -------------------------------------------------------------------------------------------------------
 
 
-def test_job_outlives_its_node(tmp_path: Path, address: str) -> None:
-    jobs = gated_job(tmp_path)
-    with runner(tmp_path / "runner", address):
-        with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as first:
-            run_id = first.trigger("patient")
-            first.until_status("patient", run_id, "Running")
-            until(lambda: attempts(tmp_path) == 1, "it runs")
-            first.kill()
-        with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as second:
-            second.until_status("patient", run_id, "Running")
-            (tmp_path / "go").touch()
-            second.until_status("patient", run_id, "Succeeded")
-            assert second.row("patient", run_id)["Attempts"] == 1
-            assert attempts(tmp_path) == 1
+def test_job_outlives_its_node(nodes: Cluster, job: HeldJob) -> None:
+    [serving] = nodes.start().ready()
+    run_id = serving.trigger("patient")
+    serving.until_status("patient", run_id, "Running")
+    job.ready()
+    serving.kill()
+    serving.start().ready().until_status("patient", run_id, "Running")
+    job.release()
+    assert serving.until_status("patient", run_id, "Succeeded")["Attempts"] == 1
+    assert len(job.pids()) == 1
 
 
 @pytest.mark.slow
-def test_job_may_end_while_no_node_runs(tmp_path: Path, address: str) -> None:
-    jobs = gated_job(tmp_path)
-    with runner(tmp_path / "runner", address) as running:
-        with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as first:
-            run_id = first.trigger("patient")
-            first.until_status("patient", run_id, "Running")
-            first.kill()
-        (tmp_path / "go").touch()
-        until(lambda: len(descendants(running.pid)) == 1, "only the guard is left")
-        with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as second:
-            second.until_status("patient", run_id, "Succeeded")
-            assert second.row("patient", run_id)["Attempts"] == 1
+def test_job_may_end_while_no_node_runs(nodes: Cluster, runner: Node, job: HeldJob) -> None:
+    [serving] = nodes.start().ready()
+    run_id = serving.trigger("patient")
+    serving.until_status("patient", run_id, "Running")
+    job.ready()
+    serving.kill()
+    job.release()
+    runner.until(lambda: len(descendants(runner.pid)) == 1, "only the guard is left")
+    assert serving.start().ready().until_status("patient", run_id, "Succeeded")["Attempts"] == 1
 
 
 @pytest.mark.slow
-def test_killed_runners_jobs_are_retried(tmp_path: Path, address: str) -> None:
-    jobs = gated_job(tmp_path)
-    with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as serving:
-        with runner(tmp_path / "runner", address) as first:
-            run_id = serving.trigger("patient")
-            until(lambda: attempts(tmp_path) == 1, "it runs")
-            children = descendants(first.pid)
-            first.kill()
-            until(lambda: not any(map(alive, children)), "its children are gone")
-        with runner(tmp_path / "runner", address):
-            until(lambda: attempts(tmp_path) == 2, "it runs again")
-            (tmp_path / "go").touch()
-            serving.until_status("patient", run_id, "Succeeded")
-            row = serving.row("patient", run_id)
-            assert row["Attempts"] == 2
-            assert "NodeLost" in str(row["Events"])
+def test_killed_runners_jobs_are_retried(nodes: Cluster, runner: Node, job: HeldJob) -> None:
+    [serving] = nodes.start().ready()
+    run_id = serving.trigger("patient")
+    job.ready()
+    children = descendants(runner.pid)
+    runner.kill()
+    until(lambda: not any(map(alive, children)), "its children are gone")
+    runner.start()
+    job.ready(times=2)
+    job.release()
+    row = serving.until_status("patient", run_id, "Succeeded")
+    assert row["Attempts"] == 2
+    assert "NodeLost" in str(row["Events"])
 
 
 @pytest.mark.slow
-def test_run_waits_for_the_runner(tmp_path: Path, address: str) -> None:
-    (tmp_path / "go").touch()
-    with node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving:
-        run_id = serving.trigger("patient")
-        until(lambda: bool(serving.logged("cannot reach the runner")), "the error is logged")
-        assert attempts(tmp_path) == 0
-        with runner(tmp_path / "runner", address):
-            serving.until_status("patient", run_id, "Succeeded")
-            assert attempts(tmp_path) == 1
+def test_run_waits_for_the_runner(nodes: Cluster, runner: Node, job: HeldJob) -> None:
+    [serving] = nodes
+    job.release()
+    run_id = serving.start().ready().trigger("patient")
+    serving.expect_log("cannot reach the runner")
+    assert job.pids() == []
+    runner.start()
+    serving.until_status("patient", run_id, "Succeeded")
+    assert len(job.pids()) == 1
 
 
 @pytest.mark.slow
-def test_two_services_share_a_runner(tmp_path: Path, address: str) -> None:
-    jobs = gated_job(tmp_path)
-    with (
-        runner(tmp_path / "runner", address),
-        node(tmp_path / "one", jobs, SlimFaas__Runner=address) as one,
-        node(tmp_path / "other", jobs, SlimFaas__Runner=address) as other,
-    ):
+def test_two_services_share_a_runner(tmp_path: Path, nodes: Cluster, job: HeldJob) -> None:
+    [one] = nodes.start().ready()
+    with Node(one.settings | {"SlimData__Directory": tmp_path / "other", "SlimFaas__HttpPort": 0}) as other:
         runs = [(each, each.trigger("patient")) for each in (one, other)]
-        until(lambda: attempts(tmp_path) == 2, "both run")
-        (tmp_path / "go").touch()
+        job.ready(times=2)
+        job.release()
         for each, run_id in runs:
             each.until_status("patient", run_id, "Succeeded")
-        assert attempts(tmp_path) == 2
+        assert len(job.pids()) == 2
 
 
 @pytest.mark.slow
-def test_output_needs_the_runner(tmp_path: Path, address: str) -> None:
-    jobs = {"echo": {"Command": ["/bin/echo", "hello"]}}
-    with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as serving:
-        with runner(tmp_path / "runner", address):
-            run_id = serving.trigger("echo")
-            serving.until_status("echo", run_id, "Succeeded")
-            assert b"".join(serving.client.stream(f"/job/echo/{run_id}/logs")) == b"hello\n"
-        shown = slimjobs("logs", f"echo/{run_id}", "--url", serving.url)
-        assert shown.returncode == 1
-        assert "cannot be reached" in shown.stderr
+def test_output_needs_the_runner(nodes: Cluster, runner: Node) -> None:
+    [serving] = nodes.start().ready()
+    run_id = serving.trigger("echo")
+    serving.until_status("echo", run_id, "Succeeded")
+    assert b"".join(serving.client.stream(f"/job/echo/{run_id}/logs")) == b"hello\n"
+    runner.kill()
+    shown = slimjobs("logs", f"echo/{run_id}", "--url", serving.url)
+    assert shown.returncode == 1
+    assert "cannot be reached" in shown.stderr
 
 
 @pytest.mark.slow
-def test_run_logs_resumes_after_a_node_kill(tmp_path: Path, address: str) -> None:
-    [port] = free_ports(1)
-    script = f"echo begun; while ! [ -e {tmp_path}/go ]; do sleep 0.02; done; echo done"
-    jobs = {"patient": {"Command": ["/bin/sh", "-c", script]}}
-    settings = {"SlimFaas__Runner": address, "SlimFaas__HttpPort": str(port)}
-    with (
-        runner(tmp_path / "runner", address),
-        node(tmp_path / "data", jobs, **settings) as first,
-        client(first.url, "run", "patient", "--logs") as following,
-    ):
+def test_run_logs_resumes_after_a_node_kill(nodes: Cluster, job: HeldJob) -> None:
+    [serving] = nodes.start().ready()
+    with client(serving.url, "run", "patient", "--logs") as following:
         assert following.stdout is not None
         assert following.stdout.readline() == "begun\n"
-        first.kill()
-        with node(tmp_path / "data", jobs, **settings) as second:
-            second.ready()
-            (tmp_path / "go").touch()
-            assert following.communicate(timeout=TIMEOUT_SECONDS)[0] == "done\n"
-            assert following.returncode == 0
+        serving.kill()
+        serving.start().ready()
+        job.release()
+        assert following.communicate(timeout=TIMEOUT_SECONDS)[0] == "done\n"
+        assert following.returncode == 0
 
 
 # Starting and stopping ------------------------------------------------------------------------------------------------
@@ -188,66 +168,65 @@ def test_run_logs_resumes_after_a_node_kill(tmp_path: Path, address: str) -> Non
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_stopped_runner_ends_jobs_and_removes_socket(tmp_path: Path, address: str, number: signal.Signals) -> None:
-    with (
-        node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving,
-        runner(tmp_path / "runner", address, SlimFaas__GraceSeconds="3600") as running,
-    ):
-        serving.trigger("patient")
-        until(lambda: attempts(tmp_path) == 1, "it runs")
-        children = descendants(running.pid)
-        assert running.stop_within(STOP_SECONDS, number) == 0
-        assert not any(map(alive, children))
-        assert not Path(address.removeprefix("unix:")).exists()
-        assert running.logged("stopping")[0]["signal"] == number.name
+def test_stopped_runner_ends_jobs_and_removes_socket(
+    nodes: Cluster, runner: Node, address: str, job: HeldJob, number: signal.Signals
+) -> None:
+    runner.settings["SlimFaas__GraceSeconds"] = 3600
+    nodes.start().ready().trigger("patient")
+    job.ready()
+    children = descendants(runner.pid)
+    assert runner.stop_within(STOP_SECONDS, number) == 0
+    assert not any(map(alive, children))
+    assert not Path(address.removeprefix("unix:")).exists()
+    assert runner.logged("stopping")[0]["signal"] == number.name
 
 
-def test_runner_logs_its_address(tmp_path: Path, address: str) -> None:
-    with runner(tmp_path, address) as running:
-        (message,) = running.logged("ready")
-        assert (message["runner"], message["pid"], message["directory"]) == (address, running.pid, str(tmp_path))
-
-
-@pytest.mark.slow
-def test_runner_works_on_a_loopback_port(tmp_path: Path) -> None:
-    address = f"127.0.0.1:{free_port()}"
-    (tmp_path / "go").touch()
-    with (
-        runner(tmp_path / "runner", address),
-        node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving,
-    ):
-        serving.until_status("patient", serving.trigger("patient"), "Succeeded")
+@pytest.mark.real_start
+def test_runner_logs_its_address(runner: Node, address: str) -> None:
+    runner.start().ready().stop()
+    (message,) = runner.logged("ready")
+    assert (message["runner"], message["pid"], message["directory"]) == (address, runner.pid, str(runner.directory))
 
 
 @pytest.mark.slow
-def test_occupied_address_exits_3(tmp_path: Path, address: str) -> None:
-    with runner(tmp_path / "one", address):
-        result = refused_runner(tmp_path / "other", SlimFaas__Runner=address)
-        assert result.returncode == 3
-        message = f"slimjobs: SlimFaas__Runner: cannot listen on {address}: another runner already listens there\n"
-        assert result.stderr == message
-        assert not (tmp_path / "other").exists()
+def test_runner_works_on_a_loopback_port(nodes: Cluster, runner: Node, job: HeldJob) -> None:
+    [serving] = nodes
+    serving.settings["SlimFaas__Runner"] = runner.settings["SlimFaas__Runner"] = f"127.0.0.1:{free_port()}"
+    job.release()
+    nodes.start().ready()
+    serving.until_status("patient", serving.trigger("patient"), "Succeeded")
+
+
+@pytest.mark.slow
+def test_occupied_address_exits_3(tmp_path: Path, runner: Node, address: str) -> None:
+    runner.start().ready()
+    result = refused_runner(tmp_path / "other", SlimFaas__Runner=address)
+    assert result.returncode == 3
+    message = f"slimjobs: SlimFaas__Runner: cannot listen on {address}: another runner already listens there\n"
+    assert result.stderr == message
+    assert not (tmp_path / "other").exists()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("by", ["runner", "node"])
-def test_locked_directory_exits_3(tmp_path: Path, address: str, by: str) -> None:
-    with runner(tmp_path, address) if by == "runner" else node(tmp_path) as holder:
+def test_locked_directory_exits_3(runner: Node, address: str, by: str) -> None:
+    directory = runner.directory
+    with runner if by == "runner" else node(directory) as holder:
         holder.ready()
-        result = refused_runner(tmp_path, SlimFaas__Runner=f"{address}.another")
+        result = refused_runner(directory, SlimFaas__Runner=f"{address}.another")
         assert result.returncode == 3
-        message = f"slimjobs: the directory {tmp_path} is held by process {holder.pid} (or a process started by it)\n"
+        message = f"slimjobs: the directory {directory} is held by process {holder.pid} (or a process started by it)\n"
         assert result.stderr == message
 
 
 @pytest.mark.slow
-def test_runner_stops_while_waiting_for_the_lock(tmp_path: Path, address: str) -> None:
-    with runner(tmp_path, address):
-        settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__Runner": f"{address}.another"}
-        waiting = Node(settings, "runner", WAITING_FOR_THE_LOCK)
+def test_runner_stops_while_waiting_for_the_lock(runner: Node, address: str) -> None:
+    runner.start().ready()
+    settings = {"SlimData__Directory": runner.directory, "SlimFaas__Runner": f"{address}.another"}
+    with Node(settings, "runner", build=WAITING_FOR_THE_LOCK) as waiting:
         until(Path(f"{address}.another".removeprefix("unix:")).exists, "it listens, and then takes its directory")
         waiting.signal(signal.SIGINT)
-        until(lambda: bool(waiting.logged("stopping")), "it stops")
+        waiting.expect_log("stopping")
         waiting.signal(signal.SIGINT)
         assert waiting.exit_code() in (0, 130, -signal.SIGINT), "the second may come at any moment of its end"
         assert [message["event"] for message in waiting.messages] == ["stopping"]
@@ -260,19 +239,15 @@ def run_and_interrupt(*arguments, run=trio.run):
     run(*arguments)
     signal.raise_signal(signal.SIGINT)
 trio.run = run_and_interrupt
-from slimjobs.deploy.entry import main
-main()
 """
 
 
 @pytest.mark.slow
-def test_second_ctrl_c_after_the_event_loop_ends_it_at_once(tmp_path, address):
-    settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__Runner": address}
-    with Node(settings, "runner", (sys.executable, "-c", INTERRUPTED_AT_THE_END)) as stopped:
-        until(lambda: bool(stopped.logged("ready")), "it is ready")
-        stopped.signal(signal.SIGINT)
-        assert stopped.exit_code() == -signal.SIGINT
-        assert [message["event"] for message in stopped.messages] == ["ready", "stopping"]
+def test_second_ctrl_c_after_the_event_loop_ends_it_at_once(runner):
+    runner.start(patched(INTERRUPTED_AT_THE_END)).ready()
+    runner.signal(signal.SIGINT)
+    assert runner.exit_code() == -signal.SIGINT
+    assert [message["event"] for message in runner.messages] == ["ready", "stopping"]
 
 
 @pytest.mark.slow

@@ -9,7 +9,6 @@ from types import SimpleNamespace
 import pytest
 
 from tests.core.node.notifications.support.receiver import receiver
-from tests.support.http_requests import request
 from tests.support.nodes import node, slimjobs
 from tests.support.processes import until
 
@@ -45,10 +44,10 @@ def files_in(folder):
 def every_response(served, run, schedule):
     """The responses of all routes that read, by their paths in the OpenAPI document."""
     responses = {}
-    for path, methods in request(served.port, "GET", "/openapi.json").json()["paths"].items():
+    for path, methods in served.request("GET", "/openapi.json").json()["paths"].items():
         if "get" in methods:
             target = path.replace("{id}", schedule if "schedules" in path else run)
-            response = request(served.port, "GET", re.sub(r"\{\w+\}", "leaky", target))
+            response = served.request("GET", re.sub(r"\{\w+\}", "leaky", target))
             responses[path] = response.headers.as_bytes() + response.content
     return responses
 
@@ -75,17 +74,19 @@ def world(tmp_path_factory):
         settings = {"SlimFaas__JobsConfiguration": json.dumps(configuration), "SlimFaas__LogLevel": "debug"}
         backups = {"SlimData__BackupDirectory": str(root / "backups"), "SlimData__BackupIntervalSeconds": "0.1"}
         with node(root / "data", **settings, **backups) as first:
-            schedule = request(first.port, "POST", "/job-schedules/leaky", {"Schedule": "@yearly"}).json()["Id"]
-            waited = [request(first.port, "POST", "/job/leaky?wait=60", {"Args": [code]}) for code in "01"]
+            schedule = first.request("POST", "/job-schedules/leaky", {"Schedule": "@yearly"}).json()["Id"]
+            waited = [first.request("POST", "/job/leaky?wait=60", {"Args": [code]}) for code in "01"]
             runs = [each.json()["Id"] for each in waited]
             until(lambda: len(ops.requests) >= 2, "both are notified")
             until(lambda: len(list(first.client.events(types="OutputKept"))) == 2, "both outputs are kept")
             until(lambda: any((root / "backups").glob("[!.]*.json")), "the schedules are backed up")
             seen = every_response(first, runs[1], schedule)
-            seen["dry run"] = request(first.port, "POST", "/dry-run/leaky", {}).content
+            seen["dry run"] = first.request("POST", "/dry-run/leaky", {}).content
             printed("audit", "keygen", root / "key")
             printed("archive", root / "archive", "--key", root / "key", "--keep-values", "--url", first.url)
             printed("cluster", "backup", root / "backups" / "full", "--url", first.url)
+            first.request("GET", "/job/leaky/last-request")
+            first.expect_log("", path="last-request")  # all earlier messages have then arrived
             first.kill()
         seen |= {name: files_in(root / name) for name in ("data", "data/runner", "backups", "archive")}
         seen["triggers"] = b"".join(each.content for each in waited)
@@ -120,7 +121,7 @@ def test_no_request_adds_a_reference(world):
         "/job-schedules/leaky": {"Schedule": "@daily", **body},
     }
     for path, sent in bodies.items():
-        response = request(world.served.port, "POST", path, sent)
+        response = world.served.request("POST", path, sent)
         assert (response.status, "only a job's definition" in response.text) == (400, True)
 
 
@@ -130,16 +131,16 @@ def test_results_and_output_survive_a_restore(world):
 
 
 def test_result_outlives_its_run_and_is_no_output(world):
-    def trigger():
+    def wait_with_the_same_key():
         body, key = {"Args": ["é" * 3000]}, {"Idempotency-Key": "once"}
-        return request(world.served.port, "POST", "/job/brief?wait=60", body, headers=key).json()
+        return world.served.request("POST", "/job/brief?wait=60", body, headers=key).json()
 
-    ended = trigger()
+    ended = wait_with_the_same_key()
     assert (ended["Result"], ended["ResultTruncated"]) == ("é" * 2048, True)
-    until(lambda: request(world.served.port, "GET", f"/job/brief/{ended['Id']}").status == 404, "it has expired")
-    assert trigger() == ended
+    until(lambda: world.served.request("GET", f"/job/brief/{ended['Id']}").status == 404, "it has expired")
+    assert wait_with_the_same_key() == ended
     assert world.served.client.wait(ended["Id"]).result_truncated
-    assert request(world.served.port, "GET", f"/runs/{ended['Id']}/logs").status == 404
+    assert world.served.request("GET", f"/runs/{ended['Id']}/logs").status == 404
 
 
 def test_commands_print_the_result_as_text(world):

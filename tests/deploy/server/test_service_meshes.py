@@ -1,30 +1,31 @@
 """A node in a pod behind mock sidecars. The pod's address is 127.0.1.1, and its network counts as internal."""
 
-import http.client
 import json
 import socket
 import stat
 import threading
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from types import SimpleNamespace
 
 import pytest
 
 from slimjobs.deploy.local_token import local_token_headers, write_local_token
 from tests.deploy.support.pods import pod
+from tests.support.http_requests import request
 from tests.support.nodes import configuration, slimjobs
-from tests.support.processes import until
+from tests.support.ports import free_port
 from tests.timing import HANG_SECONDS
 
 POD, OTHER_POD, EXTERNAL = "127.0.1.1", "127.0.1.2", "127.0.9.9"
 SIDECARS = {"linkerd": POD, "istio": "127.0.0.6"}
 """The address from which each mesh's sidecar connects to the application."""
+WARNING = "requests from this pod's own address"
 
 
 def start_pod(directory):
     settings = {
         "KUBERNETES_SERVICE_HOST": "127.0.0.1",
-        "SlimData__Peers": "jobs=127.0.0.1:3262",
+        "SlimData__Peers": f"jobs=127.0.0.1:{free_port()}",
         "SlimFaas__HttpHost": POD,
         "SlimFaas__TrustedNetworks": "127.0.1.0/24,127.0.0.6/32",
         "SlimFaas__TrustedProxies": "127.0.1.0/24,127.0.0.6/32",
@@ -39,6 +40,8 @@ def start_pod(directory):
 def node(tmp_path_factory):
     with start_pod(tmp_path_factory.mktemp("mesh")) as started:
         yield started.ready()
+        started.stop()
+        assert len(started.logged(WARNING)) <= 1, "it warns only once, however many tests have used a sidecar"
 
 
 @contextmanager
@@ -67,11 +70,7 @@ def sidecar(source, port):
 
 
 def status(port, source, method, path, headers=()):
-    with closing(http.client.HTTPConnection(POD, port, timeout=HANG_SECONDS, source_address=(source, 0))) as connection:
-        connection.request(method, path, headers=dict(headers))
-        response = connection.getresponse()
-        response.read()
-        return response.status
+    return request(port, method, path, headers=dict(headers), host=POD, source=source).status
 
 
 @pytest.mark.slow_after(1)
@@ -85,7 +84,7 @@ def test_external_caller_behind_sidecar_stays_external(node, mesh, headers):
     for method, path, expected in (("POST", "/job/closed", 403), ("GET", "/cluster", 403), ("POST", "/job/open", 202)):
         with sidecar(SIDECARS[mesh], node.port) as port:
             assert status(port, EXTERNAL, method, path, headers) == expected
-    until(lambda: len(node.logged("requests from this pod's own address")) == 1, "the node has warned once")
+    node.expect_log(WARNING)
 
 
 def test_direct_callers_are_trusted_by_address(node):
@@ -112,6 +111,7 @@ def test_local_token_is_sent_only_inside_the_pod(peer, is_sent, tmp_path, monkey
 
 
 @pytest.mark.slow
+@pytest.mark.real_start
 def test_local_token_is_private_and_rotates(tmp_path):
     tokens = []
     for _ in range(2):

@@ -14,15 +14,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.http_requests import request
+from tests.support.jobs import ENDLESS, HeldJob
 from tests.support.nodes import STOP_SECONDS, Definitions, node
 from tests.support.processes import alive, assert_orphans_end, descendants, until
 from tests.timing import HANG_SECONDS
 
-LONG: Definitions = {"long": {"Command": ["/bin/sleep", "1000"], "NumberParallelJob": 2}}
-STUBBORN: Definitions = {
-    "stubborn": {"Command": ["/bin/sh", "-c", "trap '' TERM INT; echo here; while :; do sleep 1; done"]}
-}
+LONG: Definitions = {"long": {"Command": ENDLESS, "NumberParallelJob": 2}}
+
+
+def stubborn(job: HeldJob) -> Definitions:
+    return {"stubborn": {"Command": job.command("trap '' TERM INT; echo here; hold")}}
 
 
 @pytest.mark.slow_after(1)
@@ -41,7 +42,7 @@ def test_signal_stops_node_and_jobs(tmp_path: Path, number: signal.Signals) -> N
 
 @pytest.mark.slow
 def test_stubborn_jobs_and_clients_do_not_block_exit(tmp_path: Path) -> None:
-    with node(tmp_path, STUBBORN, SlimFaas__GraceSeconds="1") as running:
+    with node(tmp_path / "data", stubborn(HeldJob(tmp_path)), SlimFaas__GraceSeconds="1") as running:
         run_id = running.trigger("stubborn")
         output = running.client.stream(f"/job/stubborn/{run_id}/logs?follow=true")
         running.until_status("stubborn", run_id, "Running")
@@ -119,17 +120,17 @@ def trigger_until(port: int, stop: threading.Event) -> list[str]:
 
 @pytest.mark.slow
 def test_second_signal_exits_immediately(tmp_path: Path) -> None:
-    with node(tmp_path, STUBBORN, SlimFaas__GraceSeconds="3600") as running:
+    job = HeldJob(tmp_path)
+    with node(tmp_path / "data", stubborn(job), SlimFaas__GraceSeconds="3600") as running:
         run_id = running.trigger("stubborn")
         running.until_status("stubborn", run_id, "Running")
-        logs = f"/job/stubborn/{run_id}/logs"
-        until(lambda: request(running.port, "GET", logs).content == b"here\n", "the job ignores SIGTERM")
+        job.ready()
         children = descendants(running.pid)
         with socket.create_connection(("127.0.0.1", running.port)) as half_a_request:
             half_a_request.sendall(b"POST /job/stubborn HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
             until(lambda: has_request(running.port), "the request is there")
             running.signal(signal.SIGTERM)
-            until(lambda: bool(running.logged("stopping")), "it stops")
+            running.expect_log("stopping")
             assert running.stop_within(STOP_SECONDS) == 1
         assert running.messages[-1]["event"] == "slimjobs: stopped immediately by a second SIGTERM"
         assert_orphans_end(children)
@@ -137,9 +138,11 @@ def test_second_signal_exits_immediately(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_no_process_outlives_a_killed_node(tmp_path: Path) -> None:
-    with node(tmp_path, {**LONG, **STUBBORN}) as running:
-        for job in ("long", "stubborn"):
-            running.until_status(job, running.trigger(job), "Running")
+    job = HeldJob(tmp_path)
+    with node(tmp_path / "data", {**LONG, **stubborn(job)}) as running:
+        for name in ("long", "stubborn"):
+            running.until_status(name, running.trigger(name), "Running")
+        job.ready()
         children = descendants(running.pid)
         running.popen.kill()  # `kill` would wait until its descendants have closed stderr
         assert_orphans_end(children)

@@ -1,17 +1,17 @@
 """Nodes on volumes of 10 MiB: they serve any number of runs, refuse new work in time, and recover by themselves."""
 
 import shutil
-import subprocess
 import urllib.request
 from contextlib import contextmanager
 
 import pytest
 
 from slimjobs.client import RequestRefused
-from tests.deploy.cluster.support.machines import NAMES, cluster
 from tests.deploy.support.volumes import MIB, VOLUME_BYTES, Volumes, max_bytes, tmpfs
-from tests.support.builds import extract_release
-from tests.support.nodes import SLIMJOBS, Node, configuration, node
+from tests.support.builds import CURRENT, extract_release
+from tests.support.clusters import NAMES, Cluster
+from tests.support.jobs import ENDLESS, HeldJob
+from tests.support.nodes import configuration, node
 from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
@@ -24,17 +24,15 @@ both_kinds = pytest.mark.parametrize("volume", [tmpfs, max_bytes])
 
 @pytest.fixture(scope="module")
 def release(tmp_path_factory):
-    """The command of release 0.1.0."""
-    folder = tmp_path_factory.mktemp("release")
-    build = extract_release(folder / "tree")
-    return ["env", f"PYTHONPATH={build.environment({})['PYTHONPATH']}", *build.command(folder / "imports")]
+    """Release 0.1.0."""
+    return extract_release(tmp_path_factory.mktemp("release"))
 
 
-def definitions(tmp_path):
-    """A run of `gated` ends once the file `open` exists."""
+def definitions(gate=None):
+    """A run of `gated` ends once this `HeldJob` is released, and never without one."""
     return {
         "quick": {"Command": ["/bin/true"], "NumberParallelJob": 4},
-        "gated": {"Command": ["/bin/sh", "-c", f"until [ -e {tmp_path}/open ]; do sleep 0.05; done"]},
+        "gated": {"Command": gate.command() if gate else ENDLESS},
         "loud": {
             "Command": ["/bin/sh", "-c", "head -c 2000000 /dev/zero; sleep 0.3; echo last"],
             "NumberParallelJob": 15,
@@ -43,13 +41,19 @@ def definitions(tmp_path):
 
 
 @contextmanager
-def serving(tmp_path, volumes, program=SLIMJOBS, **settings):
-    given = {
-        "SlimData__Directory": str(tmp_path / "data"),
-        "SlimFaas__JobsConfiguration": configuration(definitions(tmp_path)),
-    }
-    with Node(given | volumes.settings | settings, program=(*volumes.prefix, *program)) as running:
+def serving(tmp_path, volumes, build=CURRENT, gate=None, **settings):
+    build = build.under(*volumes.prefix)
+    with node(tmp_path / "data", definitions(gate), build=build, **volumes.settings, **settings) as running:
         yield running.ready()
+
+
+@contextmanager
+def three_serving(tmp_path, volumes, build=CURRENT, gate=None):
+    """Only the nodes have this build and the small volumes, not their runner."""
+    settings = {"SlimFaas__JobsConfiguration": configuration(definitions(gate)), **volumes.settings}
+    with Cluster(tmp_path, settings, build=build.under(*volumes.prefix)) as nodes:
+        nodes.runner.build = CURRENT
+        yield nodes.start().ready()
 
 
 def try_trigger(running, job, body=LARGE):
@@ -89,14 +93,14 @@ def run_successively(running, count):
 def test_fresh_directory_takes_at_most_2_mib(tmp_path):
     with serving(tmp_path, Volumes()) as running:
         running.until_status("quick", running.trigger("quick"), "Succeeded")
-        assert running.stop() == 0
+        running.stop()
     assert Volumes().used_bytes(tmp_path / "data") <= 2 * MIB
 
 
 def test_fresh_directory_accepts_batches_of_4_mib(tmp_path):
     batch = [{"Name": "gated", **LARGE}] * 41
     settings = {"SlimFaas__MaxBatchBytes": "4Mi", "SlimFaas__MaxQueuedBytes": "64Mi"}
-    with node(tmp_path / "data", definitions(tmp_path), **settings) as running:
+    with node(tmp_path / "data", definitions(), **settings) as running:
         for _ in range(3):
             assert running.client.request("POST", "/jobs", batch).status == 202
         assert unfinished(status(running)) == 3 * len(batch)
@@ -112,22 +116,25 @@ def test_small_volume_serves_successive_runs(tmp_path, volume):
             limits = [line.split()[1] for line in page if line.startswith(b'slimfaas_jobs_limit{limit="disk"}')]
         assert list(map(float, limits)) == [VOLUME_BYTES]
         assert not disk_problems(status(running))
+        running.stop()
         assert not running.logged("could not write a snapshot")
 
 
 @both_kinds
 def test_full_queue_is_refused_until_it_drains(tmp_path, volume):
+    gate = HeldJob(tmp_path)
     with volume(tmp_path / "data") as volumes:
-        with serving(tmp_path, volumes) as running:
+        with serving(tmp_path, volumes, gate=gate) as running:
             accepted = fill(running, "gated")
             assert accepted >= 15
-            until(lambda: disk_problems(status(running)), "the full disk is listed")
-        with serving(tmp_path, volumes) as running:
+            running.until(lambda: disk_problems(status(running)), "the full disk is listed")
+        with serving(tmp_path, volumes, gate=gate) as running:
             assert unfinished(status(running)) == accepted
-            (tmp_path / "open").touch()
-            until(lambda: not unfinished(status(running)), "the queue drains")
+            gate.release()
+            running.until(lambda: not unfinished(status(running)), "the queue drains")
             run_successively(running, 5)
             assert not disk_problems(status(running))
+            running.stop()
             assert not running.logged("could not write a snapshot")
 
 
@@ -136,8 +143,8 @@ def test_output_of_runs_does_not_fill_the_volume(tmp_path, volume):
     with volume(tmp_path / "data") as volumes, serving(tmp_path, volumes) as running:
         with volumes.sampling(tmp_path / "data") as sizes:
             for _ in range(30):
-                until(lambda: try_trigger(running, "loud", {}), "a trigger is accepted")
-            until(lambda: not unfinished(status(running)), "all runs end")
+                running.until(lambda: try_trigger(running, "loud", {}), "a trigger is accepted")
+            running.until(lambda: not unfinished(status(running)), "all runs end")
             run_successively(running, 5)
         assert 4 * MIB < max(sizes) <= VOLUME_BYTES
 
@@ -148,9 +155,9 @@ def test_externally_filled_volume_is_reported(tmp_path):
         with pytest.raises(OSError, match="No space left"):
             ballast.write_bytes(bytes(VOLUME_BYTES))
         fill(running, "quick")
-        until(lambda: disk_problems(status(running)), "the full disk is listed")
+        running.until(lambda: disk_problems(status(running)), "the full disk is listed")
         ballast.unlink()
-        until(lambda: not disk_problems(status(running)), "the problem is gone")
+        running.until(lambda: not disk_problems(status(running)), "the problem is gone")
         run_successively(running, 3)
 
 
@@ -170,18 +177,17 @@ def test_full_release_directory_recovers(tmp_path, release):
         with serving(tmp_path, volumes, release) as old:
             waiting = old.trigger("gated")
             fill_until_stuck(old)
-            assert old.stop() == 0
+            old.stop()
         with serving(tmp_path, volumes, SlimData__HoldEventLevel="true") as running:
             run_successively(running, 25)
             last = running.trigger("gated")
-            assert running.stop() == 0
+            running.stop()
         assert not (volumes.path(tmp_path / "data") / "segment-000000000001.log").exists()
-        verify = [*volumes.prefix, *release, "log", "verify", "--directory", str(tmp_path / "data")]
-        verified = subprocess.run(verify, capture_output=True, text=True, check=False)
+        verified = release.under(*volumes.prefix).run("log", "verify", "--directory", tmp_path / "data")
         assert verified.returncode == 0, verified
         with serving(tmp_path, volumes, release) as old:
             assert {waiting, last} <= {row["Id"] for row in old.client.request("GET", "/job/gated").body}
-            assert old.stop() == 0
+            old.stop()
         shutil.copytree(volumes.path(tmp_path / "data"), tmp_path / "copy")
     # The release needs a larger volume to write, since it allocates 8 MiB at a time.
     with serving(tmp_path, Volumes(), release, SlimData__Directory=str(tmp_path / "copy")) as old:
@@ -192,65 +198,60 @@ def test_directory_above_a_new_limit_shrinks_below_it(tmp_path):
     with serving(tmp_path, Volumes()) as running:
         for _ in range(60):
             assert try_trigger(running, "quick")
-        until(lambda: not unfinished(status(running)), "all runs end")
-        assert running.stop() == 0
+        running.until(lambda: not unfinished(status(running)), "all runs end")
+        running.stop()
     with max_bytes() as volumes:
         assert volumes.used_bytes(tmp_path / "data") > VOLUME_BYTES
         with serving(tmp_path, volumes) as running:
-            until(lambda: volumes.used_bytes(tmp_path / "data") <= VOLUME_BYTES, "the directory shrinks")
-            until(lambda: try_trigger(running, "quick"), "a trigger is accepted")
+            running.until(lambda: volumes.used_bytes(tmp_path / "data") <= VOLUME_BYTES, "the directory shrinks")
+            running.until(lambda: try_trigger(running, "quick"), "a trigger is accepted")
 
 
 @both_kinds
 def test_small_volumes_compact_in_a_cluster(tmp_path, volume):
-    def trigger(job):
-        code, body, _ = nodes.leader().request("POST", f"/job/{job}", LARGE)
-        assert code in (202, DISK_FULL, 503), body
-        return code == 202
+    def is_accepted(job):
+        response = nodes.request("POST", f"/job/{job}", LARGE, via=nodes.leader())
+        assert response.status in (202, DISK_FULL), response
+        return response.status == 202
 
     def leader_status():
-        return nodes.leader().request("GET", "/jobs/status")[1]
+        return nodes.request("GET", "/jobs/status", via=nodes.leader()).body
 
-    with volume(*(tmp_path / name for name in NAMES)) as volumes:
-        program = (*volumes.prefix, *SLIMJOBS)
-        programs = dict.fromkeys(NAMES, program)
-        with cluster(tmp_path, definitions(tmp_path), programs=programs, **volumes.settings) as nodes:
-            nodes.until_ready()
-            for _ in range(60):
-                until(lambda: trigger("quick"), "a trigger is accepted")
-            nodes.until_caught_up()
-            lagging = nodes.followers()[0]
-            lagging.kill()
-            for _ in range(50):
-                until(lambda: trigger("quick"), "a trigger is accepted")
-            until(lambda: not unfinished(leader_status()), "all runs end")
-            until(lambda: not trigger("gated"), "the queue fills the disk")
+    gate = HeldJob(tmp_path)
+    with volume(*(tmp_path / name for name in NAMES)) as volumes, three_serving(tmp_path, volumes, gate=gate) as nodes:
+        for _ in range(60):
+            nodes.until(lambda: is_accepted("quick"), "a trigger is accepted")
+        nodes.settle()
+        _, lagging, _ = nodes.leader_first()
+        lagging.kill()
+        for _ in range(50):
+            nodes.until(lambda: is_accepted("quick"), "a trigger is accepted")
+        nodes.until(lambda: not unfinished(leader_status()), "all runs end")
+        nodes.until(lambda: not is_accepted("gated"), "the queue fills the disk")
 
-            lagging.start(program)
-            nodes.until_ready()
-            (tmp_path / "open").touch()
-            until(lambda: not unfinished(leader_status()), "the queue drains")
-            until(lambda: trigger("quick"), "a trigger is accepted")
-            nodes.until_caught_up()
-            until(lambda: not disk_problems(leader_status()), "no disk is listed as full")
-            for machine in nodes.machines:
-                assert volumes.used_bytes(machine.directory) <= VOLUME_BYTES
-                assert not machine.logged("the disk accepts no writes")
+        nodes.start(lagging).ready()
+        gate.release()
+        nodes.until(lambda: not unfinished(leader_status()), "the queue drains")
+        nodes.until(lambda: is_accepted("quick"), "a trigger is accepted")
+        nodes.settle()
+        nodes.until(lambda: not disk_problems(leader_status()), "no disk is listed as full")
+        for member in nodes:
+            assert volumes.used_bytes(member.directory) <= VOLUME_BYTES
+        nodes.stop()
+        for member in nodes:
+            assert not member.logged("the disk accepts no writes")
 
 
 def test_full_release_cluster_recovers_on_upgrade(tmp_path, release):
-    def trigger():
-        return nodes.leader().request("POST", "/job/quick", LARGE)[0]
+    def status_of_a_trigger():
+        return nodes.leader().request("POST", "/job/quick", LARGE).status
 
-    with tmpfs(*(tmp_path / name for name in NAMES)) as volumes:
-        programs = dict.fromkeys(NAMES, (*volumes.prefix, *release))
-        with cluster(tmp_path, definitions(tmp_path), programs=programs) as nodes:
-            nodes.until_ready()
-            until(lambda: trigger() == DISK_FULL, "the log is full", 120)
-            for machine in nodes.machines:
-                machine.stop()
-                machine.start((*volumes.prefix, *SLIMJOBS))
-                nodes.until_ready()
-            until(lambda: trigger() == 202, "a trigger is accepted", 120)
-            first_segments = [volumes.path(each.directory) / "segment-000000000001.log" for each in nodes.machines]
-            until(lambda: not any(path.exists() for path in first_segments), "every node has compacted")
+    with tmpfs(*(tmp_path / name for name in NAMES)) as volumes, three_serving(tmp_path, volumes, release) as nodes:
+        until(lambda: status_of_a_trigger() == DISK_FULL, "the log is full", 120)
+        for member in nodes:
+            member.stop()
+            member.start(CURRENT.under(*volumes.prefix))
+            nodes.ready()
+        nodes.until(lambda: status_of_a_trigger() == 202, "a trigger is accepted", 120)
+        first_segments = [volumes.path(each.directory) / "segment-000000000001.log" for each in nodes]
+        nodes.until(lambda: not any(path.exists() for path in first_segments), "every node has compacted")

@@ -11,7 +11,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -24,18 +23,16 @@ from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from tests.deploy.support.locks import WAITING_FOR_THE_LOCK
+from tests.support import stall
 from tests.support.api_server import write_kubeconfig
-from tests.support.nodes import SLIMJOBS, STOP_SECONDS, Node, node, slimjobs
-from tests.support.processes import descendants, environment, until
-from tests.timing import within
+from tests.support.builds import CURRENT
+from tests.support.nodes import STOP_SECONDS, Node, configuration, node, slimjobs
+from tests.support.ports import free_port
+from tests.support.processes import until
+
+pytestmark = pytest.mark.real_start
 
 ECHO = {"echo": {"Command": ["/bin/echo"]}}
-
-
-def assert_stops(process):
-    process.terminate()
-    within(STOP_SECONDS, {process.pid, *descendants(process.pid)}, lambda: process.poll() is not None, "it exits")
-    assert process.returncode == 0
 
 
 def serve(directory: Path, **settings: str) -> subprocess.CompletedProcess[str]:
@@ -82,22 +79,25 @@ def test_two_configuration_sources_are_an_error(tmp_path: Path) -> None:
 def test_unknown_setting_gets_a_suggestion(tmp_path: Path) -> None:
     with node(tmp_path / "data", SlimFaas__MaxQueuedJob="5") as started:
         warning = "slimjobs: SlimFaas__MaxQueuedJob: unknown setting, ignored; did you mean 'SlimFaas__MaxQueuedJobs'?"
-        assert started.ready().logged(warning)
+        started.ready().stop()
+        assert started.logged(warning)
 
 
 @pytest.mark.slow
 def test_dependencies_on_kubernetes_are_a_warning(tmp_path: Path) -> None:
-    write_kubeconfig(tmp_path / "kubeconfig", "http://127.0.0.1:1", user={})
+    write_kubeconfig(tmp_path / "kubeconfig", f"http://127.0.0.1:{free_port()}", user={})
     services = {name: {"Command": ["true"], "ReadyPort": 8081} for name in ("web", "db")}
     jobs = json.dumps({"Dependencies": services})
     given = {"SlimFaas__Orchestrator": "Kubernetes", "KUBECONFIG": str(tmp_path / "kubeconfig")}
     with node(tmp_path / "data", **given, SlimFaas__HttpHost="127.0.0.1", SlimFaas__JobsConfiguration=jobs) as started:
-        logged = started.ready().logged("the configuration may not do what is meant")
+        started.ready().stop()
+        logged = started.logged("the configuration may not do what is meant")
         assert [(each["level"], each["warning"].partition(": on Kubernetes")[0]) for each in logged] == [
             ("warning", f"{name}: its entry in Dependencies is ignored") for name in ("web", "db")
         ]
     with node(tmp_path / "more", SlimFaas__JobsConfiguration=jobs) as started:
-        assert not started.ready().logged("the configuration may not do what is meant")
+        started.ready().stop()
+        assert not started.logged("the configuration may not do what is meant")
 
 
 @pytest.mark.slow
@@ -167,7 +167,7 @@ def test_locked_directory_exits_3(tmp_path: Path) -> None:
 def test_node_stops_while_waiting_for_the_lock(tmp_path: Path, number: signal.Signals) -> None:
     with node(tmp_path) as holder:
         holder.ready()
-        with Node({"SlimData__Directory": str(tmp_path)}, program=WAITING_FOR_THE_LOCK) as waiting:
+        with Node({"SlimData__Directory": str(tmp_path)}, build=WAITING_FOR_THE_LOCK) as waiting:
             until(lambda: listening_port(waiting.pid) is not None, "it listens, and then takes its directory")
             waiting.signal(number)
             assert waiting.exit_code() == 0
@@ -193,7 +193,7 @@ def used_directory(directory: Path) -> Path:
     """A stopped node's directory with a run in its log. Returns the segment, all of which is durable."""
     with node(directory, ECHO) as started:
         started.until_status("echo", started.trigger("echo", "hello"), "Succeeded")
-        assert started.stop() == 0
+        started.stop()
     return next(iter(sorted(directory.glob("segment-*.log"))))
 
 
@@ -226,10 +226,10 @@ def test_torn_tail_is_truncated(tmp_path: Path) -> None:
     with node(tmp_path, ECHO) as started:
         (row,) = started.ready().client.request("GET", "/job/echo").body
         assert row["Status"] == "Succeeded"
+        started.stop()
         (message,) = started.logged("removed an incomplete write at the end of the log")
         assert message["file"] == segment.name
         assert message["dropped_bytes"] > 0
-        assert started.stop() == 0
 
 
 @pytest.mark.slow
@@ -246,27 +246,15 @@ def test_newer_directory_format_is_refused(tmp_path: Path) -> None:
 # Standard streams -----------------------------------------------------------------------------------------------------
 
 
-@contextlib.contextmanager
-def started_by_shell(directory: Path, redirection: str) -> Iterator[subprocess.Popen[bytes]]:
-    """A node whose standard streams a shell closes or redirects. `listening_port` finds its port."""
-    given = {
-        "SlimFaas__Orchestrator": "Process",
-        "SlimFaas__HttpPort": "0",
-        "SlimData__Directory": str(directory),
-        "SlimFaas__JobsConfiguration": json.dumps({"Configurations": {"echo": {"Command": ["/bin/echo"]}}}),
+def redirected(directory: Path, redirection: str, stdout: int = subprocess.DEVNULL) -> Node:
+    """A node whose standard streams a shell closes or redirects. Its port is fixed, since it may not log it."""
+    settings = {
+        "SlimFaas__HttpPort": free_port(),
+        "SlimFaas__LogFormat": None,
+        "SlimData__Directory": directory,
+        "SlimFaas__JobsConfiguration": configuration(ECHO),
     }
-    process = subprocess.Popen(
-        ["/bin/sh", "-c", f'exec "$@" {redirection}', "sh", *SLIMJOBS, "serve"],
-        env=environment(given),
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-    )
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.communicate()
+    return Node(settings, build=CURRENT.under("/bin/sh", "-c", f'exec "$@" {redirection}', "sh"), stdout=stdout)
 
 
 def listening_port(pid: int) -> int | None:
@@ -284,36 +272,33 @@ def listening_port(pid: int) -> int | None:
 @pytest.mark.slow
 @pytest.mark.parametrize("redirection", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-", "2>/dev/full"])
 def test_node_works_with_any_standard_streams(tmp_path: Path, redirection: str) -> None:
-    with started_by_shell(tmp_path / "data", redirection) as process:
-        until(lambda: process.poll() is not None or listening_port(process.pid) is not None, "it listens")
-        assert process.poll() is None
-        url = f"http://127.0.0.1:{listening_port(process.pid)}"
-        until(lambda: slimjobs("run", "echo", "--wait", "--url", url).returncode == 0, "it runs jobs")
+    with redirected(tmp_path / "data", redirection) as started:
+        started.until(lambda: started.is_ready, "it is ready")
+        assert slimjobs("run", "echo", "--wait", "--url", started.url).returncode == 0
         for number in (0, 1, 2):
-            assert os.readlink(f"/proc/{process.pid}/fd/{number}").startswith(("/dev/", "pipe:"))
-        assert_stops(process)
+            assert os.readlink(f"/proc/{started.pid}/fd/{number}").startswith(("/dev/", "pipe:"))
+        assert started.stop_within(STOP_SECONDS) == 0
 
 
 @pytest.mark.slow
 def test_node_survives_a_closed_stderr(tmp_path: Path) -> None:
-    with started_by_shell(tmp_path / "data", "") as process:
-        until(lambda: listening_port(process.pid) is not None, "it listens")
-        assert process.stderr is not None
-        process.stderr.close()
-        process.stderr = None
-        url = f"http://127.0.0.1:{listening_port(process.pid)}"
+    # The launcher reads its own pipe to the end, so stderr goes to another one.
+    with redirected(tmp_path / "data", "2>&1 >/dev/null", subprocess.PIPE) as started:
+        with started.popen.stdout:
+            started.until(lambda: listening_port(started.pid), "it listens")
+        started.until(lambda: started.is_ready, "it is ready")
         # Each of these logs a message, since refusals are logged at the level that is shown.
         for _ in range(3):
-            assert slimjobs("show", "echo/nothing", "--url", url).returncode == 1
-        assert slimjobs("run", "echo", "--wait", "--url", url).returncode == 0
-        assert_stops(process)
+            assert slimjobs("show", "echo/nothing", "--url", started.url).returncode == 1
+        assert slimjobs("run", "echo", "--wait", "--url", started.url).returncode == 0
+        assert started.stop_within(STOP_SECONDS) == 0
 
 
 @pytest.mark.slow
 def test_node_stops_before_it_is_ready(tmp_path: Path) -> None:
-    with node(tmp_path) as started:
+    with node(tmp_path) as started, stall.pause_after():
         until(lambda: (tmp_path / "lock").exists() or not started.is_running, "it has its directory")
-        assert started.stop() == 0
+        started.stop()
 
 
 def names(started: Node) -> list[str]:
@@ -328,7 +313,7 @@ def test_node_without_configuration_has_default_job(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_higher_event_level_asks_for_an_upgrade(tmp_path: Path) -> None:
     with node(tmp_path, ECHO) as running:
-        assert running.ready().stop() == 0
+        running.ready().stop()
     storage = Storage.open(DirectoryOnDisk(tmp_path), "0" * 32)
     raised = encode_record(Record(0, "membership", (LevelRaised(EVENT_LEVEL + 1),)))
     storage.append(None, [Entry(Index(storage.last_index + 1), storage.hard_state.term, EntryKind.RECORD, raised)])

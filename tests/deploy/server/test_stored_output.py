@@ -15,7 +15,9 @@ from slimjobs.client.watch import RunWatch
 from slimjobs.core.configuration.definitions import store_output_days
 from slimjobs.core.configuration.jobs import read_configuration
 from tests.client.support.relay import PASS, cut_after, refuse_with, relay
-from tests.support.builds import THIRD_CODE, extract_release
+from tests.support.builds import CURRENT, THIRD_CODE, extract_release
+from tests.support.clusters import Cluster
+from tests.support.jobs import HeldJob
 from tests.support.nodes import Node, configuration, node, slimjobs
 from tests.support.processes import until
 
@@ -39,15 +41,12 @@ def served(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def released(tmp_path_factory):
-    """Starts a command of release 0.3.0."""
-    build = extract_release(tmp_path_factory.mktemp("release"), release=THIRD_CODE)
-    path = {"PYTHONPATH": build.environment({})["PYTHONPATH"]}
-    return lambda settings, command: Node(settings | path, command, build.command(build.tree / "imports"))
+    return extract_release(tmp_path_factory.mktemp("release"), release=THIRD_CODE)
 
 
 def expired(client, job, *arguments):
     run = client.wait(client.trigger(job, arguments, overrides={"TtlSecondsAfterFinished": 1})).ref
-    until(lambda: run.id not in [each.id for each in client.current_runs(job)], "the run has expired")
+    until(lambda: run.id not in [each.id for each in client.current_runs(job)], "the run has expired", pause=0.05)
     return run
 
 
@@ -57,12 +56,15 @@ def get(client, path, headers=None):
 
 
 @contextmanager
-def with_shared_runner(tmp_path, start):
-    address = {"SlimFaas__Runner": f"unix:{tmp_path}/socket"}
-    with start({"SlimData__Directory": str(tmp_path / "runner"), **address, **LIMITED}, "runner") as runner:
-        runner.ready()
-        with node(tmp_path / "data", JOBS, **address) as served:
-            yield served, runner
+def with_shared_runner(tmp_path, build=CURRENT, **settings):
+    """Yields a node and its runner. Only the runner has this build, these settings and the limit on output."""
+    with Cluster(
+        tmp_path, {"SlimFaas__JobsConfiguration": configuration(JOBS)}, names=["data"], shared_runner=True
+    ) as nodes:
+        nodes.runner.build = build
+        nodes.runner.settings |= LIMITED | settings
+        [served] = nodes.start().ready()
+        yield served, nodes.runner
 
 
 @pytest.mark.parametrize(
@@ -122,8 +124,9 @@ def test_commands_show_times_report_gaps_and_delete(served):
 @pytest.mark.parametrize("timestamps", [False, True])
 def test_follower_that_has_passed_the_limit_resumes_without_gap_or_repeat(served, tmp_path, timestamps):
     """The job prints each batch only when the follower has the one before, so the follower misses nothing."""
-    wait = f"until [ -e {tmp_path}/$n ]; do sleep 0.01; done"
-    run = served.client.trigger("script", [f"for n in $(seq 1000 1000 10000); do seq $((n - 999)) $n; {wait}; done"])
+    job = HeldJob(tmp_path)
+    script = job.script("for n in $(seq 1000 1000 10000); do seq $((n - 999)) $n; hold $n; done")
+    run = served.client.trigger("script", [script])
     until(lambda: served.client.get(run).attempts, "it has started")
     cut = cut_after(b'"Position":"%d"}\n' % WHOLE.index("8001\n"))
     seems_complete = refuse_with(
@@ -133,7 +136,7 @@ def test_follower_that_has_passed_the_limit_resumes_without_gap_or_repeat(served
     with relay(served, PASS, cut, seems_complete) as proxy:
         for block in Client(proxy.url).follow_logs(run, on_gap=lambda *gap: gaps.append(gap), timestamps=timestamps):
             text += block.decode()
-            (tmp_path / str(text.count("\n"))).touch()
+            job.release(text.count("\n"))
     assert (re.subn(r"(?m)^\S+Z ", "", text), gaps) == ((WHOLE, 10000 * timestamps), [])
 
 
@@ -167,7 +170,7 @@ def test_deleting_the_output_of_a_group_covers_all_tries_of_its_items(tmp_path):
 
 @pytest.mark.slow
 def test_kept_end_stands_in_while_the_runner_is_away(tmp_path):
-    with with_shared_runner(tmp_path, Node) as (served, runner):
+    with with_shared_runner(tmp_path) as (served, runner):
         run = expired(served.client, "script", "seq 10000; false")
         runner.kill()
         text, headers = get(served.client, f"/runs/{run.id}/logs?timestamps=true")
@@ -175,41 +178,39 @@ def test_kept_end_stands_in_while_the_runner_is_away(tmp_path):
         assert (text, shown) == (WHOLE[-4096:], ["kept", "false", "unreachable"])
         with pytest.raises(RequestRefused, match="cannot be deleted now"):
             served.client.delete_logs(run)
-    with with_shared_runner(tmp_path, Node) as (served, _):
+    with with_shared_runner(tmp_path) as (served, _):
         assert served.client.logs(run) == CUT
 
 
 @pytest.mark.slow
 def test_administrator_reads_and_deletes_output_that_outlasts_the_history(tmp_path):
-    with with_shared_runner(tmp_path, Node) as (served, _):
+    with with_shared_runner(tmp_path) as (served, _):
         run, other = (expired(served.client, "count", count).id for count in "23")
     shutil.rmtree(tmp_path / "data")
-    with with_shared_runner(tmp_path, Node) as (served, runner):
+    with with_shared_runner(tmp_path) as (served, runner):
         client, logs = served.client, partial(slimjobs, "logs", SLIMJOBS_URL=served.url)
         assert client.logs(run) == logs(run).stdout == "1\n2\n"
         with pytest.raises(NotFound):
             get(client, f"/runs/{run}/logs", EXTERNAL)
         assert [logs(*each).returncode for each in (("--delete", run), (run,), ("--delete", run))] == [0, 1, 1]
-        assert [(each["path"], each["role"]) for each in served.logged("deleted")] == [(f"/runs/{run}/logs", "admin")]
         assert client.logs(other) == "1\n2\n3\n"
         runner.kill()
         with pytest.raises(RequestRefused) as refused:
             client.delete_logs(other)
         assert refused.value.status == 503
+        served.stop()
+        assert [(each["path"], each["role"]) for each in served.logged("deleted")] == [(f"/runs/{run}/logs", "admin")]
 
 
 @pytest.mark.slow
 def test_damaged_and_dropped_output_of_a_shared_runner_are_notices(tmp_path):
-    def start(settings, command):
-        return Node(settings | {"SlimFaas__MaxStoredOutputBytes": "1"}, command)
-
     def listed(headers=None):
         entries = served.client.request("GET", "/attention", headers=headers).body
         return {(each["Kind"], each["Severity"], each["Job"]) for each in entries}
 
     (tmp_path / "runner").mkdir()
     (tmp_path / "runner" / "stored-output.db").write_text(WHOLE)
-    with with_shared_runner(tmp_path, start) as (served, _):
+    with with_shared_runner(tmp_path, SlimFaas__MaxStoredOutputBytes="1") as (served, _):
         expired(served.client, "count", "1")
         until(lambda: listed() == {("OutputDamaged", "Notice", None), ("OutputDropped", "Notice", "count")}, "listed")
         assert not listed(EXTERNAL)
@@ -244,7 +245,7 @@ def test_released_runner_serves_output_with_positions(tmp_path, released):
 @pytest.mark.slow
 def test_upgrade_reads_old_files_and_stores_nothing_that_a_job_did_not_want_kept(tmp_path, released):
     settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__JobsConfiguration": configuration(JOBS), **LIMITED}
-    with released(settings, "serve") as old:
+    with Node(settings, build=released) as old:
         run = old.client.wait(old.client.trigger("count", ["10000"], overrides={"TtlSecondsAfterFinished": 3600}))
         with relay(old, PASS, cut_after(b"\n77\n")) as proxy:
             assert b"".join(Client(proxy.url).follow_logs(run)).decode() == CUT

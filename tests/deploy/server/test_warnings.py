@@ -5,7 +5,6 @@ import json
 import pytest
 
 from tests.support.nodes import Node, configuration, node, slimjobs
-from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -21,14 +20,11 @@ def test_start_reload_and_responses_name_what_is_not_honoured(tmp_path):
         def post(path, body):
             return running.client.request("POST", path, body).body
 
-        def logged():
-            return [each["warning"] for each in running.logged(EVENT)]
-
-        running.ready()
-        assert [each.split(" is ")[0] for each in logged()] == ["both: Image", "image: Command", "image: Image"]
+        at_start = [running.expect_log(EVENT, times=times)["warning"] for times in (1, 2, 3)]
+        assert [each.split(" is ")[0] for each in at_start] == ["both: Image", "image: Command", "image: Image"]
         for route in ("job", "dry-run"):
             assert post(f"/{route}/both", {})["Warnings"] == [IGNORED]
-            assert post(f"/{route}/image", {})["Warnings"] == logged()[1:]
+            assert post(f"/{route}/image", {})["Warnings"] == at_start[1:]
             assert "Warnings" not in post(f"/{route}/plain", {"Args": ["1"]})
         batch = post("/jobs", [{"Name": name} for name in ("plain", "both", "plain", "both")])
         assert [each.get("Warnings") for each in batch] == [[IGNORED], None, None, None]
@@ -38,7 +34,10 @@ def test_start_reload_and_responses_name_what_is_not_honoured(tmp_path):
         assert (added.returncode, "*/45 means only day of month 1" in added.stderr) == (0, True)
         assert IGNORED in added.stderr
         file.write_text(configuration({"later": {"Command": ["true"], "StopSidecars": True}}))
-        until(lambda: logged()[-1].startswith("later: StopSidecars"), "the reload is checked")
+        later = running.expect_log(EVENT, warning="later: StopSidecars")["warning"]
+        assert later.startswith("later: StopSidecars")
+        running.stop()
+        assert [each["warning"] for each in running.logged(EVENT)] == [*at_start, later]
 
 
 def test_earlier_variables_are_read_unless_the_default_directory_has_a_log(tmp_path, monkeypatch):
@@ -48,6 +47,7 @@ def test_earlier_variables_are_read_unless_the_default_directory_has_a_log(tmp_p
     def serve(settings):
         with Node({"SlimData__Directory": "", **settings}) as running:
             status = running.ready().client.request("GET", "/jobs/status").body
+            running.stop()
             [ready] = running.logged("ready")
             return ready["directory"], len(status["Definitions"]), json.dumps(running.messages)
 

@@ -46,7 +46,7 @@ class ReleasedClient:
         query = urlencode({name: value for name, value in parameters.items() if location[name] == "query"})
         headers = {name: value for name, value in parameters.items() if location[name] == "header"}
         target = template.format_map(parameters) + (f"?{query}" if query else "")
-        response = self.node.request(method, target, body, headers)
+        response = self.node.request(method, target, body, headers=headers)
 
         documented = resolve(self._document, operation["responses"][str(response.status)])
         for name, header in documented.get("headers", {}).items():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.compatibility.public_surface import SLIMJOBS, json_lines
+from tests.compatibility.public_surface import json_lines, open_archive, run_json
 from tests.compatibility.releases import (
     FIFTH_RELEASE,
     FIRST_RELEASE,
@@ -28,16 +28,16 @@ def runs_of(node):
 def test_backup_is_restored_without_a_needless_rise_of_the_level(release, level, tmp_path):
     archive, file = Archive(release, "stopped.tar.gz"), tmp_path / "all.backup"
     root, [name] = archive.unpack(tmp_path / "data"), archive.nodes
-    with SLIMJOBS.open_archive(archive, root, **HOLD) as nodes:
-        before = runs_of(nodes[name])
-        assert nodes[name].get("/cluster")["EventLevel"] == level
-        SLIMJOBS.json("cluster", "backup", file, "--url", nodes[name].url)
+    with open_archive(archive, root, **HOLD) as cluster:
+        before = runs_of(cluster[name])
+        assert cluster[name].get("/cluster")["EventLevel"] == level
+        run_json("cluster", "backup", file, "--url", cluster[name].url)
     (root / name).rename(tmp_path / "lost")
 
-    result = SLIMJOBS.json("cluster", "recover", "--from", file, "--directory", root / name, "--name", name)
-    with SLIMJOBS.open_archive(archive, root, **HOLD) as nodes:
-        cluster, after = nodes[name].get("/cluster"), runs_of(nodes[name])
-    assert (cluster["ClusterId"], cluster["EventLevel"]) == (
+    result = run_json("cluster", "recover", "--from", file, "--directory", root / name, "--name", name)
+    with open_archive(archive, root, **HOLD) as cluster:
+        view, after = cluster[name].get("/cluster"), runs_of(cluster[name])
+    assert (view["ClusterId"], view["EventLevel"]) == (
         result["cluster"],
         max(level, 2) if result["paused"] else level,
     )

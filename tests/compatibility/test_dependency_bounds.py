@@ -13,9 +13,23 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
-from tests.compatibility.public_surface import Installation, forbidding_server, json_lines, wait_for
+from tests.compatibility.public_surface import (
+    assert_responses,
+    forbidding_server,
+    installed_in,
+    json_lines,
+    metrics,
+    open_archive,
+    run_command,
+    run_json,
+    run_to_success,
+    single_node,
+    until_healthy,
+)
 from tests.compatibility.releases import ARCHIVES, differences
 from tests.support.api_server import write_kubeconfig
+
+pytestmark = pytest.mark.real_start
 
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
@@ -59,7 +73,7 @@ def lowest_environment(tmp_path_factory):
 
 @pytest.fixture
 def lowest(lowest_environment):
-    return Installation(lowest_environment / "bin")
+    return installed_in(lowest_environment)
 
 
 def test_every_imported_module_is_declared():
@@ -97,15 +111,15 @@ def test_lower_bounds_can_be_installed_together(lowest_environment):
 def test_lowest_versions_run_jobs_metrics_and_commands(lowest, tmp_path):
     jobs = json.dumps({"Configurations": {"greet": {"Command": ["echo"]}}})
     # An empty PYTHONTZPATH hides the system's time zones, so that those of tzdata are used.
-    with lowest.serve(tmp_path / "node", SlimFaas__JobsConfiguration=jobs, PYTHONTZPATH="") as node:
-        run_id = node.wait_until_ready().run_to_success("greet", {"Args": ["over HTTP"]})
-        labels = [sample.labels for sample in node.metrics()["slimfaas_jobs_http_requests_total"].samples]
+    with single_node(tmp_path / "node", build=lowest, SlimFaas__JobsConfiguration=jobs, PYTHONTZPATH="") as node:
+        run_id = run_to_success(node.ready(), "greet", "over HTTP")
+        labels = [sample.labels for sample in metrics(node)["slimfaas_jobs_http_requests_total"].samples]
         assert {"route": "/job/{name}", "method": "POST", "status": "202"} in labels
         assert "/job/{name}" in node.get("/openapi.json")["paths"]
         assert "<html" in node.get("/")
 
         def run(*arguments):
-            return lowest.run(*arguments, settings={"SLIMJOBS_URL": node.url}).stdout
+            return run_command(*arguments, SLIMJOBS_URL=node.url, build=lowest).stdout
 
         assert run("run", "greet", "by command", "--logs") == "by command\n"
         assert run_id in run("list", "greet")
@@ -114,9 +128,9 @@ def test_lowest_versions_run_jobs_metrics_and_commands(lowest, tmp_path):
         run("schedule", "add", "greet", "30 6 * * MON-FRI", "--time-zone", "Europe/Kyiv")
         assert json.loads(run("schedule", "list", "--json"))[0]["NextExecutionTimestamp"] > 0
         assert "_SLIMJOBS_COMPLETE" in run("completion", "zsh")
-        assert node.process.stop() == 0
-    assert "greet" in lowest.run("replay", "--at", "2094-01-01", "--directory", tmp_path / "node").stdout
-    assert "not a valid" in lowest.run("replay", "--at", "yesterday", exit_code=2).stderr
+        node.stop()
+    assert "greet" in run_command("replay", "--at", "2094-01-01", "--directory", tmp_path / "node", build=lowest).stdout
+    assert "not a valid" in run_command("replay", "--at", "yesterday", exit_code=2, build=lowest).stderr
 
 
 @pytest.mark.slow
@@ -136,9 +150,9 @@ def test_lowest_croniter_finds_calendar_days(lowest_environment):
 def test_lowest_versions_call_kubernetes(lowest, tmp_path):
     with forbidding_server() as (url, requests):
         kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", url)
-        with lowest.serve(tmp_path / "node", KUBECONFIG=kubeconfig, SlimFaas__LogFormat="console") as node:
-            node.wait_until_ready("/health")
-            wait_for(lambda: "slimfaas_jobs_kubernetes_request_seconds" in node.metrics(), "a request to Kubernetes")
+        with single_node(tmp_path / "node", build=lowest, KUBECONFIG=kubeconfig, SlimFaas__LogFormat="console") as node:
+            until_healthy(node)
+            node.until(lambda: "slimfaas_jobs_kubernetes_request_seconds" in metrics(node), "a request to Kubernetes")
     assert {headers["Authorization"] for _, headers in requests} == {"Bearer test"}
 
 
@@ -147,9 +161,9 @@ def test_lowest_versions_call_kubernetes(lowest, tmp_path):
 def test_lowest_versions_open_released_data(lowest, archive, tmp_path):
     archive.unpack(tmp_path)
     for name, events in archive.expected["events"].items():
-        assert lowest.json("log", "verify", "--directory", tmp_path / name)["Usable"]
-        printed = lowest.run("log", "cat", "--json", "--directory", tmp_path / name).stdout
+        assert run_json("log", "verify", "--directory", tmp_path / name, build=lowest)["Usable"]
+        printed = run_command("log", "cat", "--json", "--directory", tmp_path / name, build=lowest).stdout
         assert differences(events, json_lines(printed)) == []
-    with lowest.open_archive(archive, tmp_path) as nodes:
-        for node in nodes.values():
-            node.assert_responses(archive.expected["answers"])
+    with open_archive(archive, tmp_path, build=lowest) as cluster:
+        for node in cluster:
+            assert_responses(node, archive.expected["answers"])

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.compatibility.public_surface import SLIMJOBS, wait_for
+from tests.compatibility.public_surface import open_archive
 from tests.compatibility.releases import FIRST_RELEASE, THIRD_RELEASE, Archive
 from tests.support.nodes import slimjobs
 
@@ -23,7 +23,7 @@ def allowed_overrides(node):
 
 
 def external_trigger(node, body):
-    return node.request("POST", "/job/greet", body, EXTERNAL).status
+    return node.request("POST", "/job/greet", body, headers=EXTERNAL).status
 
 
 @pytest.mark.slow
@@ -40,28 +40,28 @@ def test_configuration_with_allowed_overrides_waits_until_the_hold_is_lifted(fro
         file.unlink()
         settings["SlimFaas__JobsConfiguration"] = json.dumps(configuration)
 
-    with SLIMJOBS.open_archive(archive, tmp_path, SlimData__HoldEventLevel="true", **settings) as nodes:
-        [node] = nodes.values()
-        wait_for(lambda: problems(node), "the waiting configuration to be listed")
-        [problem] = problems(node)
+    with open_archive(archive, tmp_path, SlimData__HoldEventLevel="true", **settings) as cluster:
+        [node] = cluster
+        [problem] = node.until(lambda: problems(node), "the waiting configuration to be listed")
         assert problem.startswith(WAITING)
         assert "SlimData__HoldEventLevel" in problem
         assert (node.get("/cluster")["EventLevel"], allowed_overrides(node)) == (1, None)
-        assert external_trigger(node, {"Args": ["1"]}) == 202
+        assert external_trigger(node, "1") == 202
         assert external_trigger(node, {"Environments": [{"name": "BASH_ENV", "value": "x"}]}) == 403
-        assert node.process.stop() == 0
+        node.stop()
 
-    with SLIMJOBS.open_archive(archive, tmp_path, **settings) as nodes:
-        [node] = nodes.values()
+    with open_archive(archive, tmp_path, **settings) as cluster:
+        [node] = cluster
         # A restarted node is ready with the configuration that its log has.
-        wait_for(lambda: allowed_overrides(node), "the new configuration to be active")
+        node.until(lambda: allowed_overrides(node), "the new configuration to be active")
         assert (node.get("/cluster")["EventLevel"], allowed_overrides(node)) == (EVENT_LEVEL, ["Environments/REPORT_*"])
-        assert external_trigger(node, {"Args": ["1"]}) == 403
+        assert external_trigger(node, "1") == 403
         assert external_trigger(node, {"Environments": [{"name": "REPORT_DAY", "value": "1"}]}) == 202
+        node.until(lambda: WAITING not in "".join(problems(node)), "the configuration to leave the problems")
         # The released schedule of this job overrides more than the list allows.
-        [problem] = problems(node)
+        [problem] = node.until(lambda: problems(node), "the schedule to be listed")
         assert problem.startswith("The schedule greet/xofdo5xnr6aypel4 has no recorded author")
-        assert node.process.stop() == 0
+        node.stop()
 
 
 @pytest.mark.slow
@@ -71,9 +71,9 @@ def test_diff_ignores_what_the_held_level_leaves_out(tmp_path):
     configuration = json.loads(file.read_text())
     configuration["Configurations"]["quiet"] = {"Command": ["true"], "KeepSucceededOutputBytes": 0}
     file.write_text(json.dumps(configuration))
-    with SLIMJOBS.open_archive(archive, tmp_path, SlimData__HoldEventLevel="true") as nodes:
-        [node] = nodes.values()
-        wait_for(lambda: "quiet" in [each["Name"] for each in node.get("/jobs/status")["Definitions"]], "the new job")
+    with open_archive(archive, tmp_path, SlimData__HoldEventLevel="true") as cluster:
+        [node] = cluster
+        node.until(lambda: "quiet" in [each["Name"] for each in node.get("/jobs/status")["Definitions"]], "the new job")
         for name in ("dana", "support"):  # the roles admin and read
             token = THIRD_RELEASE.authorization(name)["Authorization"].removeprefix("Bearer ")
             printed = slimjobs("diff", str(file), SLIMJOBS_URL=node.url, SLIMJOBS_TOKEN=token).stdout
@@ -87,7 +87,7 @@ def test_hook_waits_for_level_4(tmp_path):
     configuration = json.loads(file.read_text())
     configuration["Configurations"]["greet"]["Hook"] = {}
     file.write_text(json.dumps(configuration))
-    with SLIMJOBS.open_archive(archive, tmp_path, SlimData__HoldEventLevel="true") as nodes:
-        [node] = nodes.values()
-        wait_for(lambda: "level 4 is required for Hook" in "".join(problems(node)), "the waiting configuration")
+    with open_archive(archive, tmp_path, SlimData__HoldEventLevel="true") as cluster:
+        [node] = cluster
+        node.until(lambda: "level 4 is required for Hook" in "".join(problems(node)), "the waiting configuration")
         assert node.request("POST", "/hooks/greet", {}).status == 404

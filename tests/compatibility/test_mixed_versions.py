@@ -4,13 +4,14 @@ The runner stays on the release throughout. These tests use only the entry point
 so they do not change when internal modules do.
 """
 
+import sys
 from collections import Counter
 from itertools import pairwise
 
 import pytest
 
-from tests.compatibility.mixed_versions.cluster import Cluster
-from tests.compatibility.mixed_versions.processes import UnexpectedExit
+from tests.compatibility.mixed_versions.load import TIMEOUT_SECONDS
+from tests.compatibility.mixed_versions.upgrade import inspect_log, upgrade_from
 from tests.compatibility.next_level import build_above
 from tests.support.builds import (
     CURRENT,
@@ -19,6 +20,7 @@ from tests.support.builds import (
     copy_with_priority_field,
     extract_release,
 )
+from tests.support.nodes import UnexpectedExit
 
 pytestmark = pytest.mark.slow
 
@@ -33,43 +35,43 @@ def old(release, tmp_path):
 
 
 @pytest.fixture
-def cluster(tmp_path, old):
-    cluster = Cluster(tmp_path)
-    try:
-        cluster.start(old)
-        yield cluster
-    finally:
-        cluster.close()
+def upgrade(tmp_path, old):
+    with upgrade_from(old, tmp_path) as upgrade:
+        yield upgrade
+        # A fixture does not see the test's exception. pytest shows this output if the test has failed.
+        for process in (*upgrade.cluster, upgrade.cluster.runner):
+            process.kill()
+            sys.stdout.write(f"--- {process.name}\n{process.output[-7500:]}")
 
 
-def run_mixed_phase(cluster, release, old, new):
+def run_mixed_phase(upgrade, release, old, new):
     """Upgrade nodes a and b. Each version leads as the minority, is killed, and receives a snapshot of the other."""
-    a, b, c = cluster.nodes
-    cluster.restart(a, new)
-    cluster.lead(a)
-    cluster.add_schedule(a, "added-while-mixed")
-    cluster.crash_and_rejoin_by_snapshot(a)  # both possible senders are old
+    a, b, c = upgrade.cluster
+    upgrade.restart(a, new)
+    upgrade.lead(a)
+    upgrade.add_schedule(a, "added-while-mixed")
+    upgrade.crash_and_rejoin_by_snapshot(a)  # both possible senders are old
 
-    cluster.restart(b, new)
-    cluster.lead(c)
-    cluster.crash_and_rejoin_by_snapshot(c)  # both possible senders are new
+    upgrade.restart(b, new)
+    upgrade.lead(c)
+    upgrade.crash_and_rejoin_by_snapshot(c)  # both possible senders are new
 
-    assert cluster.event_level(a) == release.event_level
-    assert {(old, new), (new, old)} <= cluster.load.repeats
+    assert upgrade.event_level(a) == release.event_level
+    assert {(old, new), (new, old)} <= upgrade.load.repeats
 
 
-def wait_for_schedules(cluster):
+def wait_for_schedules(upgrade):
     """Wait until every schedule has fired, which takes up to a minute from the last one added."""
 
     def all_fired():
-        cluster.collect_events()
-        return {fire["Schedule"] for fire in cluster.events_of_type("ScheduleFired")} == cluster.schedule_ids
+        upgrade.collect_events()
+        return {fire["Schedule"] for fire in upgrade.events_of_type("ScheduleFired")} == upgrade.schedule_ids
 
-    cluster.wait_for("every schedule to fire", all_fired)
+    upgrade.cluster.until(all_fired, "every schedule to fire", TIMEOUT_SECONDS)
 
 
 def assert_refuses_new_level(node, release, new_level):
-    code, output = node.wait_for_exit(), node.output()
+    code, output = node.exit_code(), node.output
     # Release 0.1.0 reads its snapshot before the level, and takes a table of level 3 or later for damage.
     if code == 4 and release != FIRST_CODE:  # later releases also stop at such a snapshot, but name the level
         assert f"has event level {new_level}, but this version supports only {release.event_level}" in output
@@ -79,94 +81,94 @@ def assert_refuses_new_level(node, release, new_level):
         assert "start a newer version" in output
 
 
-def stop_and_audit(cluster):
+def stop_and_audit(upgrade):
     """Compare what clients were promised with the log, and with what the jobs really executed."""
-    cluster.drain()
-    for position, (trigger, ids) in enumerate(cluster.load.acknowledged[:18]):
-        assert cluster.load.send(trigger, position)[0] == ids, "a key from before the upgrade was forgotten"
-    for process in cluster.processes:
-        process.stop()
-    for node in cluster.nodes:
-        assert node.inspect_log("verify")["Usable"]
-    assert {index: hashes for index, hashes in cluster.hashes.items() if len(set(hashes.values())) > 1} == {}
+    upgrade.drain()
+    for position, (trigger, ids) in enumerate(upgrade.load.acknowledged[:18]):
+        assert upgrade.load.send(trigger, position)[0] == ids, "a key from before the upgrade was forgotten"
+    upgrade.cluster.stop()
+    upgrade.cluster.runner.stop()
+    for node in upgrade.cluster:
+        assert inspect_log(node, "verify")["Usable"]
+    assert {index: hashes for index, hashes in upgrade.hashes.items() if len(set(hashes.values())) > 1} == {}
 
-    triggered = [run for trigger, ids in cluster.load.acknowledged for run in zip(ids, trigger.tokens, strict=True)]
-    fires = cluster.events_of_type("ScheduleFired")
+    triggered = [run for trigger, ids in upgrade.load.acknowledged for run in zip(ids, trigger.tokens, strict=True)]
+    fires = upgrade.events_of_type("ScheduleFired")
     expected = Counter({run for run, _ in triggered} | {fire["Id"] for fire in fires})
     assert len(expected) == len(triggered) + len(fires), "two requests got the same run id"
     for event_type in ("RunEnqueued", "AttemptStarted", "RunSucceeded"):
-        assert Counter(event["Id"] for event in cluster.events_of_type(event_type)) == expected, event_type
-    executed = [tuple(line.split()) for line in cluster.executions.read_text().splitlines()]
+        assert Counter(event["Id"] for event in upgrade.events_of_type(event_type)) == expected, event_type
+    executed = [tuple(line.split()) for line in upgrade.executions.read_text().splitlines()]
     assert Counter(run for run, _ in executed) == expected
     assert set(triggered) <= set(executed)
 
-    added = [event["Schedule"] for event in cluster.events_of_type("ScheduleAdded")]
-    assert sorted(added) == sorted(cluster.schedule_ids)
-    assert cluster.events_of_type("ScheduleRemoved") == []
-    for schedule in cluster.schedule_ids:
+    added = [event["Schedule"] for event in upgrade.events_of_type("ScheduleAdded")]
+    assert sorted(added) == sorted(upgrade.schedule_ids)
+    assert upgrade.events_of_type("ScheduleRemoved") == []
+    for schedule in upgrade.schedule_ids:
         minutes = [fire["Instant"] // MINUTE_MS for fire in fires if fire["Schedule"] == schedule]
         assert all(later == earlier + 1 for earlier, later in pairwise(minutes)), f"{schedule} fired at {minutes}"
 
 
 @pytest.mark.parametrize("release", [*OLDER_RELEASES, RELEASED_CODE[-1]], ids=str)
-def test_rolling_upgrade_and_rollback_lose_nothing(cluster, release, old, tmp_path):
-    a, b, c = cluster.nodes
-    founding_levels = [event["Level"] for event in cluster.events_of_type("LevelRaised")]
+def test_rolling_upgrade_and_rollback_lose_nothing(upgrade, release, old, tmp_path):
+    a, b, c = upgrade.cluster
+    founding_levels = [event["Level"] for event in upgrade.events_of_type("LevelRaised")]
     # Release 0.1.0 has no history, and at its level a node that received a snapshot cannot copy older rows.
-    verify_history = cluster.verify_history if release.event_level > 1 else lambda: None
-    run_mixed_phase(cluster, release, old, CURRENT)
+    verify_history = upgrade.verify_history if release.event_level > 1 else lambda: None
+    run_mixed_phase(upgrade, release, old, CURRENT)
 
     # A node that was rolled back leads from a directory that the new code wrote.
-    cluster.restart(b, old)
-    cluster.lead(b)
+    upgrade.restart(b, old)
+    upgrade.lead(b)
     verify_history()
 
     # With the level held, a fully upgraded cluster still allows a rollback.
     new, new_level = build_above(release.event_level, tmp_path / "next-level")
     for node in (a, b, c):
-        cluster.restart(node, new, **HOLD)
-    cluster.lead(c)
-    assert [cluster.event_level(node) for node in cluster.nodes] == [release.event_level] * 3
-    cluster.restart(c, old)
+        upgrade.restart(node, new, **HOLD)
+    upgrade.lead(c)
+    assert [upgrade.event_level(node) for node in upgrade.cluster] == [release.event_level] * 3
+    upgrade.restart(c, old)
     verify_history()
 
     # Without the setting, the last old node holds the level.
     for node in (a, b):
-        cluster.restart(node, new)
-    wait_for_schedules(cluster)
-    assert cluster.event_level(a) == release.event_level
-    assert [event["Level"] for event in cluster.events_of_type("LevelRaised")] == founding_levels
+        upgrade.restart(node, new)
+    wait_for_schedules(upgrade)
+    assert upgrade.event_level(a) == release.event_level
+    assert [event["Level"] for event in upgrade.events_of_type("LevelRaised")] == founding_levels
 
-    cluster.restart(c, new)
-    cluster.wait_for("the new level", lambda: all(cluster.event_level(node) == new_level for node in cluster.nodes))
-    cluster.verify_progress()
+    upgrade.restart(c, new)
+    upgrade.cluster.until(lambda: all(upgrade.event_level(node) == new_level for node in (a, b, c)), "the new level")
+    upgrade.verify_progress()
 
     # Now the release refuses to run, and leaves the directory usable.
     c.stop()
     c.start(old)
     assert_refuses_new_level(c, release, new_level)
-    cluster.rejoin(c, new)
-    cluster.lead(c)
+    upgrade.rejoin(c, new)
+    upgrade.lead(c)
     verify_history()
 
-    stop_and_audit(cluster)
-    assert [event["Level"] for event in cluster.events_of_type("LevelRaised")] == [*founding_levels, new_level]
+    stop_and_audit(upgrade)
+    assert [event["Level"] for event in upgrade.events_of_type("LevelRaised")] == [*founding_levels, new_level]
 
 
 @pytest.mark.release_check
 @pytest.mark.parametrize("release", [FIRST_CODE], ids=str)
-def test_ungated_field_stops_the_upgraded_node(cluster, release, old, tmp_path):
+def test_ungated_field_stops_the_upgraded_node(upgrade, release, old, tmp_path):
     ungated = copy_with_priority_field(tmp_path / "source", gated=False)
 
     with pytest.raises(UnexpectedExit) as failure:
-        run_mixed_phase(cluster, release, old, ungated)
+        run_mixed_phase(upgrade, release, old, ungated)
 
-    assert (failure.value.name, failure.value.code) == ("a", 5)
-    assert "state differs" in failure.value.output
+    assert (failure.value.node.name, failure.value.code) == ("a", 5)
+    assert "state differs" in failure.value.node.output
 
 
 @pytest.mark.release_check
 @pytest.mark.parametrize("release", [FIRST_CODE], ids=str)
-def test_gated_field_passes_the_mixed_phase(cluster, release, old, tmp_path):
-    run_mixed_phase(cluster, release, old, copy_with_priority_field(tmp_path / "source", gated=True))
-    stop_and_audit(cluster)
+def test_gated_field_passes_the_mixed_phase(upgrade, release, old, tmp_path):
+    run_mixed_phase(upgrade, release, old, copy_with_priority_field(tmp_path / "source", gated=True))
+    stop_and_audit(upgrade)

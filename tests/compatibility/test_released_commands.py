@@ -15,7 +15,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.compatibility.public_surface import SLIMJOBS, json_lines, runner_address, wait_for
+from tests.compatibility.public_surface import (
+    PRODUCT_DEFAULTS,
+    json_lines,
+    run_command,
+    run_json,
+    run_to_success,
+    single_node,
+)
 from tests.compatibility.releases import (
     FIRST_RELEASE,
     FOURTH_RELEASE,
@@ -26,7 +33,10 @@ from tests.compatibility.releases import (
     differences,
 )
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
-from tests.support.ports import free_ports
+from tests.support.builds import CURRENT
+from tests.support.clusters import Cluster
+from tests.support.ports import unreserved_ports
+from tests.support.processes import Process, environment
 
 pytestmark = pytest.mark.slow
 
@@ -77,13 +87,13 @@ class Command:
         self.used = set()
 
     def run(self, *arguments, **options):
-        return SLIMJOBS.run(*self._record(arguments), **options).stdout
+        return run_command(*self._record(arguments), **options).stdout
 
     def json(self, *arguments, **options):
         return json.loads(self.run(*arguments, "--json", **options))
 
-    def start(self, *arguments):
-        return SLIMJOBS.start(*self._record(arguments))
+    def process(self, log, *arguments):
+        return Process([*CURRENT.program, *map(str, self._record(arguments))], log, env=environment({}))
 
     def _record(self, arguments):
         self.used.update(arguments)
@@ -92,8 +102,8 @@ class Command:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
-    with SLIMJOBS.serve(tmp_path_factory.mktemp("shared"), SlimFaas__JobsConfiguration=json.dumps(JOBS)) as started:
-        yield started.wait_until_ready()
+    with single_node(tmp_path_factory.mktemp("shared"), SlimFaas__JobsConfiguration=json.dumps(JOBS)) as started:
+        yield started.ready()
 
 
 @pytest.fixture(scope="module")
@@ -119,9 +129,10 @@ def indexed(tmp_path):
 
 @pytest.fixture
 def three_nodes(tmp_path):
-    with SLIMJOBS.cluster(tmp_path, ["a", "b", "c"]) as nodes:
-        wait_for(lambda: sum(each["Voter"] for each in nodes["a"].get("/cluster")["Members"]) == 3, "three voters")
-        yield nodes
+    with Cluster(tmp_path, PRODUCT_DEFAULTS) as cluster:
+        cluster.start().ready()
+        cluster.until(lambda: sum(each["Voter"] for each in cluster.members().values()) == 3, "three voters")
+        yield cluster
 
 
 def add_schedule(node, **fields):
@@ -132,8 +143,8 @@ def add_schedule(node, **fields):
 
 def ended_run(node):
     """A failed run that has output."""
-    run_id = node.trigger("noisy", {"Args": ["Mistake"]})
-    node.wait_for_status("noisy", run_id, "Failed")
+    run_id = node.trigger("noisy", "Mistake")
+    node.until_status("noisy", run_id, "Failed")
     return run_id
 
 
@@ -175,7 +186,7 @@ def completion(command):
 @exercise("check")
 def check(command, old_directory):
     assert differences({"Valid": True, "Problems": []}, command.json(old_directory.parent / "jobs.json")) == []
-    assert command.json(settings={"SlimFaas__JobsConfiguration": json.dumps(JOBS)})["Valid"]
+    assert command.json(SlimFaas__JobsConfiguration=json.dumps(JOBS))["Valid"]
     assert command.json("-", "--strict", stdin='{"Configurations": {"greet": {"Command": ["true"]}}}')["Warnings"] == []
     with_image = json.dumps({"Configurations": {"greet": {"Image": "example/app:1", "Command": ["true"]}}})
     for orchestrator, exit_code in [("Kubernetes", 0), ("Process", 1)]:
@@ -184,20 +195,21 @@ def check(command, old_directory):
 
 @exercise("bench")
 def bench(command, tmp_path):
-    result = command.json("--directory", tmp_path, "--seconds", 1, timeout=180)
+    with unreserved_ports():
+        result = command.json("--directory", tmp_path, "--seconds", 1, timeout=180)
     assert [each["Callers"] for each in result["Triggers"] if each["PerSecond"] > 0] == [1, 64]
 
 
 @exercise("demo")
 def demo(command):
-    (port,) = free_ports(1)
-    with tempfile.TemporaryDirectory() as directory:  # short enough for the path of a socket
+    port = 6400  # the ports that the demo derives from it are also below the reserved ones
+    with unreserved_ports(), tempfile.TemporaryDirectory() as directory:  # short enough for the path of a socket
         assert str(port) in command.run("--exit-when-done", "--directory", directory, "--port", port, timeout=300)
         assert any(Path(directory).iterdir())
 
 
 @exercise("runner")
-def runner(command, tmp_path):
+def runner(command, tmp_path, held):
     limits = [
         "--backoff-seconds",
         0.05,
@@ -211,18 +223,17 @@ def runner(command, tmp_path):
     limits += ["--max-stored-output-bytes", "1Mi", "--no-new-privileges", "true", "--pass-proxy-variables", "false"]
     limits += ["--linger-seconds", 1, "--enforce-resources", "false"]
     logging = ["--log-format", "console", "--log-level", "debug", "--forward-output", "true"]
-    with (
-        runner_address() as address,
-        command.start("--runner", address, "--directory", tmp_path / "runner", *limits, *logging) as process,
-    ):
-        process.wait_for_output("ready")
-        with SLIMJOBS.serve(
-            tmp_path / "node", SlimFaas__Runner=address, SlimFaas__JobsConfiguration=RUNNER_JOBS
-        ) as node:
-            assert_runner_limits(node.wait_until_ready())
-        process.wait_for_output('"job":"verbose"')
-        assert process.stop() == 0
-        assert not process.output.startswith("{")
+    settings = PRODUCT_DEFAULTS | {"SlimFaas__JobsConfiguration": RUNNER_JOBS}
+    with Cluster(tmp_path, settings, names=["node"], shared_runner=True) as cluster:
+        # The command takes the place of the cluster's runner, which would get its settings as variables.
+        place = ["--runner", cluster.runner.settings["SlimFaas__Runner"], "--directory", tmp_path / "runner"]
+        with command.process(tmp_path / "output", *place, *limits, *logging) as process:
+            process.expect_log("ready")
+            with cluster["node"] as node:
+                assert_runner_limits(node.ready(), held)
+            process.expect_log('"job":"verbose"')
+            assert process.stop() == 0
+            assert not process.output.startswith("{")
     assert any((tmp_path / "runner").iterdir())
 
 
@@ -245,9 +256,9 @@ def run(command, node):
 
 @exercise("start")
 def start(command, node):
-    run_id = node.trigger("lines", {"NotBefore": int(time.time() + 86_400) * 1000})
+    run_id = node.trigger("lines", NotBefore=int(time.time() + 86_400) * 1000)
     assert command.json(run_id, "--url", node.url)["Id"] == run_id
-    node.wait_for_status("lines", run_id, "Succeeded")
+    node.until_status("lines", run_id, "Succeeded")
 
 
 @exercise("wait")
@@ -294,7 +305,7 @@ def list_runs(command, node):
 @exercise("show")
 def show(command, node, signed, indexed):
     assert INDEXED_RUN.endswith(command.json(INDEXED_RUN, "--archive", *indexed)["Id"])
-    run_id = node.run_to_success("lines")
+    run_id = run_to_success(node, "lines")
     assert differences({"Id": run_id, "Status": "Succeeded"}, command.json(f"lines/{run_id}", "--url", node.url)) == []
     assert command.json(SIGNED_RUN, "--archive", signed / "archive")["Status"] == "Failed"
     assert command.json(SIGNED_RUN, "--directory", signed / "slimfaas-0")["Status"] == "Failed"
@@ -302,7 +313,7 @@ def show(command, node, signed, indexed):
 
 @exercise("logs")
 def logs(command, node, signed, indexed):
-    named = f"lines/{node.run_to_success('lines', {'Args': ['a', 'b']})}"
+    named = f"lines/{run_to_success(node, 'lines', 'a', 'b')}"
     assert command.run(named, "--follow", "--attempt", 1, "--url", node.url) == "a\nb\n"
     assert command.run(named, "-f", "--tail", 1, "--url", node.url) == "b\n"
     assert command.run(SIGNED_RUN, "--tail", 1, "--directory", signed / "slimfaas-0") == "error: locked\n"
@@ -316,7 +327,7 @@ def logs(command, node, signed, indexed):
 
 @exercise("result")
 def result(command, node, tmp_path):
-    assert command.run(node.run_to_success("sum"), "--url", node.url).strip() == "42"
+    assert command.run(run_to_success(node, "sum"), "--url", node.url).strip() == "42"
     directory = FOURTH_RELEASE.unpack("recovered.tar.gz", tmp_path) / "slimfaas-0"
     assert "in /usr with" in str(command.json("ieu7amc6uzzldpfr", "--directory", directory))
 
@@ -332,7 +343,7 @@ def import_crontab(command):
         configuration = command.run(*flags, "-", stdin=line)
         assert "Command: [/bin/sh, -c, 'echo hello']" in configuration
         assert "Schedule: '0 3 * * *'" in configuration
-        assert SLIMJOBS.json("check", "-", stdin=configuration)["Valid"]
+        assert run_json("check", "-", stdin=configuration)["Valid"]
 
 
 @exercise("diff")
@@ -356,14 +367,14 @@ def delete(command, node):
     run_id = node.trigger("blocked")
     assert differences({"Id": run_id, "Certain": True}, command.json(f"blocked/{run_id}", "--url", node.url)) == []
     assert node.request("GET", f"/job/blocked/{run_id}").status == 404
-    run_id = node.trigger("blocked", {"Args": ["deleted"]})
+    run_id = node.trigger("blocked", "deleted")
     assert_bulk_action(command, node, run_id)
     assert node.request("GET", f"/job/blocked/{run_id}").status == 404
 
 
 @exercise("cancel")
 def cancel(command, node):
-    named, selected = (node.trigger("blocked", {"Args": [text]}) for text in ("named", "selected"))
+    named, selected = (node.trigger("blocked", text) for text in ("named", "selected"))
     assert command.json(named, "--url", node.url)["Id"] == named
     assert_bulk_action(command, node, selected)
     assert [node.get(f"/job/blocked/{run_id}")["Reason"] for run_id in (named, selected)] == ["Cancelled"] * 2
@@ -376,7 +387,7 @@ def retry(command, node):
     assert len(node.get(f"/runs/{run_id}")["Retries"]) == 1
     again = [*selections(node, run_id)[0], "--dry-run", "--url", node.url]
     assert (command.json(*again)["Count"], command.json(*again, "--include-retried")["Count"]) == (0, 1)
-    run_id = node.run_to_success("lines", {"Args": ["again"]})
+    run_id = run_to_success(node, "lines", "again")
     ended = command.json(run_id, "--key", "retried", "--wait", "--url", node.url)
     assert differences({"Status": "Succeeded", "RetryOf": run_id}, ended) == []
     assert command.run(run_id, "--key", "retried", "--logs", "--url", node.url) == "again\n"
@@ -429,9 +440,9 @@ def changes(command, node, signed, indexed):
 @exercise("archive")
 def archive(command, node, signed):
     old_key, new_key = signed / "test-only.key", signed / "new.key"
-    SLIMJOBS.run("audit", "keygen", new_key, "--replaces", old_key)
+    run_command("audit", "keygen", new_key, "--replaces", old_key)
     command.json(signed / "archive", "--key", new_key, "--rotate-key", "--directory", signed / "slimfaas-0")
-    assert SLIMJOBS.json("audit", "verify", signed / "archive", "--key", f"{new_key}.pub")["Lines"] > 196
+    assert run_json("audit", "verify", signed / "archive", "--key", f"{new_key}.pub")["Lines"] > 196
 
     flags = [
         "--keep-values",
@@ -443,15 +454,17 @@ def archive(command, node, signed):
         "--index",
         signed / "index",
     ]
-    with command.start(signed / "followed", "--key", new_key, *flags, "--url", node.url) as process:
-        wait_for(lambda: any(signed.glob("followed/checkpoints/*/*.txt")), "the first checkpoint")
+    with command.process(
+        signed / "output", signed / "followed", "--key", new_key, *flags, "--url", node.url
+    ) as process:
+        process.until(lambda: any(signed.glob("followed/checkpoints/*/*.txt")), "the first checkpoint")
         run_id = ended_run(node)
 
         def archived():
-            assert process.popen.poll() is None
+            assert process.is_running
             return b"".join(gzip.decompress(file.read_bytes()) for file in signed.glob("followed/events/*/*.gz"))
 
-        wait_for(lambda: run_id.encode() in archived(), "a later run to be archived")
+        process.until(lambda: run_id.encode() in archived(), "a later run to be archived")
     assert node.get("/events?type=ArchiveAdvanced") == ""
 
 
@@ -483,8 +496,8 @@ def audit_verify(command, signed, indexed):
 
 @exercise("audit forget")
 def audit_forget(command, tmp_path):
-    with SLIMJOBS.serve(tmp_path / "node") as node:
-        assert node.wait_until_ready().request("PUT", "/archives/9f86d081884c7d65", {"Through": 1}).status == 200
+    with single_node(tmp_path / "node") as node:
+        assert node.ready().request("PUT", "/archives/9f86d081884c7d65", {"Through": 1}).status == 200
         assert command.json("9f86d081884c7d65", "--url", node.url)["Id"] == "9f86d081884c7d65"
         assert node.get("/events?type=ArchiveForgotten")
 
@@ -495,8 +508,8 @@ def cluster_reset_clock(command, node):
 
 
 @exercise("events")
-def events(command, node):
-    node.run_to_success("lines")
+def events(command, node, tmp_path):
+    run_to_success(node, "lines")
     run_id = node.trigger("blocked")
     printed = json_lines(command.run("--job", "blocked", "--json", "--url", node.url))
     assert {event["Job"] for event in printed} == {"blocked"}
@@ -504,10 +517,10 @@ def events(command, node):
     filters = ["--run", run_id, "--type", "RunEnqueued", "--since", "1h", "--until", FAR]
     assert [event["Index"] for event in json_lines(command.run(*filters, "--json", "--url", node.url))] == [index]
     for flag in ("--follow", "-f"):
-        with command.start(flag, "--from", index, "--json", "--url", node.url) as process:
-            process.wait_for_output(run_id)
-            process.wait_for_output(node.trigger("blocked"))
-            assert json.loads(process.output.splitlines()[0])["Index"] == index
+        with command.process(tmp_path / f"output{flag}", flag, "--from", index, "--json", "--url", node.url) as process:
+            process.expect_log(run_id)
+            process.expect_log(node.trigger("blocked"))
+        assert json.loads(process.output.splitlines()[0])["Index"] == index
 
 
 @exercise("schedule add")
@@ -540,7 +553,7 @@ def schedule_pause_or_resume(command, node):
 
 @exercise("schedule run")
 def schedule_run(command, node):
-    node.wait_for_status("lines", command.json(add_schedule(node), "--url", node.url)["Id"], "Succeeded")
+    node.until_status("lines", command.json(add_schedule(node), "--url", node.url)["Id"], "Succeeded")
     run_id = command.json(add_schedule(node), "--for", "2024-02-29", "--url", node.url)["Id"]
     assert node.get(f"/runs/{run_id}")["ScheduledTimestamp"] == 1709164800000
     period = [add_schedule(node), "--from", "2020-02-01", "--to", "2020-03-31", "--url", node.url]
@@ -596,7 +609,7 @@ def explain(command, old_directory, node, signed, indexed):
     assert command.json(OLD_RUN, "--directory", old_directory)["Events"][0]["Type"] == "RunEnqueued"
     assert command.json(SIGNED_RUN, "--archive", signed / "archive")["Job"] == "fail"
     assert command.json(node.trigger("blocked"), "--url", node.url)["Job"] == "blocked"
-    earlier, later = (node.run_to_success("sum") for _ in range(2))
+    earlier, later = (run_to_success(node, "sum") for _ in range(2))
     assert command.json(later, "--compare", "--url", node.url)["Comparison"]["LastSuccess"]["Id"] == earlier
 
 
@@ -629,25 +642,23 @@ def cluster_status(command, node):
 
 @exercise("cluster transfer")
 def cluster_transfer(command, three_nodes):
-    node = three_nodes["a"]
-    successor = min(three_nodes.keys() - {node.get("/cluster")["Leader"]})
-    command.json(successor, "--url", node.url)
-    wait_for(lambda: node.get("/cluster")["Leader"] == successor, f"{successor} to lead")
-    command.json("--url", node.url)
-    wait_for(lambda: node.get("/cluster")["Leader"] in three_nodes.keys() - {successor}, "another node to lead")
+    url, (_, successor, _) = three_nodes.nodes[0].url, three_nodes.leader_first()
+    command.json(successor.name, "--url", url)
+    three_nodes.until(lambda: three_nodes.leader() is successor, f"{successor.name} to lead")
+    command.json("--url", url)
+    three_nodes.until(lambda: three_nodes.leader() is not successor, "another node to lead")
 
 
 @exercise("cluster remove")
 def cluster_remove(command, three_nodes):
-    leader = three_nodes["a"].get("/cluster")["Leader"]
-    removed = min(three_nodes.keys() - {leader})
-    assert three_nodes[removed].process.stop() == 0
-    assert command.json(removed, "--url", three_nodes[leader].url)["Name"] == removed
+    leader, removed, _ = three_nodes.leader_first()
+    removed.stop()
+    assert command.json(removed.name, "--url", leader.url)["Name"] == removed.name
 
     def absent():
-        return [each["Name"] for each in three_nodes[leader].get("/cluster")["Members"] if each["Role"] == "Absent"]
+        return [name for name, each in three_nodes.members().items() if each["Role"] == "Absent"]
 
-    wait_for(lambda: absent() == [removed], f"{removed} to leave the membership")
+    three_nodes.until(lambda: absent() == [removed.name], f"{removed.name} to leave the membership")
 
 
 @exercise("cluster recover")
@@ -656,8 +667,8 @@ def cluster_recover(command, tmp_path):
     for flag, name in [("--name", "slimfaas-0"), ("--node-name", "slimfaas-1")]:
         recovered = command.json("--yes", flag, name, "--directory", tmp_path / name)
         assert differences({"name": name, "queued": 2, "failed": 0}, recovered) == []
-    with SLIMJOBS.serve(tmp_path / "slimfaas-0") as node:
-        assert [row["Status"] for row in node.wait_until_ready().get("/job/needy")] == ["Queued", "Queued"]
+    with single_node(tmp_path / "slimfaas-0") as node:
+        assert [row["Status"] for row in node.ready().get("/job/needy")] == ["Queued", "Queued"]
     recovered = command.json("--from", THIRD_RELEASE.folder / "full.backup", "--directory", tmp_path / "restored")
     assert differences({"queued": 12, "failed": 1}, recovered) == []
 
@@ -665,23 +676,19 @@ def cluster_recover(command, tmp_path):
 @exercise("cluster delete-jobs")
 def cluster_delete_jobs(command, tmp_path):
     objects = FOURTH_RELEASE.unpack("cluster.tar.gz", tmp_path) / "runner" / "objects"
-    cluster = SLIMJOBS.json("log", "stat", "--directory", tmp_path / "slimfaas-0")["Cluster"]
+    cluster_id = run_json("log", "stat", "--directory", tmp_path / "slimfaas-0")["Cluster"]
     assert any(objects.glob("*.json"))
-    with (
-        runner_address() as address,
-        SLIMJOBS.start("runner", "--runner", address, "--directory", objects.parent) as process,
-    ):
-        process.wait_for_output("ready")
-        command.run(cluster, "--runner", address)
-        wait_for(lambda: not any(objects.glob("*.json")), "the objects to be deleted")
+    with Cluster(tmp_path, PRODUCT_DEFAULTS, names=[], shared_runner=True) as cluster:
+        command.run(cluster_id, "--runner", cluster.start().runner.settings["SlimFaas__Runner"])
+        cluster.until(lambda: not any(objects.glob("*.json")), "the objects to be deleted")
 
 
 @exercise("cluster backup")
 def cluster_backup(command, node, tmp_path):
-    run_id = node.run_to_success("lines")
+    run_id = run_to_success(node, "lines")
     command.json(tmp_path / "all.backup", "--url", node.url)
-    SLIMJOBS.run("cluster", "recover", "--from", tmp_path / "all.backup", "--directory", tmp_path / "restored")
-    assert SLIMJOBS.json("show", run_id, "--directory", tmp_path / "restored")["Status"] == "Succeeded"
+    run_command("cluster", "recover", "--from", tmp_path / "all.backup", "--directory", tmp_path / "restored")
+    assert run_json("show", run_id, "--directory", tmp_path / "restored")["Status"] == "Succeeded"
 
 
 @pytest.mark.parametrize("name", COMMANDS)

@@ -4,10 +4,21 @@ import hashlib
 import json
 import shutil
 import time
+import uuid
 
 import pytest
 
-from tests.compatibility.public_surface import SLIMJOBS, json_lines, wait_for, webhook_receiver
+from tests.compatibility.public_surface import (
+    assert_prints,
+    assert_responses,
+    json_lines,
+    open_archive,
+    run_command,
+    run_json,
+    run_to_success,
+    single_node,
+    webhook_receiver,
+)
 from tests.compatibility.releases import (
     ARCHIVES,
     FIFTH_RELEASE,
@@ -44,7 +55,7 @@ TIERED_ARCHIVES = [
 
 
 def logged_events(directory):
-    return json_lines(SLIMJOBS.run("log", "cat", "--json", "--directory", directory).stdout)
+    return json_lines(run_command("log", "cat", "--json", "--directory", directory).stdout)
 
 
 def assert_begins_with(events, released_events):
@@ -55,8 +66,8 @@ def assert_logs_continue(archive, root, last_released_index):
     """Each log has a new snapshot, and still its released events unless the leader sent it that snapshot."""
     kept = []
     for name, events in archive.expected["events"].items():
-        assert SLIMJOBS.json("log", "verify", "--directory", root / name)["Usable"]
-        stat = SLIMJOBS.json("log", "stat", "--directory", root / name)
+        assert run_json("log", "verify", "--directory", root / name)["Usable"]
+        stat = run_json("log", "stat", "--directory", root / name)
         assert max(stat["Snapshots"]) > last_released_index
         if stat["FirstIndex"] <= last_released_index:
             assert_begins_with(logged_events(root / name), events)
@@ -70,28 +81,29 @@ def body_of(request):
     return body.encode() if isinstance(body, str) else body
 
 
-def assert_responses_and_keys(nodes, expected):
-    for node in nodes.values():
+def assert_responses_and_keys(cluster, expected):
+    for node in cluster:
         for key in expected["keys"]:
-            response = node.request("POST", key["path"], body_of(key), key["headers"])
+            response = cluster.request("POST", key["path"], body_of(key), via=node, headers=key["headers"])
             assert (response.status, response.headers["Idempotent-Replayed"]) == (key["status"], "true"), response.text
             assert differences(key["answer"], response.body) == []
-        node.assert_responses(expected["answers"])  # also shows that the repeated requests added nothing
+        assert_responses(node, expected["answers"])  # also shows that the repeated requests added nothing
 
 
-def assert_continues(node, release, steps):
+def assert_continues(cluster, release, steps):
     """Send the requests of a section `continued` in order. A read is repeated until it shows what is expected."""
 
     def mismatches(step):
         headers = step.get("headers") or release.authorization(step["as"])
-        response = node.request(step["method"], step["path"], body_of(step), headers, step.get("source", ""))
+        options = {"via": cluster.nodes[-1], "headers": headers, "source": step.get("source", "")}
+        response = cluster.request(step["method"], step["path"], body_of(step), **options)
         assert "hides" not in step or step["hides"] not in response.text
         found = differences(step["status"], response.status, "status")
         return found + differences(step["holds"], response.body) if "holds" in step else found
 
     for step in steps:
         if step["method"] == "GET":
-            wait_for(lambda step=step: not mismatches(step), str(step))
+            cluster.until(lambda step=step: not mismatches(step), str(step))
         else:
             assert mismatches(step) == [], step
 
@@ -100,10 +112,6 @@ def clock_after(archive):
     """Variables that set a node's clock to ten minutes after the last event, when keys and signed times are valid."""
     last_ms = max(events[-1]["At"] for events in archive.expected["events"].values())
     return shifted_clock(last_ms / 1000 + 600 - time.time())
-
-
-def stop_all(nodes):
-    assert {name: node.process.stop() for name, node in nodes.items()} == dict.fromkeys(nodes, 0)
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
@@ -161,28 +169,29 @@ def test_log_has_every_released_event(archive, tmp_path):
 def test_commands_print_released_results(archive, tmp_path):
     archive.unpack(tmp_path)
     for name in archive.nodes:
-        assert SLIMJOBS.json("log", "verify", "--directory", tmp_path / name)["Usable"]
-        SLIMJOBS.assert_prints(archive.expected["commands"], "--directory", tmp_path / name)
+        assert run_json("log", "verify", "--directory", tmp_path / name)["Usable"]
+        assert_prints(archive.expected["commands"], "--directory", tmp_path / name)
 
 
 @pytest.mark.slow_after(1)
 @pytest.mark.parametrize("archive", TIERED_ARCHIVES)
 def test_nodes_serve_released_data_and_run_new_jobs(archive, tmp_path):
-    with SLIMJOBS.open_archive(archive, archive.unpack(tmp_path)) as nodes:
+    with open_archive(archive, archive.unpack(tmp_path)) as cluster:
         for name, events in archive.expected["events"].items():
-            nodes[name].assert_responses(archive.expected["answers"])
-            assert_begins_with(json_lines(nodes[name].get(f"/events?from={events[0]['Index']}")), events)
+            assert_responses(cluster[name], archive.expected["answers"])
+            served = cluster.request("GET", f"/events?from={events[0]['Index']}", via=cluster[name])
+            assert_begins_with(json_lines(served.text), events)
         if job := archive.expected["new_run_of"]:
-            for node in nodes.values():
-                node.run_to_success(job)
-        stop_all(nodes)
+            for node in cluster:
+                node.until_status(job, cluster.trigger(job, via=node), "Succeeded")
+        cluster.stop()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("archive", [archive for archive in ARCHIVES if archive.expected["keys"]], ids=str)
 def test_released_idempotency_keys_are_remembered(archive, tmp_path):
-    with SLIMJOBS.open_archive(archive, archive.unpack(tmp_path), **clock_after(archive)) as nodes:
-        assert_responses_and_keys(nodes, archive.expected)
+    with open_archive(archive, archive.unpack(tmp_path), **clock_after(archive)) as cluster:
+        assert_responses_and_keys(cluster, archive.expected)
 
 
 @pytest.mark.slow
@@ -193,11 +202,11 @@ def test_released_delays_pauses_and_notifications_are_kept(release, name, expect
         settings = dict.fromkeys(expected["webhook_variables"], url) | shifted_clock(
             expected["at"] / 1000 - time.time()
         )
-        with SLIMJOBS.open_archive(archive, archive.unpack(tmp_path), **settings) as nodes:
-            for node in nodes.values():
-                node.assert_responses(expected["answers"])
+        with open_archive(archive, archive.unpack(tmp_path), **settings) as cluster:
+            for node in cluster:
+                assert_responses(node, expected["answers"])
             bodies = {each["id"]: each["body"] for each in expected["notifications"]}
-            wait_for(lambda: bodies.keys() <= received.keys(), "the pending notifications")
+            cluster.until(lambda: bodies.keys() <= received.keys(), "the pending notifications")
             assert differences(bodies, received) == []
 
 
@@ -210,25 +219,26 @@ def test_released_data_survives_a_new_snapshot_and_a_restart(archive, hold_level
     last_released_index = max(int(events[-1]["Index"].split(".")[0]) for events in expected["events"].values())
     settings = {"SlimData__HoldEventLevel": hold_level, **clock_after(archive)}
 
-    with SLIMJOBS.open_archive(archive, tmp_path, SlimData__SnapshotIntervalEntries=2, **settings) as nodes:
-        node = nodes[archive.nodes[0]]
-        job = next(each["Name"] for each in node.get("/jobs/status")["Definitions"] if each["Definition"]["Command"])
+    with open_archive(archive, tmp_path, SlimData__SnapshotIntervalEntries=2, **settings) as cluster:
+        definitions = cluster.request("GET", "/jobs/status").body["Definitions"]
+        job = next(each["Name"] for each in definitions if each["Definition"]["Command"])
 
         def write_until_snapshot():
-            schedule = node.request("POST", f"/job-schedules/{job}", {"Schedule": "@yearly"})
+            key = {"Idempotency-Key": uuid.uuid4().hex}
+            schedule = cluster.request("POST", f"/job-schedules/{job}", {"Schedule": "@yearly"}, headers=key)
             assert schedule.status == 201, schedule.text
-            assert node.request("DELETE", schedule.headers["Location"]).status == 204
-            members = node.get("/cluster")["Members"]
+            assert cluster.request("DELETE", schedule.headers["Location"]).status == 204
+            members = cluster.members().values()
             return all(member["CheckpointIndex"] > last_released_index for member in members)
 
-        wait_for(write_until_snapshot, "a new snapshot on every node")
-        assert_responses_and_keys(nodes, expected)
-        stop_all(nodes)
+        cluster.until(write_until_snapshot, "a new snapshot on every node")
+        assert_responses_and_keys(cluster, expected)
+        cluster.stop()
     assert_logs_continue(archive, tmp_path, last_released_index)
 
-    with SLIMJOBS.open_archive(archive, tmp_path, **settings) as nodes:
-        assert_responses_and_keys(nodes, expected)
-        stop_all(nodes)
+    with open_archive(archive, tmp_path, **settings) as cluster:
+        assert_responses_and_keys(cluster, expected)
+        cluster.stop()
     assert_logs_continue(archive, tmp_path, last_released_index)
 
 
@@ -243,9 +253,9 @@ def test_new_cluster_restores_released_backup_from_its_folder(release, name, exp
         "SlimFaas__JobsConfiguration": json.dumps(expected["configuration"]),
         "SlimData__BackupDirectory": tmp_path / "backups",
     }
-    with SLIMJOBS.serve(tmp_path / "node", **settings) as node:
-        node.wait_until_ready().assert_responses(expected["answers"])
-        printed = SLIMJOBS.run("restore", file, "--json", "--url", node.url).stdout
+    with single_node(tmp_path / "node", **settings) as node:
+        assert_responses(node.ready(), expected["answers"])
+        printed = run_command("restore", file, "--json", "--url", node.url).stdout
         assert differences(expected["restore"], json_lines(printed)) == []
 
 
@@ -253,10 +263,10 @@ def test_new_cluster_restores_released_backup_from_its_folder(release, name, exp
 @pytest.mark.parametrize(("release", "name", "expected"), expectations("backups"))
 def test_restore_command_reads_released_backup(release, name, expected, tmp_path):
     file = release.folder / name
-    with SLIMJOBS.serve(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(expected["configuration"])) as node:
-        restored = SLIMJOBS.json("restore", file, "--url", node.wait_until_ready().url)
+    with single_node(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(expected["configuration"])) as node:
+        restored = run_json("restore", file, "--url", node.ready().url)
         assert (restored["Restored"], restored["Known"]) == (len(json.loads(file.read_bytes())["Schedules"]), 0)
-        node.assert_responses(expected["answers"])
+        assert_responses(node, expected["answers"])
 
 
 @pytest.mark.dated
@@ -264,8 +274,8 @@ def test_restore_command_reads_released_backup(release, name, expected, tmp_path
 @pytest.mark.parametrize(("release", "name", "steps"), expectations("continued"))
 def test_released_roles_apply_and_unfinished_work_ends(release, name, steps, tmp_path):
     archive = Archive(release, name)
-    with SLIMJOBS.open_archive(archive, archive.unpack(tmp_path)) as nodes:
-        assert_continues(nodes[archive.nodes[-1]], release, steps)
+    with open_archive(archive, archive.unpack(tmp_path)) as cluster:
+        assert_continues(cluster, release, steps)
 
 
 @pytest.mark.dated
@@ -275,26 +285,26 @@ def test_released_full_backup_is_recovered_whole(release, name, expected, tmp_pa
     archive = Archive(release, expected["answers_of"])
     [node_name], clock = archive.nodes, shifted_clock(expected["at"] / 1000 + 60 - time.time())
     flags = ["--from", release.folder / name, "--directory", tmp_path / node_name, "--name", node_name]
-    assert differences(expected["recover"], [SLIMJOBS.json("cluster", "recover", *flags, settings=clock)]) == []
+    assert differences(expected["recover"], [run_json("cluster", "recover", *flags, **clock)]) == []
 
     (tmp_path / "jobs.json").write_text(json.dumps(expected["configuration"]))
-    with SLIMJOBS.open_archive(archive, tmp_path, **clock) as nodes:
-        node = nodes[node_name]
-        node.assert_responses(release.load("expected.json")["histories"][archive.name]["answers"])
-        assert_responses_and_keys(nodes, archive.expected | {"keys": expected["keys"]})
-        node.run_to_success(expected["new_run_of"])
-        stop_all(nodes)
-    with SLIMJOBS.open_archive(archive, tmp_path) as nodes:  # by now, the delays of its runs have ended
-        assert_continues(nodes[node_name], release, expected["continued"])
+    with open_archive(archive, tmp_path, **clock) as cluster:
+        node = cluster[node_name]
+        assert_responses(node, release.load("expected.json")["histories"][archive.name]["answers"])
+        assert_responses_and_keys(cluster, archive.expected | {"keys": expected["keys"]})
+        run_to_success(node, expected["new_run_of"])
+        cluster.stop()
+    with open_archive(archive, tmp_path) as cluster:  # by now, the delays of its runs have ended
+        assert_continues(cluster, release, expected["continued"])
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("release", "name", "expected"), expectations("folders"))
 def test_released_configuration_folder_declares_the_same(release, name, expected, tmp_path):
     folder = release.unpack(name, tmp_path) / "jobs"
-    SLIMJOBS.run("check", "--strict", folder, settings=release.token_settings)
-    with SLIMJOBS.serve(tmp_path / "empty", folder, **release.token_settings) as node:
-        node.wait_until_ready().assert_responses(expected["answers"])
+    run_command("check", "--strict", folder, **release.token_settings)
+    with single_node(tmp_path / "empty", folder, **release.token_settings) as node:
+        assert_responses(node.ready(), expected["answers"])
         declared = {each["Name"]: each["Definition"] for each in node.get("/jobs/status")["Definitions"]}
     assert declared.keys() == expected["definitions"].keys()
     assert differences(expected["definitions"], declared) == []

@@ -6,7 +6,7 @@ import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.next_level import build_above
-from tests.compatibility.public_surface import SLIMJOBS, Installation, json_lines, wait_for
+from tests.compatibility.public_surface import assert_prints, assert_responses, json_lines, open_archive, single_node
 from tests.compatibility.releases import (
     FIFTH_RELEASE,
     FOURTH_RELEASE,
@@ -15,22 +15,26 @@ from tests.compatibility.releases import (
     Archive,
     expectations,
 )
-from tests.support.builds import FIFTH_CODE, FOURTH_CODE, SECOND_CODE, THIRD_CODE, extract_release
+from tests.support.builds import CURRENT, FIFTH_CODE, FOURTH_CODE, SECOND_CODE, THIRD_CODE, extract_release
 
 pytestmark = pytest.mark.slow
 
 every_history = pytest.mark.parametrize(("release", "name", "expected"), expectations("histories"))
 
 
-def assert_serves_history(installation, archive, root, expected, level, **settings):
+def assert_serves_history(build, archive, root, expected, level, **settings):
     """Start the nodes, compare their history at this event level, and stop them."""
-    with installation.open_archive(archive, root, **settings) as nodes:
-        for node in nodes.values():
-            wait_for(lambda node=node: node.get("/cluster")["EventLevel"] == level, f"event level {level}")
-        for node in nodes.values():
-            node.assert_responses(expected["answers"])
-            assert set(expected["only_in_store"]) <= {run["Id"] for run in json_lines(node.get("/runs?format=ndjson"))}
-        assert [node.process.stop() for node in nodes.values()] == [0] * len(nodes)
+    with open_archive(archive, root, build=build, **settings) as cluster:
+
+        def levels():
+            return {cluster.request("GET", "/cluster", via=node).body["EventLevel"] for node in cluster}
+
+        cluster.until(lambda: levels() == {level}, f"event level {level}")
+        for node in cluster:
+            assert_responses(node, expected["answers"])
+            runs = json_lines(cluster.request("GET", "/runs?format=ndjson", via=node).text)
+            assert set(expected["only_in_store"]) <= {run["Id"] for run in runs}
+        cluster.stop()
 
 
 @every_history
@@ -43,11 +47,11 @@ def test_rows_only_in_the_store_are_in_no_log(release, name, expected):
 def test_history_is_whole_before_and_after_the_level_rises(release, name, expected, tmp_path):
     archive = Archive(release, name)
     directory = archive.unpack(tmp_path) / archive.nodes[0]
-    SLIMJOBS.assert_prints(expected["commands"], "--directory", directory)
-    assert_serves_history(SLIMJOBS, archive, tmp_path, expected, EVENT_LEVEL)
+    assert_prints(expected["commands"], "--directory", directory)
+    assert_serves_history(CURRENT, archive, tmp_path, expected, EVENT_LEVEL)
     # The list of changes has grown: the level rose, and pauses and limits ended.
     commands = [command for command in expected["commands"] if command["argv"][0] != "changes"]
-    SLIMJOBS.assert_prints(commands, "--directory", directory)
+    assert_prints(commands, "--directory", directory)
 
 
 @pytest.mark.parametrize(
@@ -60,22 +64,19 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
     ],
     ids=str,
 )
-def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path, tmp_path_factory):
+def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path):
     """A single node has no peer from which it could copy rows that it has lost."""
     archive = Archive(release, "killed.tar.gz")
     expected = release.load("expected.json")["histories"][archive.name]
     root, level = archive.unpack(tmp_path / "data"), code.event_level
-    build = extract_release(tmp_path / "released", release=code)
-    old = Installation(build.write_script(tmp_path))
-    new_build, new_level = build_above(level, tmp_path / "next-level")
-    new = Installation(new_build.write_script(tmp_path_factory.mktemp("new")))
+    old = extract_release(tmp_path / "released", release=code)
+    new, new_level = build_above(level, tmp_path / "next-level")
 
-    assert_serves_history(SLIMJOBS, archive, root, expected, level, SlimData__HoldEventLevel="true")
+    assert_serves_history(CURRENT, archive, root, expected, level, SlimData__HoldEventLevel="true")
     assert_serves_history(old, archive, root, expected, level)
-    build.check_imports(tmp_path / "imports")
     assert_serves_history(new, archive, root, expected, new_level)
 
-    with old.serve(root / archive.nodes[0], SlimData__RetentionDays=36_500) as node:
-        node.process.wait_for_output(f"the cluster uses event level {new_level}, but this node supports only {level}")
-        assert node.process.popen.wait() == 2
+    with single_node(root / archive.nodes[0], build=old, SlimData__RetentionDays=36_500) as node:
+        assert node.exit_code() == 2
+        assert f"the cluster uses event level {new_level}, but this node supports only {level}" in node.output
     assert_serves_history(new, archive, root, expected, new_level)

@@ -12,7 +12,14 @@ import pytest
 
 from tests.compatibility.openapi_changes import breaking_changes
 from tests.compatibility.openapi_client import ReleasedClient
-from tests.compatibility.public_surface import SLIMJOBS, forbidding_server, json_lines, wait_for
+from tests.compatibility.public_surface import (
+    forbidding_server,
+    json_lines,
+    metrics,
+    run_to_success,
+    single_node,
+    until_healthy,
+)
 from tests.compatibility.releases import (
     FIRST_RELEASE,
     FOURTH_RELEASE,
@@ -80,7 +87,7 @@ def use_runs(client):
         parameters = {"name": "greet", "Idempotency-Key": f"key-{path}", **parameters}
         accepted = client.call("POST", template, 202, parameters, OVERRIDES).body
         assert client.call("POST", template, 202, parameters, OVERRIDES).body == accepted
-        client.node.wait_for_status("greet", accepted["Id"], "Succeeded")
+        client.node.until_status("greet", accepted["Id"], "Succeeded")
         run = {"name": "greet", "id": accepted["Id"], **stale}
         shown = client.call("GET", "/job/{name}/{id}", 200, {**run, "wait": 1}).body
         assert differences({"Path": path, "Definition": OVERRIDES}, shown) == []
@@ -126,7 +133,7 @@ def use_schedules(client):
         client.call("POST", f"{template}/{action}", 200, one)
         assert client.call("GET", template, 200, {**one, **stale}).body["Paused"] is paused
     run = client.call("POST", f"{template}/run", 202, {**one, "Idempotency-Key": "now"})
-    client.node.wait_for_status("yearly", run.body["Id"], "Succeeded")
+    client.node.until_status("yearly", run.body["Id"], "Succeeded")
     period = {"from": 0, "to": 1, "limit": 1}
     assert client.call("GET", f"{template}/fires", 200, {**one, **period, **stale}).body["Fires"] == []
     client.call("DELETE", template, 204, one)
@@ -196,7 +203,8 @@ def selecting(run):
 
 def use_history(client):
     stale, node = {"consistency": "stale"}, client.node
-    older, newer = (node.run_to_success("greet", {"Args": [word]}) for word in ("older", "newer"))
+    older, newer = (run_to_success(node, "greet", word) for word in ("older", "newer"))
+    node.settle()  # stale reads do not wait for the history
     run = client.call("GET", "/runs/{id}", 200, {"id": newer}).body
     assert client.call("GET", "/runs/{id}", 200, {"id": newer, **stale}).body["Status"] == "Succeeded"
     output = {"id": newer, "follow": "true", "tail": 1, "attempt": 1, **stale}
@@ -230,8 +238,8 @@ def use_history(client):
 
 def use_run_actions(client):
     node = client.node
-    failed, queued, other = (node.trigger(job, {"Args": ["action"]}) for job in ("fail", "blocked", "blocked"))
-    node.wait_for_status("fail", failed, "Failed")
+    failed, queued, other = (node.trigger(job, "action") for job in ("fail", "blocked", "blocked"))
+    node.until_status("fail", failed, "Failed")
     for action, run in [("retry", failed), ("cancel", queued), ("delete", queued)]:
         matching, others = selecting(node.get(f"/runs/{run}"))
         for name, value in others.items():
@@ -270,7 +278,8 @@ def use_dashboard_and_clock(client):
 
 def use_conditional_reads(client):
     """Needs a node on which nothing changes."""
-    job, run = {"name": "yearly"}, {"id": client.node.run_to_success("yearly")}
+    job, run = {"name": "yearly"}, {"id": run_to_success(client.node, "yearly")}
+    client.node.settle()
     at = client.node.get(f"/runs/{run['id']}")["InQueueTimestamp"]
     reads = {"/job-schedules/{name}": job, "/job/{name}": job, "/job/{name}/{id}": job | run, "/runs/{id}": run}
     reads |= {"/jobs/at": {"time": at}, "/stats": {"from": at - DAY_MS, "to": at}}
@@ -310,9 +319,9 @@ def use_pools(client):
     client.call("POST", "/pools/{pool}/pause", 200, pool, pause)
     assert differences([{"Pause": pause}], client.call("GET", "/pools", 200, {"consistency": "stale"}).body) == []
     client.call("POST", "/pools/{pool}/resume", 200, pool)
-    delayed = client.node.trigger("yearly", {"NotBefore": pause["Until"]})
+    delayed = client.node.trigger("yearly", NotBefore=pause["Until"])
     client.call("POST", "/runs/{id}/start", 200, {"id": delayed})
-    client.node.wait_for_status("yearly", delayed, "Succeeded")
+    client.node.until_status("yearly", delayed, "Succeeded")
 
 
 def use_backups(client):
@@ -326,13 +335,13 @@ def use_hooks_and_retries(client):
     hook = {"name": "hooked", "Idempotency-Key": "delivery"}
     assert client.call("POST", "/hooks/{name}", 200, hook, {"status": "resolved"}).body["Reason"]
     run = client.call("POST", "/hooks/{name}", 202, hook, {"status": "firing"}).body["Id"]
-    client.node.wait_for_status("hooked", run, "Failed")
+    client.node.until_status("hooked", run, "Failed")
     for status in (202, 409):
         client.call("POST", "/runs/{id}/retry", status, {"id": run, "skipRetried": "true"})
 
 
 def use_stored_output(client):
-    run = {"id": client.node.run_to_success("greet", {"Args": ["stored"]})}
+    run = {"id": run_to_success(client.node, "greet", "stored")}
     for template, path in [("/runs/{id}/logs", run), ("/job/{name}/{id}/logs", {"name": "greet", **run})]:
         assert client.call("GET", template, 200, {**path, "timestamps": "true"}).text.endswith("Z stored\n")
         assert client.call("GET", template, 200, {**path, "attempt": 1, "position": 3}).text == "red\n"
@@ -351,7 +360,7 @@ def use_attention_and_comparisons(client):
     assert "hooked" in [entry["Job"] for entry in client.call("GET", "/attention", 200, stale).body]
     client.call("GET", "/attention", 304, {"If-None-Match": "*"})  # other runs may still change the list
 
-    earlier, later = (node.run_to_success("greet", {"Args": [word]}) for word in ("earlier", "later"))
+    earlier, later = (run_to_success(node, "greet", word) for word in ("earlier", "later"))
     template, run = "/runs/{id}/comparison", {"id": later}
     compared = client.call("GET", template, 200, run)
     assert compared.body["LastSuccess"]["Id"] == earlier
@@ -362,8 +371,8 @@ def use_attention_and_comparisons(client):
 @pytest.fixture(scope="module")
 def shared_node(tmp_path_factory):
     """For tests that do not depend on the node's history."""
-    with SLIMJOBS.serve(tmp_path_factory.mktemp("shared"), SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
-        yield node.wait_until_ready()
+    with single_node(tmp_path_factory.mktemp("shared"), SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
+        yield node.ready()
 
 
 def assert_metrics(release, source, families):
@@ -381,8 +390,8 @@ def test_openapi_document_only_grows(release, shared_node):
 
 @pytest.mark.slow_after(1)
 def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
-    with SLIMJOBS.serve(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
-        client = ReleasedClient(node.wait_until_ready(), release)
+    with single_node(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
+        client = ReleasedClient(node.ready(), release)
         if release not in (FIRST_RELEASE, SECOND_RELEASE):
             use_conditional_reads(client)
             use_groups_and_keys(client)
@@ -412,9 +421,9 @@ def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
 
 def test_metrics_keep_their_kinds_and_labels(release, shared_node):
     assert {metric["in"] for metric in release.load("metrics.json").values()} == {"page", "documents"}
-    shared_node.run_to_success("greet")
+    run_to_success(shared_node, "greet")
     assert shared_node.request("POST", "/job-schedules/yearly", SCHEDULE).status == 201
-    families = shared_node.metrics()
+    families = metrics(shared_node)
     assert_metrics(release, "page", families)
     outcomes = families["slimfaas_jobs_outcomes_total"].samples
     assert ("greet", "Succeeded") in {
@@ -434,9 +443,9 @@ def test_metrics_of_kubernetes_webhooks_and_archives_keep_their_kinds_and_labels
             "OPS_URL": url,
             "SlimFaas__TrustedNetworks": "127.0.0.0/8",
         }
-        with SLIMJOBS.serve(tmp_path / "node", KUBECONFIG=kubeconfig, **settings) as node:
-            node.wait_until_ready("/health")
-            wait_for(lambda: "slimfaas_jobs_kubernetes_request_seconds" in node.metrics(), "a request to Kubernetes")
+        with single_node(tmp_path / "node", KUBECONFIG=kubeconfig, **settings) as node:
+            until_healthy(node)
+            node.until(lambda: "slimfaas_jobs_kubernetes_request_seconds" in metrics(node), "a request to Kubernetes")
             report = ("PUT", "/archives/9f86d081884c7d65", {"Through": 1})
-            wait_for(lambda: node.request(*report).status == 200, "an archive's report to be accepted")
-            assert_metrics(release, "documents", node.metrics())
+            node.until(lambda: node.request(*report).status == 200, "an archive's report to be accepted")
+            assert_metrics(release, "documents", metrics(node))

@@ -13,19 +13,25 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility.public_surface import (
-    SLIMJOBS,
-    Node,
+    PRODUCT_DEFAULTS,
     forbidding_server,
-    peers,
-    runner_address,
-    wait_for,
+    metrics,
+    own_settings,
+    run_command,
+    run_json,
+    run_to_success,
+    single_node,
     webhook_receiver,
 )
 from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 from tests.support.api_server import write_kubeconfig
 from tests.support.clocks import shifted_clock
-from tests.support.ports import free_ports
+from tests.support.clusters import Cluster
+from tests.support.http_requests import try_request
+from tests.support.jobs import HeldJob
+from tests.support.nodes import Node
+from tests.support.ports import LOOPBACK, free_port
 from tests.support.processes import paused
 
 JOBS = json.dumps({"Configurations": {"blocked": {"Command": ["true"], "DependsOn": ["absent"]}}})
@@ -71,8 +77,8 @@ def scenario(*settings):
     return register
 
 
-class Launcher:
-    """Starts nodes with all their settings as variables, or all as flags, and records which it gave."""
+class SettingsForm:
+    """Gives nodes all their settings as variables, or all as flags, and records which it gave."""
 
     def __init__(self, root, as_flags):
         self.root, self._as_flags = root, as_flags
@@ -80,48 +86,47 @@ class Launcher:
 
     @contextmanager
     def serve(self, name="node", environment=None, **settings):
-        (port,) = free_ports(1)
+        """A `Node` that listens at the given address, and knows all these settings. Its `log` has its stdout."""
         settings = {
-            "SlimData__Directory": self.root / name,
-            "SlimData__Name": name,
-            "SlimFaas__HttpHost": "127.0.0.1",
-            "SlimFaas__HttpPort": port,
-            **settings,
+            key: value for key, value in (own_settings(self.root / name) | settings).items() if value is not None
         }
         self.given |= settings.keys()
         flags = [f"{flag_of(setting)}={value}" for setting, value in settings.items()] if self._as_flags else []
-        variables = {**(environment or {}), **({} if self._as_flags else settings)}
-        with SLIMJOBS.start("serve", *flags, settings=variables) as process:
-            node = Node(process, port, settings["SlimFaas__HttpHost"])
-            yield node if "SlimFaas__HttpTlsKey" in settings else node.wait_until_ready("/health")
-            assert "unknown setting" not in process.output
+        variables = PRODUCT_DEFAULTS | (environment or {}) | ({} if self._as_flags else settings)
+        host, port = settings["SlimFaas__HttpHost"], settings["SlimFaas__HttpPort"]
+        with Node(variables, "serve", *flags, log=self.root / f"{name}.stdout", cwd=self.root) as node:
+            if "SlimFaas__HttpTlsKey" not in settings:
+                node.until(lambda: try_request(port, "GET", "/health", host=host).status == 200, "the node is healthy")
+            yield node
+            node.stop()
+            assert "unknown setting" not in node.output
 
     def stat(self):
-        return SLIMJOBS.json("log", "stat", "--directory", self.root / "node")
+        return run_json("log", "stat", "--directory", self.root / "node")
 
 
 @scenario(*LIMITS, "SlimFaas__JobsConfiguration")
-def limits(launcher):
+def limits(form):
     values = {setting: value for setting, (_, value) in LIMITS.items()}
-    with launcher.serve(SlimFaas__JobsConfiguration=JOBS, **values) as node:
-        samples = node.wait_until_ready().metrics()["slimfaas_jobs_limit"].samples
+    with form.serve(SlimFaas__JobsConfiguration=JOBS, **values) as node:
+        samples = metrics(node.ready())["slimfaas_jobs_limit"].samples
         assert {each.labels["limit"]: each.value for each in samples}.items() >= set(LIMITS.values())
         assert node.request("POST", "/jobs", [{"Name": "blocked"}] * 101).status == 202
         assert node.request("POST", "/job/blocked", {}).status == 429
 
 
 @scenario("SlimFaas__MaxMemoryBytes", "SlimFaas__HttpKeepAliveSeconds")
-def memory_and_idle_connections(launcher):
-    with launcher.serve(SlimFaas__MaxMemoryBytes="1007Mi", SlimFaas__HttpKeepAliveSeconds=1) as node:
-        samples = node.wait_until_ready().metrics()["slimfaas_jobs_limit"].samples
+def memory_and_idle_connections(form):
+    with form.serve(SlimFaas__MaxMemoryBytes="1007Mi", SlimFaas__HttpKeepAliveSeconds=1) as node:
+        samples = metrics(node.ready())["slimfaas_jobs_limit"].samples
         assert {each.labels["limit"]: each.value for each in samples}["memory_bytes"] == 1000 << 20  # less the reserve
-        with socket.create_connection((node.host, node.port), timeout=60) as connection:  # the default is 75 s
+        with socket.create_connection((LOOPBACK, node.port), timeout=60) as connection:  # the default is 75 s
             connection.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n")
             assert connection.makefile("rb").read().startswith(b"HTTP/1.1 200")
 
 
 @scenario("SlimFaas__IdempotencyKeySeconds", "SlimFaas__NotificationDeadlineSeconds", "SlimFaas__UrlForJobs")
-def lifetimes_and_url_for_jobs(launcher):
+def lifetimes_and_url_for_jobs(form):
     job = {"Command": ["printenv", "SLIMJOBS_URL"], "Notify": [{"Webhook": "down", "On": ["Succeeded"]}]}
     jobs = {"Configurations": {"url": job}, "Webhooks": {"down": {"UrlVariable": "DOWN_URL"}}}
     settings = {
@@ -131,18 +136,18 @@ def lifetimes_and_url_for_jobs(launcher):
         "SlimFaas__UrlForJobs": "https://jobs.example.com",
     }
     with webhook_receiver(status=503) as (url, _):
-        with launcher.serve(environment={"DOWN_URL": url}, **settings) as node:
-            first = node.wait_until_ready().request("POST", "/job/url", {}, {"Idempotency-Key": "key"}).body["Id"]
-            node.wait_for_status("url", first, "Succeeded")
+        with form.serve(environment={"DOWN_URL": url}, **settings) as node:
+            first = node.ready().request("POST", "/job/url", {}, headers={"Idempotency-Key": "key"}).body["Id"]
+            node.until_status("url", first, "Succeeded")
             assert node.get(f"/job/url/{first}/logs") == "https://jobs.example.com\n"
-            wait_for(lambda: node.get("/events?type=NotificationGivenUp"), "the notification to be given up")
-        with launcher.serve(environment={"DOWN_URL": url, **shifted_clock(660)}, **settings) as node:
-            second = node.wait_until_ready().request("POST", "/job/url", {}, {"Idempotency-Key": "key"}).body["Id"]
+            node.until(lambda: node.get("/events?type=NotificationGivenUp"), "the notification to be given up")
+        with form.serve(environment={"DOWN_URL": url, **shifted_clock(660)}, **settings) as node:
+            second = node.ready().request("POST", "/job/url", {}, headers={"Idempotency-Key": "key"}).body["Id"]
             assert second != first
 
 
 @scenario("SlimFaas__InternalRole", "SlimFaas__PublicUrl")
-def internal_role_and_links(launcher):
+def internal_role_and_links(form):
     job = {"Command": ["false"], "BackoffLimit": 0, "Notify": ["ops"]}
     jobs = {"Configurations": {"fail": job}, "Webhooks": {"ops": {"UrlVariable": "OPS_URL"}}}
     settings = {
@@ -150,48 +155,48 @@ def internal_role_and_links(launcher):
         "SlimFaas__InternalRole": "trigger",
         "SlimFaas__PublicUrl": "https://jobs.example.com",
     }
-    with webhook_receiver() as (url, received), launcher.serve(environment={"OPS_URL": url}, **settings) as node:
-        run_id = node.wait_until_ready().trigger("fail")
+    with webhook_receiver() as (url, received), form.serve(environment={"OPS_URL": url}, **settings) as node:
+        run_id = node.ready().trigger("fail")
         assert node.request("POST", "/queues/fail/pause", {}).status == 403
-        wait_for(lambda: received, "the notification")
+        node.until(lambda: received, "the notification")
         assert f"https://jobs.example.com/#/fail/{run_id}" in json.dumps(received)
 
 
 @scenario("SlimFaas__AccessTokenFile", "SlimFaas__TrustedProxyUserHeader", "SlimFaas__CorsAllowOrigin")
-def callers(launcher):
+def callers(form):
     token, origin = secrets.token_hex(32), "https://app.example.com"
-    (launcher.root / "tokens").write_text(f"deployer:{token}\n")
-    with launcher.serve(
+    (form.root / "tokens").write_text(f"deployer:{token}\n")
+    with form.serve(
         SlimFaas__JobsConfiguration=JOBS,
-        SlimFaas__AccessTokenFile=launcher.root / "tokens",
+        SlimFaas__AccessTokenFile=form.root / "tokens",
         SlimFaas__TrustedProxies="127.0.0.1/32",
         SlimFaas__TrustedNetworks="198.51.100.0/24",
         SlimFaas__TrustedProxyUserHeader="X-User",
         SlimFaas__CorsAllowOrigin=origin,
     ) as node:
         outside = {"X-Forwarded-For": "192.0.2.1"}
-        assert node.wait_until_ready().request("GET", "/cluster", headers=outside).status == 403
+        assert node.ready().request("GET", "/cluster", headers=outside).status == 403
         with_token = {**outside, "Authorization": f"Bearer {token}"}
         with_user = {"X-Forwarded-For": "198.51.100.1", "X-User": "alice"}
         for user, headers in [("deployer", with_token), ("alice", with_user)]:
-            run_id = node.request("POST", "/job/blocked", {}, headers).body["Id"]
+            run_id = node.request("POST", "/job/blocked", {}, headers=headers).body["Id"]
             assert node.request("GET", f"/runs/{run_id}", headers=headers).body["Caller"]["User"] == user
         response = node.request("GET", "/jobs/status", headers={"Origin": origin})
         assert response.headers["Access-Control-Allow-Origin"] == origin
 
 
 @scenario("SlimFaas__TrustedProxyGroupsHeader")
-def groups_from_a_proxy(launcher):
+def groups_from_a_proxy(form):
     token = secrets.token_hex(32)
-    (launcher.root / "tokens").write_text(f"proxy {token}\ngroup staff read\n")
-    with launcher.serve(
-        SlimFaas__AccessTokenFile=launcher.root / "tokens",
+    (form.root / "tokens").write_text(f"proxy {token}\ngroup staff read\n")
+    with form.serve(
+        SlimFaas__AccessTokenFile=form.root / "tokens",
         SlimFaas__TrustedProxies="127.0.0.1/32",
         SlimFaas__TrustedProxyUserHeader="X-User",
         SlimFaas__TrustedProxyGroupsHeader="X-Groups",
     ) as node:
         headers = {"X-Forwarded-For": "192.0.2.1", "X-User": "a", "X-Groups": "staff", "X-SlimFaas-Proxy-Token": token}
-        assert node.wait_until_ready().request("GET", "/whoami", headers=headers).body["Role"] == "read"
+        assert node.ready().request("GET", "/whoami", headers=headers).body["Role"] == "read"
 
 
 @scenario(
@@ -201,10 +206,10 @@ def groups_from_a_proxy(launcher):
     "SlimFaas__NoNewPrivileges",
     "SlimFaas__PassProxyVariables",
 )
-def output(launcher):
+def output(form):
     """The last two are only shown to be accepted: their effect needs a container engine."""
     job = {"Command": ["echo", "hello"], "TtlSecondsAfterFinished": 1}
-    with launcher.serve(
+    with form.serve(
         SlimFaas__JobsConfiguration=json.dumps({"Configurations": {"greet": job}}),
         SlimFaas__LogsUrl="https://logs.example.com/{run}",
         SlimFaas__ForwardOutput="true",
@@ -212,43 +217,43 @@ def output(launcher):
         SlimFaas__NoNewPrivileges="false",
         SlimFaas__PassProxyVariables="true",
     ) as node:
-        run_id = node.wait_until_ready().trigger("greet")
-        node.process.wait_for_output('"line":"hello"')
-        wait_for(lambda: node.request("GET", f"/job/greet/{run_id}").status != 200, "the run to expire")
-        wait_for(lambda: node.request("GET", f"/runs/{run_id}/logs").status != 200, "its output to be dropped")
+        run_id = node.ready().trigger("greet")
+        node.until(lambda: '"line":"hello"' in node.log.read_text(), "the output to be forwarded")
+        node.until(lambda: node.request("GET", f"/job/greet/{run_id}").status != 200, "the run to expire")
+        node.until(lambda: node.request("GET", f"/runs/{run_id}/logs").status != 200, "its output to be dropped")
         assert node.get(f"/runs/{run_id}")["LogsUrl"] == f"https://logs.example.com/{run_id}"
 
 
 @scenario("SlimData__HoldEventLevel")
-def held_level(launcher):
+def held_level(form):
     archive = Archive(FIRST_RELEASE, "stopped.tar.gz")
-    archive.unpack(launcher.root)
-    with launcher.serve(archive.nodes[0], SlimData__HoldEventLevel="true") as node:
-        node.wait_until_ready().run_to_success(archive.expected["new_run_of"])
+    archive.unpack(form.root)
+    with form.serve(archive.nodes[0], SlimData__HoldEventLevel="true") as node:
+        run_to_success(node.ready(), archive.expected["new_run_of"])
         assert node.get("/cluster")["EventLevel"] == 1
 
 
 @scenario("SlimFaas__HttpHost", "SlimFaas__HttpPort", "SlimData__Directory", "SlimData__Name")
-def address_and_identity(launcher):
-    with launcher.serve(SlimFaas__HttpHost="127.0.0.2") as node:
-        cluster = node.wait_until_ready().get("/cluster")
-        assert (cluster["Leader"], cluster["ClusterId"]) == ("node", launcher.stat()["Cluster"])
+def address_and_identity(form):
+    with form.serve(SlimFaas__HttpHost="127.0.0.2") as node:
+        cluster = node.ready().get("/cluster", host="127.0.0.2")
+        assert (cluster["Leader"], cluster["ClusterId"]) == ("node", form.stat()["Cluster"])
 
 
 @scenario("SlimFaas__LogLevel", "SlimFaas__LogFormat")
-def logging(launcher):
-    with launcher.serve(SlimFaas__LogLevel="debug", SlimFaas__LogFormat="console") as node:
-        node.process.wait_for_output("[debug")
+def logging(form):
+    with form.serve(SlimFaas__LogLevel="debug", SlimFaas__LogFormat="console") as node:
+        node.expect_log("[debug")
 
 
 @scenario("SlimFaas__TrustedNetworks", "SlimFaas__TrustedProxies", "SlimFaas__HostNames")
-def access(launcher):
-    with launcher.serve(
+def access(form):
+    with form.serve(
         SlimFaas__TrustedNetworks="127.0.0.0/8,198.51.100.0/24",
         SlimFaas__TrustedProxies="127.0.0.1/32",
         SlimFaas__HostNames="jobs.example.com",
     ) as node:
-        node.wait_until_ready()
+        node.ready()
         for headers, status in [
             ({"X-Forwarded-For": "198.51.100.1"}, 200),
             ({"X-Forwarded-For": "192.0.2.1"}, 403),
@@ -264,80 +269,80 @@ def access(launcher):
     "SlimData__BackupDirectory",
     "SlimData__BackupIntervalSeconds",
 )
-def schedules(launcher):
-    (launcher.root / "jobs.json").write_text(JOBS)
-    backup = launcher.root / "backups" / "schedule-jobs-backup.json"
-    with launcher.serve(
-        SlimFaas__JobsConfigurationFile=launcher.root / "jobs.json",
+def schedules(form):
+    (form.root / "jobs.json").write_text(JOBS)
+    backup = form.root / "backups" / "schedule-jobs-backup.json"
+    with form.serve(
+        SlimFaas__JobsConfigurationFile=form.root / "jobs.json",
         SlimFaas__JobDefaultTimeZone="Asia/Tokyo",
         SlimData__BackupDirectory=backup.parent,
         SlimData__BackupIntervalSeconds=0.1,
     ) as node:
-        node.wait_until_ready()
+        node.ready()
         for _ in range(3):  # at the default interval, the last of these would be written too late
             added = node.request("POST", "/job-schedules/blocked", {"Schedule": "@yearly"}).body["Id"]
-            wait_for(lambda added=added: backup.exists() and added in backup.read_text(), "a backup", seconds=30)
+            node.until(lambda added=added: backup.exists() and added in backup.read_text(), "a backup", seconds=30)
     assert {each["TimeZone"] for each in json.loads(backup.read_text())["Schedules"]} == {"Asia/Tokyo"}
 
 
 @scenario("SlimFaas__MaxOutputBytes", "SlimFaas__BackoffSeconds", "SlimFaas__GraceSeconds")
-def own_runner(launcher):
-    with launcher.serve(
+def own_runner(form):
+    with form.serve(
         SlimFaas__JobsConfiguration=RUNNER_JOBS,
         SlimFaas__MaxOutputBytes="1Ki",
         SlimFaas__BackoffSeconds=0.05,
         SlimFaas__GraceSeconds=0.05,
     ) as node:
-        assert_runner_limits(node.wait_until_ready())
+        assert_runner_limits(node.ready(), HeldJob(form.root))
 
 
 @scenario("SlimFaas__LingerSeconds", "SlimFaas__EnforceResources")
-def background_processes(launcher):
+def background_processes(form):
     """Enforcement is only shown to be accepted: its effect needs a delegated cgroup."""
     job = {"Command": ["sh", "-c", "(sleep 6; echo late) &"]}  # by default, it would be killed after 5 s
-    with launcher.serve(
+    with form.serve(
         SlimFaas__JobsConfiguration=json.dumps({"Configurations": {"detach": job}}),
         SlimFaas__LingerSeconds=600,
         SlimFaas__EnforceResources="false",
     ) as node:
-        run_id = node.wait_until_ready().run_to_success("detach")
+        run_id = run_to_success(node.ready(), "detach")
         assert node.get(f"/job/detach/{run_id}/logs") == "late\n"
 
 
-def assert_snapshots_and_removes_old_events(launcher, settings):
+def assert_snapshots_and_removes_old_events(form, settings):
     """Retention removes whole segments of 8 MiB, once a snapshot covers them."""
-    with launcher.serve(SlimFaas__JobsConfiguration=JOBS, **settings) as node:
-        node.wait_until_ready()
+    with form.serve(SlimFaas__JobsConfiguration=JOBS, **settings) as node:
+        node.ready()
         for _ in range(60):  # 14 MB, which is below both default snapshot intervals
-            run_id = node.trigger("blocked", {"Args": ["x" * 120_000] * 2})
+            run_id = node.trigger("blocked", Args=["x" * 120_000] * 2)
             assert node.request("DELETE", f"/job/blocked/{run_id}").status == 200
-        wait_for(lambda: node.request("GET", "/events?from=1&limit=1").status == 410, "old events to be removed")
-    assert launcher.stat()["Snapshots"]
+        node.until(lambda: node.request("GET", "/events?from=1&limit=1").status == 410, "old events to be removed")
+    assert form.stat()["Snapshots"]
 
 
 @scenario("SlimData__SnapshotIntervalEntries", "SlimData__RetentionDays")
-def retention_by_age(launcher):
+def retention_by_age(form):
     settings = {"SlimData__SnapshotIntervalEntries": 10, "SlimData__RetentionDays": 0}
-    assert_snapshots_and_removes_old_events(launcher, settings)
+    assert_snapshots_and_removes_old_events(form, settings)
 
 
 @scenario("SlimData__SnapshotIntervalBytes", "SlimData__RetentionBytes")
-def retention_by_size(launcher):
+def retention_by_size(form):
     settings = {"SlimData__SnapshotIntervalBytes": "1Mi", "SlimData__RetentionBytes": 0}
-    assert_snapshots_and_removes_old_events(launcher, settings)
+    assert_snapshots_and_removes_old_events(form, settings)
 
 
 @scenario("SlimFaas__Orchestrator", "SlimFaas__Namespace", "SlimFaas__Installation", "SlimFaas__GatePods")
-def kubernetes(launcher):
+def kubernetes(form):
     """The installation and the gates are only shown to be accepted: they change Jobs, which this server refuses."""
     with forbidding_server() as (url, requests):
-        environment = {"KUBECONFIG": write_kubeconfig(launcher.root / "kubeconfig", url)}
-        with launcher.serve("process", environment, SlimFaas__Orchestrator="Process") as node:
-            node.wait_until_ready()
+        environment = {"KUBECONFIG": write_kubeconfig(form.root / "kubeconfig", url)}
+        with form.serve("process", environment, SlimFaas__Orchestrator="Process") as node:
+            node.ready()
         assert requests == []
         settings = {"SlimFaas__Namespace": "mine", "SlimFaas__Installation": "ours", "SlimFaas__GatePods": "true"}
-        with launcher.serve("kubernetes", environment, SlimFaas__Orchestrator="Kubernetes", **settings):
-            wait_for(lambda: any("/namespaces/mine/jobs" in path for path, _ in requests), "a list of Jobs")
+        with form.serve("kubernetes", environment, SlimFaas__Orchestrator="Kubernetes", **settings) as node:
+            node.until(lambda: any("/namespaces/mine/jobs" in path for path, _ in requests), "a list of Jobs")
 
 
 def write_certificate(directory, names):
@@ -352,31 +357,26 @@ def write_certificate(directory, names):
 
 
 @scenario("SlimFaas__HttpTlsCertificate", "SlimFaas__HttpTlsKey")
-def https(launcher):
-    certificate, key = write_certificate(launcher.root, ["localhost"])
-    with launcher.serve(SlimFaas__HttpTlsCertificate=certificate, SlimFaas__HttpTlsKey=key) as node:
-        node.process.wait_for_output("leader elected")
+def https(form):
+    certificate, key = write_certificate(form.root, ["localhost"])
+    with form.serve(SlimFaas__HttpTlsCertificate=certificate, SlimFaas__HttpTlsKey=key) as node:
+        node.ready().expect_log("leader elected")
         status = ("cluster", "status", "--url", f"https://localhost:{node.port}")
-        assert SLIMJOBS.json(*status, settings={CA_VARIABLE: certificate})["Leader"] == "node"
-        SLIMJOBS.run(*status, exit_code=1)
+        assert run_json(*status, **{CA_VARIABLE: certificate})["Leader"] == "node"
+        run_command(*status, exit_code=1)
 
 
 @scenario("SlimData__AllowPlaintextPeers", "SlimData__CheckPeerAddresses")
-def plaintext_peer(launcher):
+def plaintext_peer(form):
     """Node b has no certificate. The check of addresses is only shown to be accepted: it needs a peer behind NAT."""
-    certificate, key = write_certificate(launcher.root, "a")
+    certificate, key = write_certificate(form.root, "a")
     tls = {"SlimData__TlsCertificate": certificate, "SlimData__TlsKey": key, "SlimData__TlsAuthority": certificate}
-    with runner_address() as address:
-        settings = {
-            "SlimData__Peers": peers("ab"),
-            "SlimFaas__Runner": address,
-            "SlimData__CheckPeerAddresses": "false",
-        }
-        with (
-            launcher.serve("a", SlimData__AllowPlaintextPeers="true", **tls, **settings),
-            launcher.serve("b", **settings) as node,
-        ):
-            node.wait_until_ready()
+    with (
+        Cluster(form.root, PRODUCT_DEFAULTS | {"SlimData__CheckPeerAddresses": "false"}, names="ab") as planned,
+        form.serve("a", SlimData__AllowPlaintextPeers="true", **tls, **planned["a"].settings),
+        form.serve("b", **planned["b"].settings) as node,
+    ):
+        node.ready()
 
 
 @scenario(
@@ -389,36 +389,32 @@ def plaintext_peer(launcher):
     "SlimFaas__Runner",
     "SlimFaas__MaxClockSkewSeconds",
 )
-def cluster(launcher):
+def cluster(form):
     """The clocks are a minute apart: with the default skew of 5 s, these nodes would found no cluster.
 
     The election timeout is only shown to be accepted: its effect is a duration, which depends on the machine's load.
     """
-    certificate, key = write_certificate(launcher.root, "ab")
-    ports = dict(zip("ab", free_ports(2), strict=True))
-    with ExitStack() as stack:
-        address = stack.enter_context(runner_address())
-        arguments = "--runner", address, "--directory", launcher.root / "runner"
-        runner = stack.enter_context(SLIMJOBS.start("runner", *arguments))
-        runner.wait_for_output("ready")
+    certificate, key = write_certificate(form.root, "ab")
+    with Cluster(form.root, PRODUCT_DEFAULTS, names="ab") as planned, ExitStack() as stack:
+        runner, ports = planned.runner.start().ready(), planned.raft_ports
         settings = {
-            "SlimData__Peers": ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items()),
             "SlimData__ElectionMilliseconds": 2000,
             "SlimData__TlsCertificate": certificate,
             "SlimData__TlsKey": key,
             "SlimData__TlsAuthority": certificate,
-            "SlimFaas__Runner": address,
             "SlimFaas__MaxClockSkewSeconds": 120,
             "SlimFaas__JobsConfiguration": RUNNER_JOBS,
         }
         nodes = [
-            stack.enter_context(launcher.serve(name, clock, SlimData__Port=ports[name], **settings))
+            stack.enter_context(
+                form.serve(name, clock, SlimData__Port=ports[name], **planned[name].settings, **settings)
+            )
             for name, clock in [("a", {}), ("b", shifted_clock(-60))]
         ]
         for node in nodes:
-            node.wait_until_ready().run_to_success("verbose")
+            node.until_status("verbose", planned.trigger("verbose", via=node.ready()), "Succeeded")
         with paused(runner.pid):
-            files = (launcher.root / "runner").rglob("*")
+            files = (form.root / "runner").rglob("*")
             assert any(file.is_file() and b"10000" in file.read_bytes() for file in files)
 
         context = ssl.create_default_context(cafile=certificate)
@@ -434,9 +430,9 @@ def cluster(launcher):
 @pytest.mark.parametrize("as_flags", [False, True], ids=["variables", "flags"])
 @pytest.mark.parametrize(("function", "settings"), SCENARIOS)
 def test_settings_have_their_effect(function, settings, as_flags, tmp_path):
-    launcher = Launcher(tmp_path, as_flags)
-    function(launcher)
-    assert settings <= launcher.given
+    form = SettingsForm(tmp_path, as_flags)
+    function(form)
+    assert settings <= form.given
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
@@ -453,7 +449,7 @@ def test_every_setting_and_flag_has_a_scenario(release):
 @pytest.mark.slow
 def test_client_reads_url_and_token_variables():
     with forbidding_server() as (url, requests):
-        SLIMJOBS.run("list", settings=dict(zip(CLIENT_VARIABLES, [url, "a-token"], strict=True)), exit_code=1)
+        run_command("list", **dict(zip(CLIENT_VARIABLES, [url, "a-token"], strict=True)), exit_code=1)
     assert [(path, headers["Authorization"]) for path, headers in requests] == [("/jobs/status", "Bearer a-token")]
 
 
@@ -461,10 +457,10 @@ def test_client_reads_url_and_token_variables():
 def test_jobs_get_their_context_variables(tmp_path):
     first = {"Command": ["printenv", *CONTEXT_VARIABLES], "OnSuccess": ["second"]}
     jobs = {"Configurations": {"first": first, "second": {"Command": ["printenv", PARENT_VARIABLE]}}}
-    with SLIMJOBS.serve(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(jobs)) as node:
-        schedule = node.wait_until_ready().request("POST", "/job-schedules/first", {"Schedule": "@yearly"}).body["Id"]
+    with single_node(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(jobs)) as node:
+        schedule = node.ready().request("POST", "/job-schedules/first", {"Schedule": "@yearly"}).body["Id"]
         parent = node.request("POST", f"/job-schedules/first/{schedule}/run?for=2024-01-01").body["Id"]
-        [child] = wait_for(lambda: node.get("/job/second?status=Succeeded"), "the follow-up")
+        [child] = node.until(lambda: node.get("/job/second?status=Succeeded"), "the follow-up")
         assert node.get(f"/job/first/{parent}/logs") == "first\n1\n2024-01-01T00:00:00Z\n2024-01-01\n"
         assert node.get(f"/job/second/{child['Id']}/logs") == f"{parent}\n"
 
@@ -474,9 +470,9 @@ def test_receivers_get_their_variables(tmp_path):
     failing = {"Command": ["false"], "BackoffLimit": 0, "Notify": ["ops"]}
     receiver = {"Command": ["printenv", *RECEIVER_VARIABLES]}
     jobs = {"Configurations": {"fail": failing, "mail": receiver}, "Webhooks": {"ops": {"Job": "mail"}}}
-    with SLIMJOBS.serve(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(jobs)) as node:
-        failed = node.wait_until_ready().trigger("fail")
-        [run] = wait_for(lambda: node.get("/job/mail?status=Succeeded"), "the receiver's run")
+    with single_node(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(jobs)) as node:
+        failed = node.ready().trigger("fail")
+        [run] = node.until(lambda: node.get("/job/mail?status=Succeeded"), "the receiver's run")
         text, _, document = node.get(f"/job/mail/{run['Id']}/logs").strip().rpartition("\n")
         assert failed in text
         assert failed in str(json.loads(document))
@@ -484,34 +480,32 @@ def test_receivers_get_their_variables(tmp_path):
 
 @pytest.mark.slow
 def test_jobs_and_services_get_their_variables(tmp_path):
-    (port,) = free_ports(1)
+    port = free_port()
     run_id, path, service_output = JOB_VARIABLES
     service = f"""
-import os, pathlib, socket, time
+import os, pathlib, signal, socket
 print("from the service", flush=True)
 pathlib.Path({str(tmp_path / "variable")!r}).write_text(os.environ[{service_output!r}])
 with socket.create_server(("127.0.0.1", {port})):
-    time.sleep(100)
+    signal.pause()
 """
     jobs = {
         "Configurations": {"env": {"Command": ["printenv", run_id, path], "DependsOn": ["site"]}},
         "Dependencies": {"site": {"Command": [sys.executable, "-c", service], "ReadyPort": port}},
     }
     (tmp_path / "jobs.json").write_text(json.dumps(jobs))
-    with SLIMJOBS.serve(tmp_path / "node", tmp_path / "jobs.json") as node:
-        accepted = node.wait_until_ready().request("POST", "/job/env/some/path", {}).body["Id"]
-        node.wait_for_status("env", accepted, "Succeeded")
+    with single_node(tmp_path / "node", tmp_path / "jobs.json") as node:
+        accepted = node.ready().request("POST", "/job/env/some/path", {}).body["Id"]
+        node.until_status("env", accepted, "Succeeded")
         assert node.get(f"/job/env/{accepted}/logs") == f"{accepted}\nsome/path\n"
         output = Path((tmp_path / "variable").read_text())
-        wait_for(lambda: b"from the service" in output.read_bytes(), "the service's output")
+        node.until(lambda: b"from the service" in output.read_bytes(), "the service's output")
 
 
 @pytest.mark.slow
 def test_earlier_variables_configure_a_job_with_a_result(tmp_path):
     job = {"Command": ["sh", "-c", f'printf 42 > "${RESULT_VARIABLE}"'], "KeepResult": True}
     settings = dict(zip(EARLIER_VARIABLES, [tmp_path, json.dumps({"Configurations": {"sum": job}})], strict=True))
-    (port,) = free_ports(1)
-    with SLIMJOBS.start("serve", "--http-host", "127.0.0.1", "--http-port", port, settings=settings) as process:
-        node = Node(process, port).wait_until_ready()
-        assert node.request("POST", "/job/sum?wait=60", {}).body["Result"] == "42"
-    assert SLIMJOBS.json("log", "verify", "--directory", tmp_path)["Usable"]
+    with Node(PRODUCT_DEFAULTS | settings, "serve", "--http-host", LOOPBACK, "--http-port", str(free_port())) as node:
+        assert node.ready().request("POST", "/job/sum?wait=60", {}).body["Result"] == "42"
+    assert run_json("log", "verify", "--directory", tmp_path)["Usable"]

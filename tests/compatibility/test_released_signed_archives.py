@@ -15,7 +15,7 @@ from slimjobs.core.audit.archive.stores import DirectoryStore
 from slimjobs.core.audit.archive.view import open_view
 from slimjobs.deploy.cli.sources.event_log import state_at
 from slimjobs.projections.snapshot import snapshot_frames
-from tests.compatibility.public_surface import SLIMJOBS, Installation
+from tests.compatibility.public_surface import assert_prints, open_archive, run_command, run_json, run_to_success
 from tests.compatibility.releases import Archive, differences, expectations
 from tests.core.audit.archive.support.archives import files_of
 from tests.core.audit.archive.support.indexes import assert_same_history
@@ -25,13 +25,13 @@ pytestmark = [pytest.mark.slow, pytest.mark.parametrize(("release", "name", "exp
 
 
 def verify(folder, target, *flags, key="test-only.key.pub"):
-    return SLIMJOBS.json("audit", "verify", folder / target, "--key", folder / key, *flags)
+    return run_json("audit", "verify", folder / target, "--key", folder / key, *flags)
 
 
 def prove(folder, run):
     """Write a new proof of the run, and return the result of its verification."""
     proof = f"{run.replace('/', '-')}.json"
-    SLIMJOBS.run("audit", "prove", folder / "archive", run, "--output", folder / proof)
+    run_command("audit", "prove", folder / "archive", run, "--output", folder / proof)
     return verify(folder, proof)
 
 
@@ -40,7 +40,7 @@ def corrected_commands(release, expected, directory):
     for command in expected["commands"]:
         if command["argv"] == ["explain", "import/lbbwhbdnnnnbrmsl"] and expected["verify"][0]["Gaps"]:
             log = Archive(release, expected["log"])
-            waits = SLIMJOBS.json(*command["argv"], "--directory", log.unpack(directory) / log.nodes[0])["HeldBack"]
+            waits = run_json(*command["argv"], "--directory", log.unpack(directory) / log.nodes[0])["HeldBack"]
             yield command | {"prints": [command["prints"][0] | {"HeldBack": waits}]}
         else:
             yield command
@@ -52,19 +52,18 @@ def test_archive_and_proof_are_verified_and_read(release, name, expected, tmp_pa
     assert differences(expected["verify_proof"], [verify(tmp_path, "proof.json")]) == []
     assert differences(expected["verify_proof"], [prove(tmp_path, expected["run"])]) == []
     commands = list(corrected_commands(release, expected, tmp_path / "data"))
-    SLIMJOBS.assert_prints(commands, "--archive", tmp_path / "archive")
+    assert_prints(commands, "--archive", tmp_path / "archive")
     if (tmp_path / "archive.index").exists():
         verified = ["--archive", tmp_path / "archive", "--public-key", tmp_path / "test-only.key.pub"]
-        SLIMJOBS.assert_prints(commands, *verified)
+        assert_prints(commands, *verified)
 
 
 @pytest.fixture(scope="module")
-def released_command(tmp_path_factory):
-    tree = tmp_path_factory.mktemp("released")
-    return Installation(extract_release(tree, release=THIRD_CODE).write_script(tree))
+def released_build(tmp_path_factory):
+    return extract_release(tmp_path_factory.mktemp("released"), release=THIRD_CODE)
 
 
-def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_path, monkeypatch, released_command):
+def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_path, monkeypatch, released_build):
     monkeypatch.setattr("slimjobs.core.audit.archive.index.tree.RANGE_PARTS", 1)  # these archives have few parts
     folder, log = release.unpack(name, tmp_path / "signed"), Archive(release, expected["log"])
     before, key = files_of(folder / "archive"), read_signing_key(folder / "test-only.key")
@@ -75,7 +74,7 @@ def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_
     list(Indexer(archiver, index).steps())
 
     assert files_of(folder / "archive") == before
-    verified = released_command.json("audit", "verify", store.location, "--key", folder / "test-only.key.pub")
+    verified = run_json("audit", "verify", store.location, "--key", folder / "test-only.key.pub", build=released_build)
     [released] = expected["verify"]
     later_keys = {"Index", "GapTimes"}  # the command is that of 0.3.0
     assert differences({key: value for key, value in released.items() if key not in later_keys}, verified) == []
@@ -90,14 +89,14 @@ def test_archive_is_continued_from_its_upgraded_node(release, name, expected, tm
     folder, log = release.unpack(name, tmp_path / "signed"), Archive(release, expected["log"])
     [released], [released_proof] = expected["verify"], expected["verify_proof"]
     job = log.expected["new_run_of"]
-    with SLIMJOBS.open_archive(log, log.unpack(tmp_path / "data")) as nodes:
-        [(node_name, node)] = nodes.items()
-        new_run = node.run_to_success(job)
-        SLIMJOBS.run("archive", folder / "archive", "--key", folder / "test-only.key", "--url", node.url)
-        assert node.process.stop() == 0
+    with open_archive(log, log.unpack(tmp_path / "data")) as cluster:
+        [node] = cluster
+        new_run = run_to_success(node, job)
+        run_command("archive", folder / "archive", "--key", folder / "test-only.key", "--url", node.url)
+        node.stop()
 
     # With the private key, the digests of old and new lines are compared with the log too.
-    flags = ["--since", folder / "checkpoint.txt", "--directory", tmp_path / "data" / node_name]
+    flags = ["--since", folder / "checkpoint.txt", "--directory", node.directory]
     continued = verify(folder, "archive", *flags, key="test-only.key")
     assert (continued["Archive"], continued["Gaps"]) == (released["Archive"], released["Gaps"])
     assert continued["Lines"] > released["Lines"]

@@ -3,8 +3,9 @@
 import pytest
 
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
-from tests.compatibility.mixed_versions.cluster import Cluster
+from tests.compatibility.mixed_versions.upgrade import settings_for
 from tests.support.builds import CURRENT, SECOND_CODE, extract_release
+from tests.support.clusters import Cluster
 
 pytestmark = pytest.mark.slow
 
@@ -12,30 +13,20 @@ TOKEN = "3f9a1c7e5b2d8046a1b2c3d4e5f60718"
 
 
 @pytest.fixture
-def cluster(tmp_path):
-    cluster = Cluster(tmp_path)
-    yield cluster
-    cluster.close()
+def cluster(tmp_path, held):
+    with Cluster(tmp_path, settings_for(tmp_path / "executions", held)) as cluster:
+        yield cluster
 
 
 def test_no_leader_widens_a_forwarded_request(cluster, tmp_path):
-    leader, other, follower = cluster.nodes
+    leader, _, follower = cluster
     (tmp_path / "tokens").write_text(f"ci:{TOKEN} trigger blocked\n")
-    leader.start(extract_release(tmp_path / "released-code", release=SECOND_CODE))
-    for process in (cluster.runner, other):
-        process.start(CURRENT)
-    follower.start(CURRENT, SlimFaas__AccessTokenFile=str(tmp_path / "tokens"))
-
-    def leads():
-        leader.request("POST", "/cluster/transfer", {"To": leader.name})
-        return cluster.status()["Leader"] == leader.name
+    leader.build = extract_release(tmp_path / "released-code", release=SECOND_CODE)
+    follower.settings["SlimFaas__AccessTokenFile"] = tmp_path / "tokens"
+    cluster.start().ready()
 
     def send(method, path, body=None):
-        def attempt():
-            response = follower.request(method, path, body, token=TOKEN)
-            return None if response.is_retryable else response
-
-        return cluster.wait_for(f"{method} {path}", attempt)
+        return cluster.request(method, path, body, via=follower, headers={"Authorization": f"Bearer {TOKEN}"})
 
     def refusals():
         return [
@@ -45,17 +36,19 @@ def test_no_leader_widens_a_forwarded_request(cluster, tmp_path):
             send("POST", f"/runs/{foreign}/cancel").status,
         ]
 
-    cluster.wait_for("the released node to lead", leads)
-    foreign = cluster.request(leader, "POST", "/job/blocked").json()["Id"]
+    cluster.lead_with(leader)
+    foreign = cluster.trigger("blocked", via=leader)
     assert refusals() == [409] * 4
     assert "Event level 3 is required for roles" in send("POST", "/job/blocked").json()["detail"]
     assert send("GET", "/runs").json() == []
 
     leader.kill()
     leader.start(CURRENT)
-    cluster.wait_for("the new level", lambda: cluster.event_level(follower) == EVENT_LEVEL)
-    cluster.wait_for("the upgraded node to lead", leads)
-    cluster.request(follower, "GET", "/jobs/status")  # a read makes the follower apply the new level
+    cluster.until(
+        lambda: cluster.request("GET", "/cluster", via=follower).body["EventLevel"] == EVENT_LEVEL, "the rise"
+    )
+    cluster.lead_with(leader)
+    assert cluster.request("GET", "/jobs/status", via=follower).status == 200  # a read makes it apply the new level
     assert refusals() == [403, 403, 404, 404]
     own = send("POST", "/job/blocked").json()["Id"]
     leader.kill()

@@ -20,7 +20,7 @@ from slimjobs.core.audit.archive.stores import DirectoryStore, open_store
 from slimjobs.core.audit.archive.verification import verify_archive
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.binary import built
-from tests.compatibility.public_surface import SLIMJOBS
+from tests.compatibility.public_surface import run_json
 from tests.compatibility.releases import Archive, expectations
 from tests.core.audit.archive.support.archives import KEY, MemoryLog, archive, lines_of, prove, read_records, run_id
 from tests.core.audit.archive.support.s3_mock import use_only_endpoint
@@ -51,7 +51,7 @@ def test_go_verifies_checkpoints_and_proofs(tmp_path):
 def test_go_verifies_a_released_archive_after_indexing(release, name, expected, tmp_path):
     folder, log = release.unpack(name, tmp_path / "signed"), Archive(release, expected["log"])
     data = log.unpack(tmp_path / "data") / log.nodes[0]
-    summary = SLIMJOBS.json("archive", folder / "archive", "--key", folder / "test-only.key", "--directory", data)
+    summary = run_json("archive", folder / "archive", "--key", folder / "test-only.key", "--directory", data)
     assert list(folder.glob("archive.index/*/v1/heads/*/*"))
     command = [built(Path(__file__).parents[1] / "transparency"), folder / "test-only.key.pub", folder / "archive"]
     assert subprocess.check_output(command, text=True).startswith(f"{summary['Parts']} parts, {summary['Lines']} lines")

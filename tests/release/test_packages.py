@@ -12,9 +12,11 @@ import pytest
 import yaml
 
 from slimjobs.core.version import VERSION
-from tests.compatibility.public_surface import Installation
+from tests.compatibility.public_surface import installed_in, run_command, single_node
 from tests.support.documents import REPOSITORY, read
 from tests.support.processes import environment
+
+pytestmark = pytest.mark.real_start
 
 DIST = REPOSITORY / "dist"
 WHEEL = DIST / f"slimjobs-{VERSION}-py3-none-any.whl"
@@ -43,7 +45,7 @@ class VirtualEnvironment:
 
     def __init__(self, directory):
         self.directory, self.python = directory, directory / "bin/python"
-        self.command = Installation(directory / "bin")
+        self.build = installed_in(directory)
         run(sys.executable, "-m", "venv", "--without-pip", directory, cwd=directory)
 
     def pip(self, *arguments):
@@ -61,7 +63,7 @@ class VirtualEnvironment:
 
     def serve(self):
         settings = {"SlimFaas__JobsConfiguration": JOBS, "SlimFaas__Orchestrator": "Process"}
-        return self.command.serve(self.directory / "node", **settings)
+        return single_node(self.directory / "node", build=self.build, **settings)
 
     def assert_client_runs_a_job(self, package, url):
         program = GREET.format(package=package, url=url)
@@ -79,7 +81,7 @@ def url(tmp_path_factory):
     server = VirtualEnvironment(tmp_path_factory.mktemp("server"))
     server.install_server(WHEEL)
     with server.serve() as node:
-        yield node.wait_until_ready().url
+        yield node.ready().url
 
 
 @pytest.fixture(scope="module")
@@ -130,8 +132,8 @@ def test_client_wheel_has_the_same_files_and_the_licence():
 def test_sdist_installs_and_runs_a_job(empty):
     empty.install_server(SDIST)
     with empty.serve() as node:
-        settings = {"SLIMJOBS_URL": node.wait_until_ready().url}
-        assert empty.command.run("run", "--logs", "greet", "Ada", settings=settings).stdout == "hello Ada\n"
+        result = run_command("run", "--logs", "greet", "Ada", build=empty.build, SLIMJOBS_URL=node.ready().url)
+        assert result.stdout == "hello Ada\n"
         assert "<html" in node.get("/")
 
 

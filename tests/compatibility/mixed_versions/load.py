@@ -6,8 +6,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
-from tests.compatibility.mixed_versions.processes import TIMEOUT_SECONDS
+TIMEOUT_SECONDS = 120
+"""The limit of a wait for progress under load. Only a failing test reaches it, so it is generous."""
 
+REQUEST_SECONDS = 20
 CLIENTS = 4
 PACE_SECONDS = 0.1
 """The pause between two triggers or retries of a client. It leaves processor time for a node that is starting."""
@@ -83,7 +85,8 @@ class Load:
 
     def send(self, trigger, first_node):
         """Send a trigger until it is accepted. Returns the run ids, and the position and build of the node."""
-        response, position, build = self._retry(first_node, "POST", trigger.path, trigger.body, trigger.tokens[0])
+        key = {"Idempotency-Key": trigger.tokens[0]}
+        response, position, build = self._retry(first_node, "POST", trigger.path, trigger.body, headers=key)
         assert response.status == 202, f"{trigger} at a {build.name} node: {response}"
         runs = response.json() if isinstance(trigger.body, list) else [response.json()]
         return [run["Id"] for run in runs], position, build
@@ -106,14 +109,14 @@ class Load:
                 return
             query = "?wait=1"
 
-    def _retry(self, first_node, *request):
+    def _retry(self, first_node, *request, headers=None):
         """Try one node after the other until one gives a definite response."""
         deadline = time.monotonic() + TIMEOUT_SECONDS
         position = first_node
         while not self._aborted.is_set():
             node = self._nodes[position % len(self._nodes)]
             build = node.build
-            response = node.request(*request)
+            response = node.try_request(*request, headers=headers, seconds=REQUEST_SECONDS)
             if not response.is_retryable:
                 return response, position, build
             assert time.monotonic() < deadline, f"no definite response to {request}; the last was {response}"

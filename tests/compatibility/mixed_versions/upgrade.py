@@ -4,98 +4,88 @@ Every wait also checks that no process has exited and that no client got a wrong
 """
 
 import json
-import sys
 from collections import defaultdict
+from contextlib import contextmanager
 
-from tests.compatibility.mixed_versions.load import Load, Trigger
-from tests.compatibility.mixed_versions.processes import TIMEOUT_SECONDS, Member, Node
-from tests.support.ports import LOOPBACK, free_ports
-from tests.support.processes import until
+from tests.compatibility.mixed_versions.load import REQUEST_SECONDS, TIMEOUT_SECONDS, Load, Trigger
+from tests.compatibility.public_surface import run_json
+from tests.support.clusters import Cluster
+from tests.support.jobs import HeldJob
 
 NAMES = ("a", "b", "c")
 CHECKPOINT_INTERVAL_ENTRIES = 40
-POLL_SECONDS = 0.1
 EVERY_MINUTE = "* * * * *"
 
 
-def configuration(executions, release_file):
-    """Jobs that append their run id and argument to `executions`. Runs of `blocked` then wait for `release_file`."""
+def settings_for(executions, held):
+    """The jobs append their run id and argument to `executions`. Runs of `blocked` then wait for their release."""
 
     def job(script="", **keys):
-        command = ["sh", "-c", f'echo "$SLIMFAAS_JOB_ID $2" >> "$0"; {script}', str(executions), str(release_file)]
+        command = ["sh", "-c", f'echo "$SLIMFAAS_JOB_ID $1" >> "$0"; {script}', str(executions)]
         return {"Command": command, "BackoffLimit": 0, "NumberParallelJob": 2, "TtlSecondsAfterFinished": 3600} | keys
 
     jobs = {
         "kept": job(Environments=[{"name": "TOKEN", "value": "none"}], Resources={"Limits": {"cpu": "1"}}),
         "expiring": job(TtlSecondsAfterFinished=1),
-        "blocked": job('until [ -e "$1" ]; do sleep 0.5; done', NumberParallelJob=1),
+        "blocked": job(held.script(), NumberParallelJob=1),
         "scheduled": job(),
     }
     schedules = {"scheduled": [{"Schedule": EVERY_MINUTE, "TimeZone": "Europe/Paris", "Args": ["declared"]}]}
-    return json.dumps({"Configurations": jobs, "Schedules": schedules})
+    return {
+        "SlimFaas__JobsConfiguration": json.dumps({"Configurations": jobs, "Schedules": schedules}),
+        "SlimData__SnapshotIntervalEntries": CHECKPOINT_INTERVAL_ENTRIES,
+    }
 
 
-class Cluster:
-    """The processes, their clients, and what was observed of them.
+def inspect_log(node, subcommand):
+    """The result of `slimjobs log SUBCOMMAND --json` on the node's directory, with the build that it ran last."""
+    return run_json("log", subcommand, "--directory", node.directory, build=node.build)
+
+
+@contextmanager
+def upgrade_from(build, directory):
+    """An `Upgrade` whose cluster runs this build, and is under load."""
+    executions, held = directory / "executions", HeldJob(directory)
+    with Cluster(directory, settings_for(executions, held), names=NAMES, build=build) as cluster:
+        upgrade = Upgrade(cluster.start().ready(TIMEOUT_SECONDS), executions, held)
+        try:
+            upgrade.start_load()
+            yield upgrade
+        finally:
+            upgrade.load.abort()
+
+
+class Upgrade:
+    """A cluster, its clients, and what was observed of them.
 
     `events` is the committed log from its beginning. It is collected along the way, since a node that receives a
     snapshot drops its earlier log. `hashes` maps the index of a checkpoint to the state hash of each node.
     """
 
-    def __init__(self, workspace):
-        self.executions, self._release_file = workspace / "executions", workspace / "release"
-        ports = free_ports(2 * len(NAMES))
-        peers = [f"{name}={LOOPBACK}:{ports.pop()}" for name in NAMES]
-        shared = {"SlimFaas__Runner": "unix:runner.sock", "SlimFaas__Orchestrator": "Process"}
-        settings = shared | {
-            "SlimFaas__JobsConfiguration": configuration(self.executions, self._release_file),
-            "SlimData__Peers": ",".join(peers),
-            "SlimData__SnapshotIntervalEntries": str(CHECKPOINT_INTERVAL_ENTRIES),
-        }
-        self.runner = Member(workspace, "runner", "runner", shared)
-        self.nodes = [Node(workspace, name, ports.pop(), settings) for name in NAMES]
-        self.processes = [*self.nodes, self.runner]
-        self.load = Load(self.nodes)
+    def __init__(self, cluster, executions, held):
+        self.cluster, self.executions, self._held = cluster, executions, held
+        self.load = Load(cluster.nodes)
+        cluster.checks.append(self.load.check)
         self.events = []
         self.hashes = defaultdict(dict)
         self.schedule_ids = set()
 
     # Observation ----------------------------------------------------------------------------------------------------
 
-    def wait_for(self, description, condition):
-        """Poll until the condition returns a true value, and return that value."""
-
-        def probe():
-            for process in self.processes:
-                process.check_running()
-            self.load.check()
-            return condition()
-
-        return until(probe, description, TIMEOUT_SECONDS, POLL_SECONDS)
-
-    def request(self, node, method, path, body=None, key=None):
-        """Repeat a request until the response is definite. It must be a success."""
-
-        def attempt():
-            response = node.request(method, path, body, key)
-            return None if response.is_retryable else response
-
-        response = self.wait_for(f"{method} {path} at {node.name}", attempt)
+    def _succeed(self, node, method, path, body=None, **options):
+        """Like `Cluster.request`, but the outcome must be a success."""
+        response = self.cluster.request(method, path, body, via=node, seconds=REQUEST_SECONDS, **options)
         assert response.status < 300, f"{method} {path} at {node.name} ({node.build.name}): {response}"
         return response
-
-    @property
-    def _running_nodes(self):
-        return [node for node in self.nodes if node.process is not None]
 
     def status(self):
         """The result of `GET /cluster` once there is a leader. Records the checkpoint hashes in it."""
 
         def with_leader():
-            status = self.request(self._running_nodes[0], "GET", "/cluster").json()
+            status = self._succeed(self.cluster.started[0], "GET", "/cluster").json()
             return status if status["Leader"] else None
 
-        status = self.wait_for("a leader", with_leader)
+        status = self.cluster.until(with_leader, "a leader", TIMEOUT_SECONDS)
         for member in status["Members"]:
             if member["CheckpointIndex"] >= 0:
                 self.hashes[member["CheckpointIndex"]][member["Name"]] = member["CheckpointHash"]
@@ -103,15 +93,15 @@ class Cluster:
 
     def event_level(self, node):
         """The event level of the cluster, according to a node that is newer than release 0.1.0."""
-        return self.request(node, "GET", "/cluster").json()["EventLevel"]
+        return self._succeed(node, "GET", "/cluster").json()["EventLevel"]
 
     def collect_events(self):
         """Append the newly committed events to `events`, from a node whose log reaches back far enough."""
 
         def read_page():
             cursor = self.events[-1]["Index"] if self.events else "1"
-            for node in self._running_nodes:
-                response = node.request("GET", f"/events?from={cursor}&limit=1000")
+            for node in self.cluster.started:
+                response = node.try_request("GET", f"/events?from={cursor}&limit=1000", seconds=REQUEST_SECONDS)
                 if response.status == 200:
                     page = [json.loads(line) for line in response.content.splitlines()]
                     new = [event for event in page if event["Index"] != cursor]
@@ -120,7 +110,7 @@ class Cluster:
                 assert response.is_retryable or response.status == 410, response
             return False
 
-        self.wait_for("the events", read_page)
+        self.cluster.until(read_page, "the events", TIMEOUT_SECONDS)
 
     def events_of_type(self, name):
         return [event for event in self.events if event["Type"] == name]
@@ -135,36 +125,35 @@ class Cluster:
             complete = [hashes for index, hashes in self.hashes.items() if index > start and len(hashes) == len(NAMES)]
             return any(len(set(hashes.values())) == 1 for hashes in complete)
 
-        self.wait_for(f"equal hashes of a checkpoint after index {start}", agreed)
-        self.wait_for("new runs", lambda: len(self.load.acknowledged) > acknowledged)
-        for node in self.nodes:
+        self.cluster.until(agreed, f"equal hashes of a checkpoint after index {start}", TIMEOUT_SECONDS)
+        self.cluster.until(lambda: len(self.load.acknowledged) > acknowledged, "new runs", TIMEOUT_SECONDS)
+        for node in self.cluster:
             assert self._list_schedule_ids(node) == self.schedule_ids, f"{node.name} lists other schedules"
         self.collect_events()
 
     def verify_history(self):
         """Wait until the history of every node has every run that was acknowledged so far, also the expired ones."""
         acknowledged = {run for _, ids in list(self.load.acknowledged) for run in ids}
-        for node in self.nodes:
+        for node in self.cluster:
 
             def has_every_run(node=node):
-                rows = self.request(node, "GET", "/runs?format=ndjson").content.splitlines()
+                rows = self._succeed(node, "GET", "/runs?format=ndjson").content.splitlines()
                 return acknowledged <= {json.loads(row)["Id"] for row in rows}
 
-            self.wait_for(f"the history of {node.name} ({node.build.name}) to have every run", has_every_run)
+            self.cluster.until(
+                has_every_run, f"the history of {node.name} ({node.build.name}) to have every run", TIMEOUT_SECONDS
+            )
 
     def _list_schedule_ids(self, node):
-        return {schedule["Id"] for schedule in self.request(node, "GET", "/job-schedules/scheduled").json()}
+        return {schedule["Id"] for schedule in self._succeed(node, "GET", "/job-schedules/scheduled").json()}
 
     # Steps ----------------------------------------------------------------------------------------------------------
 
-    def start(self, build):
-        """Found the cluster and start the load. One run stays active, and two stay queued, until `drain`."""
-        for process in self.processes:
-            process.start(build)
-        for node in self.nodes:
-            self.request(node, "GET", "/ready")
-        self.schedule_ids = self.wait_for("the declared schedule", lambda: self._list_schedule_ids(self.nodes[0]))
-        self.add_schedule(self.nodes[0], "added")
+    def start_load(self):
+        """One run stays active, and two stay queued, until `drain`."""
+        first = self.cluster.nodes[0]
+        self.schedule_ids = self.cluster.until(lambda: self._list_schedule_ids(first), "the declared schedule")
+        self.add_schedule(first, "added")
         for token in ("blocked-0", "blocked-1", "blocked-2"):
             self.load.submit(Trigger("/job/blocked", {"Args": [token]}, (token,)))
         self.load.start()
@@ -172,7 +161,8 @@ class Cluster:
 
     def add_schedule(self, node, argument):
         body = {"Schedule": EVERY_MINUTE, "Args": [argument]}
-        self.schedule_ids.add(self.request(node, "POST", "/job-schedules/scheduled", body, argument).json()["Id"])
+        added = self._succeed(node, "POST", "/job-schedules/scheduled", body, headers={"Idempotency-Key": argument})
+        self.schedule_ids.add(added.json()["Id"])
 
     def restart(self, node, build, **settings):
         """Stop a node and start it with this build, as one step of a rolling upgrade or rollback."""
@@ -182,48 +172,47 @@ class Cluster:
     def rejoin(self, node, build, **settings):
         """Start a node that is down, and wait until it agrees with the others."""
         node.start(build, **settings)
-        self.request(node, "GET", "/ready")
+        self.cluster.ready(TIMEOUT_SECONDS)
         self.verify_progress()
 
     def lead(self, node):
         """Make a node the leader for at least one checkpoint. Starts over if an election interrupts that."""
 
         def led_throughout():
+            self.cluster.lead_with(node, TIMEOUT_SECONDS)
             before = self.status()
             if before["Leader"] != node.name:
-                response = node.request("POST", "/cluster/transfer", {"To": node.name})
-                assert response.is_retryable or response.status in (202, 409), response
                 return False
             self.verify_progress()
             return self.status()["Term"] == before["Term"]
 
-        self.wait_for(f"{node.name} to lead", led_throughout)
+        self.cluster.until(led_throughout, f"{node.name} to lead", TIMEOUT_SECONDS)
 
     def crash_and_rejoin_by_snapshot(self, node):
         """Kill a node with SIGKILL, and start it again once the others can only send it a snapshot."""
-        node.check_running()
+        node.check()
         node.kill()
-        last_index = node.inspect_log("stat")["LastIndex"]
+        last_index = inspect_log(node, "stat")["LastIndex"]
 
         # A leader replicates entries from its second newest snapshot on, and reports a hash before the snapshot is
         # published. So it takes three checkpoints.
         def compacted():
             self.status()
             newer = [hashes for index, hashes in self.hashes.items() if index > last_index]
-            return all(sum(other.name in hashes for hashes in newer) >= 3 for other in self._running_nodes)
+            return all(sum(other.name in hashes for hashes in newer) >= 3 for other in self.cluster.started)
 
-        self.wait_for(f"the others to compact their logs beyond index {last_index}", compacted)
+        self.cluster.until(compacted, f"the others to compact their logs beyond index {last_index}", TIMEOUT_SECONDS)
         self.rejoin(node, node.build)
         # Retention keeps 30 days, so only a received snapshot makes a log begin after its former end.
-        first_index = node.inspect_log("stat")["FirstIndex"]
+        first_index = inspect_log(node, "stat")["FirstIndex"]
         assert first_index > last_index + 1, f"{node.name} caught up from index {last_index} without a snapshot"
 
     def drain(self):
         """End the load and the schedules, and wait until every run has ended."""
-        self.wait_for("the clients to finish", self.load.finish)
+        self.cluster.until(self.load.finish, "the clients to finish", TIMEOUT_SECONDS)
         for schedule in self.schedule_ids:
-            self.request(self.nodes[0], "POST", f"/job-schedules/scheduled/{schedule}/pause")
-        self._release_file.touch()
+            self._succeed(self.cluster.nodes[0], "POST", f"/job-schedules/scheduled/{schedule}/pause")
+        self._held.release()
 
         def all_ended():
             self.collect_events()
@@ -231,11 +220,4 @@ class Cluster:
             ended = {event["Id"] for event in self.events if event["Type"] in ("RunSucceeded", "RunFailed")}
             return paused == self.schedule_ids and ended >= {run["Id"] for run in self.events_of_type("RunEnqueued")}
 
-        self.wait_for("all runs to end", all_ended)
-
-    def close(self):
-        """Kill all processes, and print their last log messages, which pytest shows if the test has failed."""
-        for process in self.processes:
-            process.kill()
-            sys.stdout.write(process.output_tails())
-        self.load.abort()
+        self.cluster.until(all_ended, "all runs to end", TIMEOUT_SECONDS)

@@ -5,16 +5,14 @@ import shlex
 import shutil
 import threading
 import time
-import urllib.error
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 from slimjobs.http.routes.table import ROUTES
 from tests.compatibility.releases import differences
-from tests.deploy.cluster.support.machines import cluster
+from tests.support.clocks import seconds_to_midday, shifted_clock
+from tests.support.clusters import cluster
 from tests.support.nodes import slimjobs
-from tests.support.processes import until
 
 LOAD = "load"
 JOBS = {
@@ -37,38 +35,34 @@ LOG_ROUTES = ("/events", "/log/records")
 """The restored log begins at the backup's snapshot, so these are compared from there on."""
 
 
-def send(machine, method, path, body=None):
-    status, result, _ = machine.request(method, path, body)
-    assert status < 300, (path, result)
-    return result
+def send(member, method, path, body=None):
+    response = member.request(method, path, body)
+    assert response.status < 300, (path, response)
+    return response.body
 
 
-def fetch(machine, path):
+def fetch(member, path):
     """The status and the body, which is parsed if it is JSON."""
-    try:
-        response = urllib.request.urlopen(f"http://127.0.0.1:{machine.port}{path}", timeout=30)
-    except urllib.error.HTTPError as refusal:
-        response = refusal
-    with response:
-        body = response.read()
-        return response.status, json.loads(body) if response.headers.get_content_subtype() == "json" else body
+    response = member.request("GET", path)
+    return response.status, response.json() if response.headers.get_content_subtype() == "json" else response.content
 
 
-def fill(machine):
+def fill(member, shift):
     """Give the quiet jobs runs in every state that lasts. Returns paths for the routes, by the routes' patterns."""
-    send(machine, "POST", "/queues/held/pause", {"Reason": "maintenance"})
-    send(machine, "PUT", "/queues/report/limit", {"Limit": 2})
-    schedule = send(machine, "POST", "/job-schedules/report", {"Schedule": "@yearly", "Args": ["--all"]})["Id"]
+    send(member, "POST", "/queues/held/pause", {"Reason": "maintenance"})
+    send(member, "PUT", "/queues/report/limit", {"Limit": 2})
+    schedule = send(member, "POST", "/job-schedules/report", {"Schedule": "@yearly", "Args": ["--all"]})["Id"]
     listed = [
-        ("report", send(machine, "POST", f"/job-schedules/report/{schedule}/run")["Id"]),
-        ("held", send(machine, "POST", "/job/held", {"Args": ["first"], "Priority": 3})["Id"]),
-        ("held", send(machine, "POST", "/job/held", {"NotBefore": int(time.time() + 86_400) * 1000})["Id"]),
+        ("report", send(member, "POST", f"/job-schedules/report/{schedule}/run")["Id"]),
+        ("held", member.trigger("held", "first", Priority=3)),
+        ("held", member.trigger("held", NotBefore=int(time.time() + shift + 86_400) * 1000)),
     ]
-    failed, deleted = send(machine, "POST", "/job/fail")["Id"], send(machine, "POST", "/job/held")["Id"]
-    send(machine, "DELETE", f"/job/held/{deleted}")
-    until(lambda: send(machine, "GET", "/job/fail") == [], "the failed run has expired")
-    until(lambda: send(machine, "GET", "/job/report")[0]["Status"] == "Succeeded", "the report has ended")
-    now = time.time_ns() // 1_000_000
+    failed, deleted = member.trigger("fail"), member.trigger("held")
+    send(member, "DELETE", f"/job/held/{deleted}")
+    member.until(lambda: member.get("/job/fail") == [], "the failed run has expired")
+    member.until(lambda: member.get(f"/runs/{failed}")["AttemptList"][0]["OutputKept"], "its output is kept")
+    member.until_status(*listed[0], "Succeeded")
+    now = time.time_ns() // 1_000_000 + 1000 * shift
     hour = now // 3_600_000 * 3_600_000
     return {
         "/job/{name}": ["/job/report", "/job/held", "/job/fail"],
@@ -105,9 +99,9 @@ def is_about_load(item):
     return isinstance(item, dict) and LOAD in (item.get("Job"), item.get("Name"))
 
 
-def answers(machine, paths):
+def answers(member, paths):
     patterns = {route.path for route in ROUTES if route.method == "GET"} - {*NOT_COMPARED, *LOG_ROUTES}
-    found = {path: fetch(machine, path) for pattern in patterns for path in paths.get(pattern, [pattern])}
+    found = {path: fetch(member, path) for pattern in patterns for path in paths.get(pattern, [pattern])}
     assert {path for path, (status, _) in found.items() if status != 200 and "none" not in path} == set()
     return {path: without_load(body) for path, (_, body) in found.items() if "none" not in path}
 
@@ -117,15 +111,15 @@ def index_of(item):
     return int(float(item["Index"]))
 
 
-def log_between(machine, first, last):
+def log_between(member, first, last):
     """What the routes of the log have between two indices."""
-    lines = fetch(machine, f"/events?from={first}")[1].splitlines()
-    records = send(machine, "GET", f"/log/records?from={first}")["Records"]
+    lines = fetch(member, f"/events?from={first}")[1].splitlines()
+    records = member.get(f"/log/records?from={first}")["Records"]
     return [[each for each in items if index_of(each) <= last] for items in (map(json.loads, lines), records)]
 
 
-def events_of_load(machine, runs, last):
-    details = {run: fetch(machine, f"/runs/{run}") for run in runs}
+def events_of_load(member, runs, last):
+    details = {run: fetch(member, f"/runs/{run}") for run in runs}
     return {
         run: [each for each in body["LogEvents"] if index_of(each) <= last]
         for run, (status, body) in details.items()
@@ -133,26 +127,26 @@ def events_of_load(machine, runs, last):
     }
 
 
-def has_complete_backup(machine):
+def has_complete_backup(member):
     """Whether the node sends a backup now. It must not send one that lacks the oldest output."""
-    status, body = fetch(machine, "/cluster/backup") if machine.is_ready else (503, b"")
+    status, body = fetch(member, "/cluster/backup") if member.is_ready else (503, b"")
     assert status == 503 or b"it broke" in body.replace(b"echo it broke", b"")
     return status == 200
 
 
 @contextmanager
-def load_on(machines):
+def load_on(members):
     """Trigger runs during the block. Yields those that were accepted, with the index of the response."""
     accepted, stop = {}, threading.Event()
 
-    def trigger(machine):
+    def keep_triggering(member):
         while not stop.wait(0.02):
-            status, body, headers = machine.request("POST", f"/job/{LOAD}")
-            if status == 202:
-                accepted[body["Id"]] = int(headers["x-slimfaas-index"])
+            response = member.request("POST", f"/job/{LOAD}")
+            if response.status == 202:
+                accepted[response.body["Id"]] = int(response.headers["x-slimfaas-index"])
 
     with ThreadPoolExecutor() as pool:
-        callers = [pool.submit(trigger, machine) for machine in machines]
+        callers = [pool.submit(keep_triggering, member) for member in members]
         try:
             yield accepted
         finally:
@@ -162,45 +156,45 @@ def load_on(machines):
 
 
 def test_answers_are_equal_after_the_loss_of_all_volumes(tmp_path):
-    file = tmp_path / "all.backup"
-    with cluster(tmp_path, JOBS, SlimData__SnapshotIntervalEntries="100") as nodes:
-        leader, first = nodes.until_ready(), nodes.machines[0]
-        paths, source = fill(leader), nodes.followers()[0]
-        with load_on(nodes.machines) as accepted:
-            until(lambda: len(accepted) > 100 and any(source.directory.glob("*.snap")), "there is a snapshot")
+    file, shift = tmp_path / "all.backup", seconds_to_midday()
+    with cluster(tmp_path, JOBS, {"SlimData__SnapshotIntervalEntries": "100", **shifted_clock(shift)}) as nodes:
+        leader, first = nodes.leader(), nodes["node-0"]
+        paths, source = fill(leader, shift), nodes.leader_first()[1]
+        with load_on(nodes) as accepted:
+            nodes.until(lambda: len(accepted) > 100 and any(source.directory.glob("*.snap")), "there is a snapshot")
             before_backup = set(accepted)
-            done = slimjobs("cluster", "backup", str(file), "--json", "--url", f"http://127.0.0.1:{source.port}")
+            done = slimjobs("cluster", "backup", str(file), "--json", "--url", source.url)
             assert done.returncode == 0, done.stderr
             last = json.loads(done.stdout)["Index"]
-            until(lambda: max(accepted.copy().values()) > last, "the cluster goes on after the backup")
+            nodes.until(lambda: max(accepted.copy().values()) > last, "the cluster goes on after the backup")
         expected = answers(leader, paths)
         load = {run: events for run, events in events_of_load(leader, accepted, last).items() if events}
         assert before_backup <= load.keys() < accepted.keys()
         old_log = log_between(leader, 1, last)
 
-        for machine in nodes.machines:
-            machine.kill()
-            shutil.rmtree(machine.directory)
+        for member in nodes:
+            member.kill()
+            shutil.rmtree(member.directory)
         arguments = "--from", str(file), "--directory", str(first.directory), "--name", first.name
-        done = slimjobs("cluster", "recover", *arguments)
+        done = slimjobs("cluster", "recover", *arguments, **shifted_clock(shift))
         assert done.returncode == 0, done.stderr
         [snapshot] = (int(each.stem.removeprefix("snapshot-")) for each in first.directory.glob("*.snap"))
-        for machine in nodes.machines:
-            machine.start()
-        until(lambda: has_complete_backup(nodes.machines[1]), "a node that has just joined sends a backup")
-        nodes.until_ready()
+        nodes.start()
+        nodes.until(lambda: has_complete_backup(nodes["node-1"]), "a node that has just joined sends a backup")
+        nodes.ready().settle()
 
-        url = f"http://127.0.0.1:{first.port}"
-        until(lambda: slimjobs("cluster", "status", "--url", url).returncode == 0, "all nodes have the history")
+        nodes.until(
+            lambda: slimjobs("cluster", "status", "--url", first.url).returncode == 0, "all nodes have the history"
+        )
         assert log_between(first, snapshot + 1, last) == [
             [each for each in items if index_of(each) > snapshot] for items in old_log
         ]
         # The shared runner still has the jobs of the lost cluster. The problem gives the command that deletes them.
-        [problem] = until(lambda: send(first, "GET", "/jobs/status")["Problems"], "the old jobs are reported")
+        [problem] = nodes.until(lambda: first.get("/jobs/status")["Problems"], "the old jobs are reported")
         done = slimjobs(*shlex.split(problem.partition("If that cluster is gone: slimjobs ")[2]))
         assert done.returncode == 0, done.stderr
-        until(lambda: not send(first, "GET", "/jobs/status")["Problems"], "the old jobs are gone")
-        for machine in nodes.machines:
-            found = answers(machine, paths)
+        nodes.until(lambda: not any(each.get("/jobs/status")["Problems"] for each in nodes), "the old jobs are gone")
+        for member in nodes:
+            found = answers(member, paths)
             assert found == expected, differences(expected, found)
-            assert events_of_load(machine, accepted, last) == load
+            assert events_of_load(member, accepted, last) == load

@@ -14,9 +14,9 @@ from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
 from tests.core.audit.archive.support.archives import KEY, lines_of, verify
 from tests.deploy.cluster.support.committed_log import CommittedLog
-from tests.deploy.cluster.support.machines import cluster
-from tests.support.nodes import SLIMJOBS, slimjobs, started
-from tests.support.processes import until
+from tests.support.clusters import cluster
+from tests.support.nodes import SLIMJOBS, slimjobs
+from tests.support.processes import Process, environment
 
 JOBS = {"job": {"Command": ["true"], "DependsOn": ["absent"]}}
 RETENTION = {"SlimData__RetentionDays": f"{2 / 86_400:.8f}", "SlimData__SnapshotIntervalEntries": "10"}
@@ -26,62 +26,62 @@ RETENTION = {"SlimData__RetentionDays": f"{2 / 86_400:.8f}", "SlimData__Snapshot
 def test_archive_survives_leader_kills_and_retention(tmp_path):
     directory, log = tmp_path / "archive", CommittedLog()
     KEY.save(tmp_path / "key")
-    with cluster(tmp_path, JOBS, **RETENTION) as nodes, ExitStack() as stack:
-        urls = ",".join(f"http://127.0.0.1:{port}" for port in nodes.ports)
+    with cluster(tmp_path, JOBS, RETENTION) as nodes, ExitStack() as stack:
+        urls = ",".join(member.url for member in nodes)
         command = ["archive", str(directory), "--key", str(tmp_path / "key"), "--url", urls]
 
         def follow():
-            return stack.enter_context(started([*SLIMJOBS, *command, "--follow", "--interval", "1s"]))
+            following = [*SLIMJOBS, *command, "--follow", "--interval", "1s"]
+            return stack.enter_context(Process(following, tmp_path / "archivers.log", env=environment({})))
 
-        def trigger(count):
+        def add_runs(count):
             for _ in range(count):
-                assert nodes.machines[0].request("POST", "/job/job", {"Args": ["x"]})[0] == 202
+                nodes.trigger("job", "x")
 
         def copy_log():
             """The test keeps its own copy, and holds retention back like a second archive."""
             log.refresh(nodes)
             last = max(each.index for each in log.entries if each.kind is EntryKind.RECORD)
-            assert nodes.leader().request("PUT", f"/archives/{'0' * 16}", {"Through": last})[0] == 200
+            assert nodes.request("PUT", f"/archives/{'0' * 16}", {"Through": last}).status == 200
 
         def first_indices():
-            return [read_log(machine.directory).start().first_index for machine in nodes.machines]
+            return [read_log(member.directory).start().first_index for member in nodes]
 
-        nodes.until_ready()
         copy_log()
         once = slimjobs(*command, "--json")
         assert once.returncode == 0, once.stderr
-        trigger(25)
+        add_runs(25)
 
         archivers = [follow(), follow()]
         for _ in range(2):
-            trigger(15)
+            add_runs(15)
             copy_log()
             leader = nodes.leader()
             leader.kill()
             archivers[0].kill()
             archivers = [archivers[1], follow()]
             leader.start()
-            nodes.until_ready()
-        trigger(25)
+            nodes.ready()
+        add_runs(25)
         copy_log()
-        until(lambda: min(first_indices()) > 1, "every node has dropped history", 90)
+        nodes.until(lambda: min(first_indices()) > 1, "every node has dropped history", 90)
 
         def is_at_rest():
-            before = nodes.until_caught_up()
+            before = nodes.settle()
             time.sleep(2.5)  # two rounds of the archivers, which must write nothing
             last = json.loads(lines_of(directory)[-1]).get("index", 0)
             log.refresh(nodes)
             rest = [decode_record(each.payload) for each in log.entries[last:] if each.kind is EntryKind.RECORD]
             return before == len(log.entries) and all(type(each.events[0]) is ArchiveAdvanced for each in rest)
 
-        until(is_at_rest, "all is archived, and the log has stopped growing", 90)
+        nodes.until(is_at_rest, "all is archived, and the log has stopped growing", 90)
         for archiver in archivers:
-            assert archiver.poll() is None, archiver.stderr.read()
+            assert archiver.is_running
 
     # The directory of one of several nodes shows only its snapshots to be committed.
-    source = DirectorySource(nodes.machines[0].directory)
+    source = DirectorySource(nodes["node-0"].directory)
     source.refresh()
-    assert source.committed == max(read_log(nodes.machines[0].directory).stat().snapshots)
+    assert source.committed == max(read_log(nodes["node-0"].directory).stat().snapshots)
     assert source.unconfirmed == len(log.entries) - source.committed > 0
     offline = slimjobs("archive", str(tmp_path / "offline"), *command[2:4], "--directory", source.location)
     assert f"{source.unconfirmed} later entries are left out" in offline.stderr

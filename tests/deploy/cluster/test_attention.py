@@ -3,57 +3,55 @@
 import pytest
 
 from tests.deploy.cli.support.commands import slimjobs_in_process
-from tests.deploy.cluster.support.machines import cluster
-from tests.support.http_requests import request
+from tests.support.clusters import cluster
 from tests.support.nodes import Node, configuration
-from tests.support.processes import until
 
 HOOK = {"Command": ["true"], "Hook": {"Signature": "GitHub", "SecretVariable": "HOOK_SECRET"}}
 FINE = "nothing needs attention\n0 running, 0 queued\n"
 
 
-def command(machine, *arguments):
-    return slimjobs_in_process(*arguments, "--url", f"http://127.0.0.1:{machine.port}")
+def command(member, *arguments):
+    return slimjobs_in_process(*arguments, "--url", member.url)
 
 
-def status_with(machine, text):
-    until(lambda: any(text in each.text for each in machine.node.client.attention()), f"{machine.name} lists {text}")
-    return command(machine, "status")
+def status_with(member, text):
+    member.until(lambda: any(text in each.text for each in member.client.attention()), f"{member.name} lists {text}")
+    return command(member, "status")
 
 
 @pytest.fixture
 def second_runner(tmp_path):
     address = f"unix:{tmp_path / 'second.sock'}"
-    runner = Node({"SlimFaas__Runner": address, "SlimData__Directory": str(tmp_path / "second")}, "runner")
-    yield address
-    runner.kill()
+    with Node({"SlimFaas__Runner": address, "SlimData__Directory": tmp_path / "second"}, "runner") as runner:
+        runner.ready()
+        yield address
 
 
 @pytest.mark.slow
 def test_refused_hook_old_configuration_and_second_runner(tmp_path, second_runner):
-    with cluster(tmp_path, {"deploy": HOOK, "new": {"Command": ["true"]}}, HOOK_SECRET="pear-orchard-41") as running:
-        leader = running.until_ready()
-        odd, other = running.followers()
+    jobs = {"deploy": HOOK, "new": {"Command": ["true"]}}
+    with cluster(tmp_path, jobs, {"HOOK_SECRET": "pear-orchard-41"}) as running:
+        _, odd, other = running.leader_first()
         for headers, cause in (({}, "X-Hub-Signature-256 is missing"), ({"Content-Length": "9999999"}, "1048576")):
-            response = request(odd.port, "POST", "/hooks/deploy", b"{}", headers={"Via": "1.1 proxy", **headers})
+            response = odd.request("POST", "/hooks/deploy", b"{}", headers={"Via": "1.1 proxy", **headers})
             assert "X-Hub" not in response.json()["detail"]
             shown = status_with(other, cause)
             assert (shown.returncode, shown.stdout, cause in shown.stderr) == (0, FINE, True)
-            until(lambda cause=cause: cause in odd.node.output, "the cause is logged")
+            odd.expect_log("a delivery to a hook was refused", cause=cause)
 
         odd.stop()
         odd.start(SlimFaas__Runner=second_runner, SlimFaas__JobsConfiguration=configuration({"deploy": HOOK}))
-        running.until_ready()
-        for machine in running.machines:
-            status_with(machine, "has removed this job")
-            shown = status_with(machine, f"one for {odd.name}")
+        running.ready()
+        for member in running:
+            status_with(member, "has removed this job")
+            shown = status_with(member, f"one for {odd.name}")
             assert (shown.returncode, "different runners" in shown.stdout) == (1, True)
             assert "notice: new: " in shown.stderr
-        until(lambda: command(other, "cluster", "status").returncode == 0, "the warning keeps the exit code")
+        running.until(lambda: command(other, "cluster", "status").returncode == 0, "the warning keeps the exit code")
         assert "different runners" in command(other, "cluster", "status").stderr
-        until(lambda: "different runners" in leader.node.output, "the leader warns")
+        running.leader().expect_log("different runners")
 
         odd.stop()
         odd.start()
-        running.until_ready()
-        until(lambda: not any(each.node.client.attention() for each in running.machines), "all entries have ended")
+        running.ready()
+        running.until(lambda: not any(each.client.attention() for each in running), "all entries have ended")

@@ -14,21 +14,22 @@ from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import ChangeFilter, RunFilter
-from tests.deploy.cluster.support.machines import cluster
+from tests.support.clusters import cluster
+from tests.support.jobs import ENDLESS
 from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
 JOBS = {
     "fail": {"Command": ["/bin/sh", "-c", "echo it broke; exit 3"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 0},
-    "held": {"Command": ["/bin/sleep", "1000"]},
+    "held": {"Command": ENDLESS},
     "asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]},
 }
 
 
-def history_of(machine):
+def history_of(member):
     """The start, runs, outputs and changes in a node's store; None while it cannot be read."""
-    with suppress(sqlite3.Error, HistoryError), closing(open_for_reading(machine.directory / STORE_NAME)) as connection:
+    with suppress(sqlite3.Error, HistoryError), closing(open_for_reading(member.directory / STORE_NAME)) as connection:
         reader, runs, before = HistoryReader(connection, ALL_ROWS), {}, None
         while True:
             page = reader.runs(RunFilter(), 100, before)
@@ -41,28 +42,22 @@ def history_of(machine):
     return None
 
 
-def trigger(machine, job, *args):
-    status, body, _ = machine.request("POST", f"/job/{job}", {"Args": list(args)})
-    assert status == 202, body
-    return body["Id"]
-
-
-def fill(machine, count):
+def fill(nodes, count):
     """Triggers and deletes runs, so that only the history has them."""
     for number in range(count):
-        run = trigger(machine, "asleep", str(number), "x" * 20_000)
-        assert machine.request("DELETE", f"/job/asleep/{run}")[0] in (200, 204)
+        run = nodes.trigger("asleep", number, "x" * 20_000)
+        assert nodes.request("DELETE", f"/job/asleep/{run}").status in (200, 204)
 
 
-def assert_catches_up(nodes, machine, runs):
+def assert_catches_up(nodes, member, runs):
     # Runs still end and expire meanwhile, so a later reading could differ again.
     histories = []
 
     def is_complete():
-        histories[:] = [history_of(each) for each in nodes.machines]
+        histories[:] = [history_of(each) for each in nodes]
         return histories[0] is not None and histories.count(histories[0]) == 3
 
-    nodes.until_ready()
+    nodes.ready().settle()
     with suppress(AssertionError):
         until(is_complete, "the histories are equal", pause=0.2)
     start, found, changes = histories[0]
@@ -71,18 +66,18 @@ def assert_catches_up(nodes, machine, runs):
         for run in found | other_runs:
             assert other_runs.get(run) == found.get(run)
     assert (start.at, start.partial, len(found)) == (0, False, runs)
-    assert read_log(machine.directory).start().first_index > 1
+    assert read_log(member.directory).start().first_index > 1
     return found
 
 
 def test_history_is_backfilled_after_a_snapshot(tmp_path):
-    with cluster(tmp_path, JOBS, SlimData__SnapshotIntervalEntries="20") as nodes:
-        leader = nodes.until_ready()
-        failed, in_flight = trigger(leader, "fail"), trigger(leader, "held")
-        until(lambda: list(leader.node.client.events(run=failed, types="OutputKept")), "the failure's output is kept")
-        fill(leader, 30)
+    with cluster(tmp_path, JOBS, {"SlimData__SnapshotIntervalEntries": "20"}) as nodes:
+        leader = nodes.leader()
+        failed, in_flight = nodes.trigger("fail"), nodes.trigger("held")
+        nodes.until(lambda: list(leader.client.events(run=failed, types="OutputKept")), "its output is kept")
+        fill(nodes, 30)
 
-        replaced, lagging = nodes.followers()
+        _, replaced, lagging = nodes.leader_first()
         replaced.kill()
         shutil.rmtree(replaced.directory)
         replaced.start()
@@ -91,9 +86,9 @@ def test_history_is_backfilled_after_a_snapshot(tmp_path):
         assert found[in_flight][0].caller.address is not None
 
         lagging.kill()  # a gap in the middle
-        fill(nodes.leader(), 30)
+        fill(nodes, 30)
         lagging.start()
-        assert nodes.leader().request("DELETE", f"/job/held/{in_flight}")[0] in (200, 204)
+        assert nodes.request("DELETE", f"/job/held/{in_flight}", via=nodes.leader()).status in (200, 204)
         assert_catches_up(nodes, lagging, 62)
 
         replaced.kill()

@@ -30,8 +30,8 @@ from tests.deploy.cluster.support.committed_log import (
 )
 from tests.deploy.cluster.support.faults import FAULTS, FaultContext
 from tests.deploy.cluster.support.load import Load
-from tests.deploy.cluster.support.machines import Cluster, cluster
-from tests.support.processes import until
+from tests.support.clusters import Cluster, cluster
+from tests.support.network import Network
 
 ROUNDS: Final = 100 if os.environ.get("SLIMJOBS_SOAK") else 10
 SEED: Final = int(os.environ.get("SLIMJOBS_SEED") or secrets.randbits(32))
@@ -104,8 +104,8 @@ def run_rounds(context: FaultContext) -> None:
 
 
 def all_ended(running: Cluster) -> bool:
-    status, result, _ = running.leader().request("GET", "/jobs/status")
-    return status == 200 and not any(each["Queued"] or each["Active"] for each in result["Definitions"])
+    response = running.request("GET", "/jobs/status")
+    return response.status == 200 and not any(each["Queued"] or each["Active"] for each in response.body["Definitions"])
 
 
 def read_whole_log(running: Cluster, log: CommittedLog) -> int | None:
@@ -113,7 +113,7 @@ def read_whole_log(running: Cluster, log: CommittedLog) -> int | None:
 
     Records can follow the end of the last run: its kept output, or the agreement on a checkpoint.
     """
-    commit_index = running.until_caught_up()
+    commit_index = running.settle()
     log.refresh(running)
     return commit_index if len(log.entries) == commit_index else None
 
@@ -126,10 +126,10 @@ def assert_checkpoints_agree(running: Cluster) -> None:
     result: list[tuple[int, str]] = []
 
     def same_checkpoint() -> bool:
-        result[:] = [(row["CheckpointIndex"], row["CheckpointHash"]) for row in running.rows().values()]
+        result[:] = [(row["CheckpointIndex"], row["CheckpointHash"]) for row in running.members().values()]
         return len({index for index, _ in result}) == 1
 
-    until(same_checkpoint, "all nodes report the same checkpoint")
+    running.until(same_checkpoint, "all nodes report the same checkpoint")
     assert len(set(result)) == 1, result
     assert all(digest for _, digest in result), result
 
@@ -141,18 +141,17 @@ def test_acknowledged_runs_survive_random_faults(tmp_path: Path) -> None:
     directory.mkdir()
     jobs = {"steady": STEADY, "flaky": FLAKY}
     definitions = {job: definition(script, CAPS[job], directory) for job, script in jobs.items()}
-    with cluster(tmp_path, definitions, SEED, **SETTINGS) as running:
-        running.until_ready()
-        load = Load(running.ports, JOB_MIX, SEED, THINK_SECONDS)
+    with cluster(tmp_path, definitions, SETTINGS, network=Network) as running:
+        load = Load([member.port for member in running], JOB_MIX, SEED, THINK_SECONDS)
         context = FaultContext(running, load, tmp_path, SEED)
         with load.running():
             run_rounds(context)
             assert_checkpoints_agree(running)
             load.finish()
-        until(lambda: all_ended(running), "every run has ended", DRAIN_SECONDS)
+        running.until(lambda: all_ended(running), "every run has ended", DRAIN_SECONDS)
         log = context.log
-        commit_index = until(lambda: read_whole_log(running, log), "the copy of the log ends at the commit index")
-        running.stop_all()
+        commit_index = running.until(lambda: read_whole_log(running, log), "the copy ends at the commit index")
+        running.stop()
 
         assert_same_everywhere(running, log, commit_index)
         history = load.history

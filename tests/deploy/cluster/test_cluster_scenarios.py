@@ -13,7 +13,7 @@ import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -24,14 +24,19 @@ import msgspec
 import pytest
 
 from slimjobs.eventlog.storage.log_reader import read_log
-from tests.deploy.cluster.support.machines import NAMES, Cluster, ClusterMember, HttpResult, cluster
-from tests.support.network import Cut
-from tests.support.nodes import SLIMJOBS, Definitions, node, slimjobs
+from tests.support import stall
+from tests.support.builds import CURRENT, patched
+from tests.support.clusters import NAMES, Cluster, cluster
+from tests.support.http_requests import Response
+from tests.support.jobs import ENDLESS
+from tests.support.network import Cut, Network
+from tests.support.nodes import SLIMJOBS, Definitions, Node, configuration, node, slimjobs
 from tests.support.ports import LOOPBACK
 from tests.support.processes import environment, until
 from tests.timing import HANG_SECONDS
 
 LEADER_WAIT_SECONDS: Final = 5.0
+REFUSAL_SECONDS: Final = 2 * LEADER_WAIT_SECONDS
 TRUE: Final[Definitions] = {
     "true": {
         "Command": ["/bin/true"],
@@ -40,13 +45,10 @@ TRUE: Final[Definitions] = {
         "Resources": {"Requests": {"cpu": "1"}},
     }
 }
-HELD: Final[Definitions] = {"held": {"Command": ["/bin/sleep", "1000"]}}
-MISCOUNTING: Final = (
-    sys.executable,
-    "-c",
+HELD: Final[Definitions] = {"held": {"Command": ENDLESS}}
+MISCOUNTING: Final = patched(
     "from slimjobs.projections import snapshot; header_of = snapshot._header_of\n"
-    "snapshot._header_of = lambda state: snapshot.msgspec.structs.replace(header_of(state), next_version=1000)\n"
-    + SLIMJOBS[-1],
+    "snapshot._header_of = lambda state: snapshot.msgspec.structs.replace(header_of(state), next_version=1000)"
 )
 """A node with a defect: one number in its snapshots is wrong."""
 
@@ -54,7 +56,7 @@ MISCOUNTING: Final = (
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """One cluster for all tests, since starting it takes some seconds."""
-    with cluster(tmp_path_factory.mktemp("cluster"), {**TRUE, **HELD}) as started:
+    with cluster(tmp_path_factory.mktemp("cluster"), {**TRUE, **HELD}, network=Network) as started:
         yield started
 
 
@@ -62,30 +64,22 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def running(shared: Cluster) -> Iterator[Cluster]:
     """Three nodes that are ready, whatever the previous test did to them."""
     shared.network.heal()
-    for machine in shared.machines:
-        if not machine.node.is_running:
-            machine.start()
-    shared.until_ready()
+    for member in shared:
+        if not member.is_running:
+            member.start()
+    shared.ready()
     yield shared
-    sys.stdout.write(shared.diagnostics())
+    sys.stdout.write("\n".join(member._describe() for member in shared))
 
 
-def trigger(machine: ClusterMember, job: str = "true") -> str:
-    status, body, _ = machine.request("POST", f"/job/{job}", {})
-    assert status == 202, body
-    run: str = body["Id"]
-    return run
-
-
-def assert_all_know(running: Cluster, *runs: str, job: str = "true") -> None:
-    for machine in running.machines:
+def assert_all_know(members: Iterable[Node], *runs: str) -> None:
+    for member in members:
         for run in runs:
-            status, body, _ = machine.request("GET", f"/job/{job}/{run}")
-            assert status == 200, (machine.name, body)
+            assert member.row("true", run)["Id"] == run
 
 
-def index_of(response: HttpResult) -> int:
-    return int(response[2]["x-slimfaas-index"])
+def index_of(response: Response) -> int:
+    return int(response.headers["x-slimfaas-index"])
 
 
 # Joining -------------------------------------------------------------------------------------------------------------
@@ -93,99 +87,99 @@ def index_of(response: HttpResult) -> int:
 
 @pytest.mark.slow
 def test_any_node_serves_any_request(running: Cluster) -> None:
-    views = [machine.cluster() for machine in running.machines]
+    views = [member.get("/cluster") for member in running]
     assert len({view["ClusterId"] for view in views}) == 1
     assert len({view["Leader"] for view in views}) == 1
     assert all([row["Name"] for row in view["Members"] if row["Voter"]] == list(NAMES) for view in views)
 
-    for machine in running.machines:
-        assert_all_know(running, trigger(machine))
-    for one, other in zip(running.machines, running.machines[1:], strict=False):
-        run = trigger(one)
-        shown = other.request("GET", f"/job/true/{run}?wait=10")
-        while shown[1]["Status"] != "Succeeded":
-            shown = other.request("GET", f"/job/true/{run}?wait=10")
+    for member in running:
+        assert_all_know(running, member.trigger("true"))
+    for one, other in zip(running.nodes, running.nodes[1:], strict=False):
+        run = one.trigger("true")
+        shown = running.until(partial(shown_as_succeeded, other, run), "the run has succeeded")
         deleted = one.request("DELETE", f"/job/true/{run}")
-        assert deleted[0] == 200
+        assert deleted.status == 200
         gone = other.request("GET", f"/job/true/{run}")
-        assert gone[0] == 404
+        assert gone.status == 404
         assert index_of(shown) < index_of(deleted) <= index_of(gone)
+
+
+def shown_as_succeeded(member: Node, run: str) -> Response | None:
+    response = member.request("GET", f"/job/true/{run}?wait=10")
+    return response if response.body["Status"] == "Succeeded" else None
 
 
 @pytest.mark.slow
 def test_founding_waits_for_all_nodes(tmp_path: Path) -> None:
-    # A real node-2 could found the cluster with the others before it is killed.
-    with cluster(tmp_path, TRUE, programs={"node-2": ("/bin/true",)}) as founding:
-        absent = founding["node-2"]
-        absent.kill()
-        for machine in founding.machines[:2]:
-            until(partial(is_waiting_for, machine, absent), f"{machine.name} waits for {absent.name}")
+    with Cluster(tmp_path, {"SlimFaas__JobsConfiguration": configuration(TRUE)}) as founding:
+        *present, absent = founding
+        founding.start(*present)
+        for member in present:
+            founding.until(partial(is_waiting_for, member, absent), f"{member.name} waits for {absent.name}")
         absent.start()
-        founding.until_ready()
+        founding.ready()
 
 
-def is_waiting_for(machine: ClusterMember, absent: ClusterMember) -> bool:
-    """Whether the machine says that no cluster can be founded, because the other one has not connected."""
-    with suppress(OSError, http.client.HTTPException):
-        status, body, _ = machine.request("GET", "/ready")
-        return status == 503 and f"the cluster is not formed yet; not connected: {absent.name}." in body["detail"]
-    return False
+def is_waiting_for(member: Node, absent: Node) -> bool:
+    """Whether the member says that no cluster can be founded, because the other one has not connected."""
+    response = member.try_request("GET", "/ready")
+    reason = f"the cluster is not formed yet; not connected: {absent.name}."
+    return response.status == 503 and reason in response.body["detail"]
 
 
 @pytest.mark.slow
 def test_node_rejoins_after_disk_loss(running: Cluster) -> None:
-    runs = [trigger(machine) for machine in running.machines]
-    for machine in running.machines:  # one of them leads
-        before = read_log(machine.directory).stat().incarnation
-        machine.kill()
-        shutil.rmtree(machine.directory)
-        machine.start()
-        running.until_ready()
-        assert read_log(machine.directory).stat().incarnation != before
-        runs.append(trigger(machine))
-    rows = running.rows()
+    runs = [member.trigger("true") for member in running]
+    for member in running:  # one of them leads
+        before = read_log(member.directory).stat().incarnation
+        member.kill()
+        shutil.rmtree(member.directory)
+        member.start()
+        running.ready()
+        assert read_log(member.directory).stat().incarnation != before
+        runs.append(member.trigger("true"))
+    rows = running.members()
     assert {name for name, row in rows.items() if row["Voter"]} == set(NAMES)
     assert_all_know(running, *runs)
 
 
 @pytest.mark.slow
 def test_node_rejoins_after_log_damage(running: Cluster) -> None:
-    runs = [trigger(machine) for machine in running.machines for _ in range(10)]
-    follower = running.followers()[0]
+    runs = [member.trigger("true") for member in running for _ in range(10)]
+    follower = running.leader_first()[1]
     before = read_log(follower.directory).stat()
     follower.stop()
     segment = min(follower.directory.glob("segment-*.log"))
     flip_a_byte_in_the_middle(segment)
 
     follower.start()
-    running.until_ready()
-    follower.node.ready()  # its earlier messages have been read
+    running.ready()
+    assert_all_know(running, *runs, follower.trigger("true"))
+    follower.stop()
     (body,) = follower.logged("the directory is damaged; it was renamed")
     aside = follower.directory / body["folder"]
     assert segment.name in os.listdir(aside)
     assert read_log(follower.directory).stat().incarnation != before.incarnation
-    assert_all_know(running, *runs, trigger(follower))
 
 
 @pytest.mark.slow
 def test_diverged_node_exits_and_rejoins_empty(tmp_path: Path) -> None:
-    with cluster(tmp_path, TRUE, SlimData__SnapshotIntervalEntries="20") as running:
-        running.until_ready()
-        wrong, right = running.followers()
+    with cluster(tmp_path, TRUE, {"SlimData__SnapshotIntervalEntries": "20"}) as running:
+        _, wrong, right = running.leader_first()
         wrong.stop()
         wrong.start(MISCOUNTING)
         runs: list[str] = []
 
         def has_ended() -> bool:
-            runs.append(trigger(right))
-            return not wrong.node.is_running
+            runs.append(right.trigger("true"))
+            return not wrong.is_running
 
         until(has_ended, "it notices")
-        assert wrong.node.exit_code() == 5
-        assert "rename this node's directory" in wrong.node.messages[-1]["event"]
+        assert wrong.exit_code() == 5
+        assert "rename this node's directory" in wrong.messages[-1]["event"]
         wrong.directory.rename(tmp_path / "differs")
-        wrong.start()
-        running.until_ready()
+        wrong.start(CURRENT)
+        running.ready()
         assert_all_know(running, runs[0], runs[-1])
 
 
@@ -197,7 +191,7 @@ def flip_a_byte_in_the_middle(file: Path) -> None:
 
 @pytest.mark.slow
 def test_node_of_another_cluster_is_refused(running: Cluster, tmp_path: Path) -> None:
-    outsider = running.followers()[0]
+    outsider = running.leader_first()[1]
     outsider.stop()
     own = outsider.directory.rename(tmp_path / "own")
     with node(outsider.directory, TRUE, SlimData__Name=outsider.name) as alone:
@@ -206,28 +200,18 @@ def test_node_of_another_cluster_is_refused(running: Cluster, tmp_path: Path) ->
     foreign = read_log(outsider.directory).stat()
 
     outsider.start()
-    refusal = f"no connection to {outsider.name} at"
-    others = [machine for machine in running.machines if machine is not outsider]
-    until(lambda: all(belongs_elsewhere(each, refusal) for each in others), "both others refuse it")
+    others = [member for member in running if member is not outsider]
+    for other in others:
+        other.expect_log(f"no connection to {outsider.name} at", "it belongs to another cluster")
     assert not outsider.is_ready
-    assert_all_know_but(running, outsider, trigger(others[0]))
+    assert_all_know(others, others[0].trigger("true"))
     outsider.stop()
     assert read_log(outsider.directory).stat().incarnation == foreign.incarnation
 
     shutil.rmtree(outsider.directory)
     own.rename(outsider.directory)
     outsider.start()
-    running.until_ready()
-
-
-def belongs_elsewhere(machine: ClusterMember, refusal: str) -> bool:
-    return any("it belongs to another cluster" in message["event"] for message in machine.logged(refusal))
-
-
-def assert_all_know_but(running: Cluster, outsider: ClusterMember, run: str) -> None:
-    for machine in running.machines:
-        if machine is not outsider:
-            assert machine.request("GET", f"/job/true/{run}")[0] == 200
+    running.ready()
 
 
 # Stopping ------------------------------------------------------------------------------------------------------------
@@ -236,45 +220,44 @@ def assert_all_know_but(running: Cluster, outsider: ClusterMember, run: str) -> 
 @pytest.mark.slow
 def test_leader_stops_within_two_seconds(running: Cluster) -> None:
     leader = running.leader()
-    assert leader.node.stop_within(2) == 0  # the handover gets one election timeout
-    running.network.switch_off(leader.name)
+    assert leader.stop_within(2) == 0  # the handover gets one election timeout
 
 
 @pytest.mark.slow
 def test_leader_shutdown_loses_no_request(running: Cluster) -> None:
     leader, stop = running.leader(), threading.Event()
-    machines = [machine for machine in running.machines for _ in range(5)]
-    earlier = all_runs(leader)
-    with ThreadPoolExecutor(len(machines)) as threads:
-        clients = [threads.submit(trigger_until, stop, machine) for machine in machines]
+    members = [member for member in running for _ in range(5)]
+    results: list[tuple[int, str]] = []
+    # The pause comes after the load, whose runs would otherwise exceed the number that a job lists.
+    with stall.pause_after(), ThreadPoolExecutor(len(members)) as threads:
+        clients = [threads.submit(trigger_until, stop, member, results) for member in members]
         try:
-            until(lambda: len(all_runs(leader) - earlier) >= 100, "the clients are under way")
+            until(lambda: len(results) >= 100, "the clients are under way")
             leader.stop()
-            time.sleep(0.5)
+            before_exit = len(results)
+            until(lambda: len(results) >= before_exit + 100, "the clients of the other nodes go on")
         finally:
             stop.set()
-        results = [client.result() for client in clients]
-    statuses = Counter(status for each in results for status, _ in each)
+        for client in clients:
+            client.result()
+    statuses = Counter(status for status, _ in results)
     assert statuses.keys() == {202}, statuses
     successor = running.leader()
     assert successor is not leader
     leader.start()
-    running.until_ready()
-    runs = [run for each in results for _, run in each]
+    running.ready()
+    runs = [run for _, run in results]
     assert len(set(runs)) == len(runs)
     assert_all_know(running, *random.Random(1).sample(runs, 50))
     assert set(runs) <= all_runs(successor)
 
 
-def trigger_until(stop: threading.Event, machine: ClusterMember) -> list[tuple[int, str]]:
+def trigger_until(stop: threading.Event, member: Node, results: list[tuple[int, str]]) -> None:
     """Trigger on one connection until the node closes it between two requests.
 
-    Returns the status and id of each response.
+    Adds the status and id of each response to `results`.
     """
-    connection, results = (
-        http.client.HTTPConnection(LOOPBACK, machine.port, timeout=HANG_SECONDS),
-        list[tuple[int, str]](),
-    )
+    connection = http.client.HTTPConnection(LOOPBACK, member.port, timeout=HANG_SECONDS)
     while not stop.is_set():
         try:
             connection.request("POST", "/job/true", b"{}")
@@ -287,31 +270,31 @@ def trigger_until(stop: threading.Event, machine: ClusterMember) -> list[tuple[i
             break
         time.sleep(0.02)
     connection.close()
-    return results
 
 
-def all_runs(machine: ClusterMember) -> set[str]:
+def all_runs(member: Node) -> set[str]:
     found, path = set[str](), "/job/true"
     while path:
-        status, rows, headers = machine.request("GET", path)
-        assert status == 200, rows
-        found |= {row["Id"] for row in rows}
-        path = headers.get("link", "").partition(">")[0].removeprefix("<")
+        response = member.request("GET", path)
+        assert response.status == 200, response
+        found |= {row["Id"] for row in response.body}
+        path = response.headers.get("link", "").partition(">")[0].removeprefix("<")
     return found
 
 
 @pytest.mark.slow
 def test_events_follow_fails_over_without_gaps(running: Cluster) -> None:
-    leader, (first, last) = running.leader(), running.followers()
+    leader, first, last = running.leader_first()
     begin = index_of(first.request("GET", "/job/true")) + 1
     with following([first, leader, last], begin) as results:  # the reader tries them in this order
-        wait_for_events(results, [trigger(machine) for _ in range(20) for machine in running.machines])
+        wait_for_events(results, [member.trigger("true") for _ in range(20) for member in running])
         first.kill()
-        wait_for_events(results, [trigger(machine) for _ in range(20) for machine in (leader, last)])
+        wait_for_events(results, [member.trigger("true") for _ in range(20) for member in (leader, last)])
         first.start()
-        running.until_ready()
+        running.ready()
         leader.kill()
-        wait_for_events(results, [trigger(machine) for _ in range(20) for machine in (first, last)])
+        wait_for_events(results, [member.trigger("true") for _ in range(20) for member in (first, last)])
+    last.settle()
     read = slimjobs(
         "log", "cat", "--json", "--from", str(begin), "--directory", str(last.directory)
     ).stdout.splitlines()
@@ -319,9 +302,9 @@ def test_events_follow_fails_over_without_gaps(running: Cluster) -> None:
 
 
 @contextmanager
-def following(machines: Sequence[ClusterMember], begin: int) -> Iterator[list[str]]:
+def following(members: Sequence[Node], begin: int) -> Iterator[list[str]]:
     """The lines that `slimjobs events --follow` prints during this block."""
-    urls = ",".join(f"http://{LOOPBACK}:{machine.port}" for machine in machines)
+    urls = ",".join(member.url for member in members)
     command = [*SLIMJOBS, "events", "--follow", "--json", "--from", str(begin), "--url", urls]
     results: list[str] = []
     with subprocess.Popen(command, env=environment({}), stdout=subprocess.PIPE, text=True) as reader:
@@ -345,16 +328,16 @@ def wait_for_events(results: Sequence[str], runs: Sequence[str]) -> None:
 
 @pytest.mark.slow
 def test_minority_serves_only_stale_reads(running: Cluster) -> None:
-    survivor = running.followers()[0]
-    run = trigger(survivor, "held")
+    _, survivor, _ = running.leader_first()
+    run = survivor.trigger("held")
     survivor.request("GET", f"/job/held/{run}")
     before = all_runs(survivor)
-    others = [machine for machine in running.machines if machine is not survivor]
-    for machine in others:
-        machine.kill()
+    others = [member for member in running if member is not survivor]
+    for member in others:
+        member.kill()
 
-    until(
-        lambda: survivor.cluster(stale=True)["Leader"] == "",
+    running.until(
+        lambda: survivor.get("/cluster?consistency=stale")["Leader"] == "",
         "the survivor knows no leader, so it forwards no request",
     )
     one = f"/job/held/{run}"
@@ -362,63 +345,60 @@ def test_minority_serves_only_stale_reads(running: Cluster) -> None:
     with ThreadPoolExecutor(len(requests)) as threads:
         for results in [threads.submit(refused_after, survivor, *request) for request in requests]:
             assert results.result() > LEADER_WAIT_SECONDS - 0.5
-    status, body, _ = survivor.request("GET", "/ready")
-    absent = ", ".join(sorted(machine.name for machine in others))
-    assert (status, body["detail"]) == (503, f"This node is not ready: no leader is known; not reachable: {absent}.")
-    assert survivor.request("GET", "/health")[0] == 200
-    status, rows, _ = survivor.request("GET", "/job/held?consistency=stale")
-    assert (status, run in {row["Id"] for row in rows}) == (200, True)
+    response = survivor.request("GET", "/ready")
+    absent = ", ".join(sorted(member.name for member in others))
+    assert response.status == 503
+    assert response.body["detail"] == f"This node is not ready: no leader is known; not reachable: {absent}."
+    assert survivor.request("GET", "/health").status == 200
+    assert run in {row["Id"] for row in survivor.get("/job/held?consistency=stale")}
 
     others[0].start()
-    until(lambda: survivor.is_ready, "two are a majority")
+    running.until(lambda: survivor.is_ready, "two are a majority")
     assert all_runs(survivor) == before, "what was refused was not done"
     others[1].start()
-    running.until_ready()
+    running.ready()
 
 
-def refused_after(machine: ClusterMember, method: str, path: str) -> float:
+def refused_after(member: Node, method: str, path: str) -> float:
     """Check that this is refused as certainly not done, with `Retry-After`. Returns how many seconds that took."""
     started = time.monotonic()
-    status, body, headers = machine.request(method, path, {} if method == "POST" else None)
-    assert (status, "retry-after" in headers) == (503, True), (path, body)
+    response = member.request(method, path, {} if method == "POST" else None, seconds=REFUSAL_SECONDS)
+    assert (response.status, "retry-after" in response.headers) == (503, True), (path, response)
     return time.monotonic() - started
 
 
 @pytest.mark.slow
 def test_isolated_leader_is_replaced(running: Cluster) -> None:
-    leader = running.leader()
-    others = [machine for machine in running.machines if machine is not leader]
+    leader, *others = running.leader_first()
     running.network.isolate(leader.name, Cut.SILENT)
     with ThreadPoolExecutor(2) as threads:
-        write = threads.submit(leader.request, "POST", "/job/held", {})
-        read = threads.submit(leader.request, "GET", "/job/held")
-        assert others[0].cluster(stale=True)["Leader"] == leader.name, "it is not known yet"
-        run = trigger(others[0])
-        status, body, _ = write.result()
-        assert (status, read.result()[0]) == (504, 503), body
+        write = threads.submit(leader.request, "POST", "/job/held", {}, seconds=REFUSAL_SECONDS)
+        read = threads.submit(leader.request, "GET", "/job/held", seconds=REFUSAL_SECONDS)
+        assert others[0].get("/cluster?consistency=stale")["Leader"] == leader.name, "it is not known yet"
+        run = others[0].trigger("true")
+        assert (write.result().status, read.result().status) == (504, 503), write.result()
 
-    unknown_run = body["Id"]
+    unknown_run = write.result().body["Id"]
     running.network.heal()
-    running.until_ready()
+    running.ready()
     assert_all_know(running, run)
-    assert {machine.request("GET", f"/job/held/{unknown_run}")[0] for machine in running.machines} == {404}
+    assert {member.request("GET", f"/job/held/{unknown_run}").status for member in running} == {404}
     assert running.leader() is not leader
 
 
 @pytest.mark.slow
 def test_leader_that_receives_nothing_steps_down(running: Cluster) -> None:
-    leader = running.leader()
-    others = [machine for machine in running.machines if machine is not leader]
+    leader, *others = running.leader_first()
     for other in others:
         running.network.cut(other.name, leader.name, Cut.SILENT)
 
     def another_leads() -> bool:
-        return others[0].cluster(stale=True)["Leader"] in {other.name for other in others}
+        return others[0].get("/cluster?consistency=stale")["Leader"] in {other.name for other in others}
 
-    until(another_leads, "another one leads")
-    run = trigger(others[1])
+    running.until(another_leads, "another one leads")
+    run = others[1].trigger("true")
     running.network.heal()
-    running.until_ready()
+    running.ready()
     assert_all_know(running, run)
 
 
@@ -447,31 +427,31 @@ INVALID_BODIES: Final = (
 
 @pytest.mark.slow
 def test_invalid_request_is_refused_at_every_node(running: Cluster) -> None:
-    before = running.leader().cluster()["Term"]
-    for machine in running.machines:
+    before = running.view()["Term"]
+    for member in running:
         for body in INVALID_BODIES:
-            assert machine.request("POST", "/job/true", body)[0] == 400, (machine.name, body)
-            assert machine.request("POST", "/job-schedules/true", {"Schedule": "@yearly", **body})[0] == 400
-        assert_all_know(running, trigger(machine))
-    assert running.leader().cluster()["Term"] == before, "no election took place"
+            assert member.request("POST", "/job/true", body).status == 400, (member.name, body)
+            assert member.request("POST", "/job-schedules/true", {"Schedule": "@yearly", **body}).status == 400
+        assert_all_know(running, member.trigger("true"))
+    assert running.view()["Term"] == before, "no election took place"
 
 
 @pytest.mark.slow
 def test_garbage_at_peer_port_is_harmless(running: Cluster) -> None:
-    before = running.leader().cluster()["Term"]
-    waiting = [socket.create_connection((LOOPBACK, machine.raft_port)) for machine in running.machines]
-    for machine in running.machines:
+    before = running.view()["Term"]
+    waiting = [socket.create_connection((LOOPBACK, port)) for port in running.raft_ports.values()]
+    for member in running:
         for garbage in GARBAGE:
             with (
-                socket.create_connection((LOOPBACK, machine.raft_port), timeout=HANG_SECONDS) as outsider,
+                socket.create_connection((LOOPBACK, running.raft_ports[member.name]), timeout=HANG_SECONDS) as outsider,
                 suppress(OSError),
             ):
                 outsider.sendall(garbage)
                 outsider.shutdown(socket.SHUT_WR)
                 while outsider.recv(4096):
                     pass
-        assert_all_know(running, trigger(machine))
+        assert_all_know(running, member.trigger("true"))
     for each in waiting:
         each.close()
-    assert all(machine.is_ready for machine in running.machines)
-    assert running.leader().cluster()["Term"] == before, "no election took place"
+    assert all(member.is_ready for member in running)
+    assert running.view()["Term"] == before, "no election took place"

@@ -1,16 +1,15 @@
 """Notifications of real nodes: through the death of the leader, and without a credential in anything they emit."""
 
 import json
-import urllib.request
 
 import pytest
 
 from slimjobs.client import Client
 from tests.core.node.notifications.support.receiver import OK, OTHER_SECRET, SECRET, TOKEN, receiver, status
-from tests.deploy.cluster.support.machines import cluster
-from tests.support.nodes import SLIMJOBS, STOP_SECONDS, Node, node, slimjobs
-from tests.support.processes import until
-from tests.timing import HANG_SECONDS
+from tests.deploy.cluster.support.problems import problems
+from tests.support.builds import patched
+from tests.support.clusters import cluster
+from tests.support.nodes import STOP_SECONDS, Node, node, slimjobs
 
 VALUE = "value-of-a-variable"
 BROKEN = {
@@ -19,15 +18,6 @@ BROKEN = {
     "NumberParallelJob": 4,
     "Environments": [{"name": "A", "value": VALUE}],
 }
-
-
-def text_of(port, path):
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=HANG_SECONDS) as response:
-        return response.read().decode()
-
-
-def problems(port):
-    return " ".join(json.loads(text_of(port, "/jobs/status"))["Problems"])
 
 
 @pytest.mark.slow
@@ -39,33 +29,42 @@ def test_notifications_survive_the_leader(tmp_path):
         ops.response = status(503)
         webhooks = {"ops": {"Url": ops.url, "SecretFile": str(secret)}}
         file.write_text(json.dumps({"Webhooks": webhooks, "Configurations": {"broken": BROKEN | {"Notify": ["ops"]}}}))
-        with cluster(tmp_path, {}, **settings) as running:
-            leader = running.until_ready()
-            one, other = running.followers()
-            runs = {one.request("POST", "/job/broken")[1]["Id"] for _ in range(5)}
-            until(lambda: "status 503. Pending notifications: 5" in problems(one.port), "the receiver is listed")
-            shown = [problems(other.port)]
+        with cluster(tmp_path, {}, settings) as running:
+            leader, one, other = running.leader_first()
+            runs = {running.trigger("broken", via=one) for _ in range(5)}
+            running.until(lambda: "status 503. Pending notifications: 5" in problems(one), "the receiver is listed")
+            shown = [problems(other)]
             assert ops.requests[0].verify()["data"]["ExitCode"] == 3
             # Each node reads the file by itself. Only the end of a problem shows that it has the new secret.
             secret.write_text("no secret")
-            until(lambda: all("SecretFile is invalid" in problems(port) for port in running.ports), "all have read it")
+            running.until(
+                lambda: all("SecretFile is invalid" in problems(each) for each in running), "all have read it"
+            )
             secret.write_text(OTHER_SECRET)
-            until(lambda: not any("cannot be used" in problems(port) for port in running.ports), "all have the new one")
+            running.until(
+                lambda: not any("cannot be used" in problems(each) for each in running), "all have the new one"
+            )
 
             leader.kill()
             refused = len(ops.requests)
             ops.response = OK
-            until(lambda: all(each.request("GET", "/runs")[0] == 200 for each in (one, other)), "there is a leader")
-            until(lambda: "Webhook" not in problems(one.port), "the receiver has recovered")
+            running.until(
+                lambda: all(each.request("GET", "/runs").status == 200 for each in (one, other)), "there is a leader"
+            )
+            running.until(lambda: "Webhook" not in problems(one), "the receiver has recovered")
             delivered = 'slimfaas_jobs_notifications_total{outcome="Delivered",webhook="ops"} 5.0'
-            until(lambda: delivered in text_of(one.port, "/metrics"), "all are delivered")
+            running.until(lambda: delivered in one.get("/metrics"), "all are delivered")
             assert {each.verify(OTHER_SECRET)["data"]["Id"] for each in ops.requests[refused:]} == runs
             assert len({(each.headers["webhook-id"], each.body) for each in ops.requests}) == 5
             for run in runs:
-                last = other.request("GET", f"/runs/{run}")[1]["Events"][-1]
+                last = other.get(f"/runs/{run}")["Events"][-1]
                 assert (last["Type"], last["Detail"]) == ("NotificationDelivered", "ops")
-            shown += [text_of(one.port, path) for path in ("/events", "/changes", "/jobs/status", "/metrics")]
-    shown += [str(machine.node.messages) for machine in running.machines]
+            for path in ("/events", "/changes", "/jobs/status", "/metrics"):
+                response = running.request("GET", path, via=one)
+                assert response.status == 200, response
+                shown.append(response.text)
+            running.stop()
+    shown += [str(member.messages) for member in running]
     shown.append(slimjobs("check", str(file)).stdout)
     stored = [path.read_bytes() for path in tmp_path.glob("node-*/**/*") if path.is_file()]
     for content in (*stored, *map(str.encode, shown)):
@@ -81,17 +80,17 @@ def test_receiving_job_runs_once_for_each_across_leaders(tmp_path):
     send = {"Command": ["/bin/sh", "-c", f"printenv SLIMFAAS_NOTIFICATION >> {inbox}"], "MaxQueuedJobs": 3}
     jobs = {"broken": BROKEN | {"Notify": ["mail"]}, "send": send}
     file.write_text(json.dumps({"Webhooks": {"mail": {"Job": "send"}}, "Configurations": jobs}))
-    with cluster(tmp_path, {}, SlimFaas__JobsConfigurationFile=str(file), SlimFaas__JobsConfiguration="") as running:
-        leader = running.until_ready()
-        one, _ = running.followers()
-        client = Client(f"http://127.0.0.1:{one.port}")
+    settings = {"SlimFaas__JobsConfigurationFile": str(file), "SlimFaas__JobsConfiguration": ""}
+    with cluster(tmp_path, {}, settings) as running:
+        leader, one, _ = running.leader_first()
+        client = Client(one.url)
         client.pause_queue("send")
         runs = sorted(client.trigger("broken").id for _ in range(5))
-        until(lambda: "is full. Pending notifications: 2" in problems(one.port), "three are delivered")
+        running.until(lambda: "is full. Pending notifications: 2" in problems(one), "three are delivered")
         leader.kill()
-        until(lambda: one.request("GET", "/runs")[0] == 200, "there is a leader")
+        running.until(lambda: one.request("GET", "/runs").status == 200, "there is a leader")
         client.resume_queue("send")
-        until(lambda: len(inbox.read_text().splitlines()) >= 5, "all have run")
+        running.until(lambda: len(inbox.read_text().splitlines()) >= 5, "all have run")
         assert len(list(client.runs(job="send"))) == 5
     assert sorted(json.loads(line)["data"]["Id"] for line in inbox.read_text().splitlines()) == runs
 
@@ -101,20 +100,19 @@ def test_hanging_receiver_delays_nothing(tmp_path):
     file = tmp_path / "jobs.json"
     file.write_text("{}")
     settings = {"SlimFaas__JobsConfigurationFile": str(file), "SlimData__Directory": str(tmp_path / "node")}
-    *python, script = SLIMJOBS
     no_timeout = "from slimjobs.core.node.notifications import sender; sender.TIMEOUT_SECONDS *= 1000"
-    program = (*python, f"{no_timeout}; {script}")
-    with receiver() as ops, receiver() as hanging, Node(settings, program=program) as served:
+    with receiver() as ops, receiver() as hanging, Node(settings, build=patched(no_timeout)) as served:
         hanging.response = None
         served.ready()
         webhooks = {"ops": {"Url": ops.url}, "hanging": {"Url": hanging.url}, "unset": {"UrlVariable": "UNSET"}}
         job = BROKEN | {"Notify": list(webhooks)}
         file.write_text(json.dumps({"Webhooks": webhooks, "Configurations": {"broken": job}}))
-        until(lambda: "Webhook 'unset' cannot be used" in problems(served.port), "the webhooks are loaded")
-        until(lambda: '"broken"' in text_of(served.port, "/jobs/status"), "the job is declared")
+        served.until(lambda: "Webhook 'unset' cannot be used" in problems(served), "the webhooks are loaded")
+        served.until(lambda: '"broken"' in served.request("GET", "/jobs/status").text, "the job is declared")
         runs = {served.trigger("broken") for _ in range(10)}
-        until(lambda: len(ops.requests) == 10, "the healthy receiver has them all")
+        served.until(lambda: len(ops.requests) == 10, "the healthy receiver has them all")
         assert {each.json["data"]["Id"] for each in ops.requests} == runs
+        served.until(lambda: hanging.requests, "the other receiver hangs")
         assert hanging.connections == 1
         assert served.stop_within(STOP_SECONDS) == 0
 
@@ -136,8 +134,8 @@ def test_slack_gets_one_post_a_second(tmp_path):
         text = json.dumps({"Webhooks": webhooks, "Configurations": {"broken": BROKEN | {"Notify": ["chat"]}}})
         with node(tmp_path, SlimFaas__JobsConfiguration=text) as served:
             for _ in range(3):
-                served.ready().trigger("broken")
-            until(lambda: len(chat.requests) == 3, "all are posted")
+                served.trigger("broken")
+            served.until(lambda: len(chat.requests) == 3, "all are posted")
     seconds = [int(each.headers["webhook-timestamp"]) for each in chat.requests]
     assert seconds[0] < seconds[1] < seconds[2]
 
@@ -157,15 +155,15 @@ def test_group_and_its_requeued_item_fail_once_and_recover(tmp_path):
     jobs = {"item": item, "imports": {"GroupOf": ["item"], "Notify": notify, "ExpectSuccessSeconds": 1}}
     with receiver() as ops:
         text = json.dumps({"Webhooks": {"ops": {"Url": ops.url}}, "Configurations": jobs})
-        with node(tmp_path / "node", SlimFaas__JobsConfiguration=text) as served:
-            served.until_status("imports", served.ready().trigger("imports"), "Failed")
-            until(lambda: "Job 'imports' is overdue" in problems(served.port), "the group is overdue")
+        with node(tmp_path / "node", SlimFaas__JobsConfiguration=text, SlimFaas__BackoffSeconds="0.01") as served:
+            served.until_status("imports", served.trigger("imports"), "Failed")
+            served.until(lambda: "Job 'imports' is overdue" in problems(served), "the group is overdue")
             repaired.touch()
             served.trigger("imports")
-            until(lambda: len(ops.requests) == 4, "both have recovered")
+            served.until(lambda: len(ops.requests) == 4, "both have recovered")
             sent = {(data["Job"], data["Outcome"]): data for data in (each.json["data"] for each in ops.requests)}
-            assert json.loads(text_of(served.port, f"/runs/{sent['item', 'FirstFailure']['Id']}"))["RetryOf"]
-            assert "JobRecovered" in text_of(served.port, "/events?job=imports")
+            assert served.get(f"/runs/{sent['item', 'FirstFailure']['Id']}")["RetryOf"]
+            assert "JobRecovered" in served.get("/events?job=imports")
     for outcome in ("FirstFailure", "Recovered"):
         assert sent["item", outcome]["Output"].startswith("signing in with ")
         assert sent["imports", outcome]["Output"] is None

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.core.node.notifications.support.receiver import SECRET, receiver
-from tests.deploy.cluster.support.machines import cluster
+from tests.support.clusters import cluster
 from tests.support.nodes import slimjobs
 from tests.support.processes import until
 
@@ -23,28 +23,24 @@ def configuration(database, url):
     return json.dumps({"Webhooks": {"ops": {"Url": url, "Secret": SECRET}}, "Configurations": {"nightly": nightly}})
 
 
-def get(member, path):
-    return until(lambda: (response := member.request("GET", path))[0] == 200 and response, f"{path} responds")[1]
+def status_of(running, member):
+    return running.request("GET", "/jobs/status?job=nightly", via=member).body["Definitions"][0]
 
 
-def status_of(member):
-    return get(member, "/jobs/status?job=nightly")["Definitions"][0]
-
-
-def run_to_end(member, status):
-    run = member.node.trigger("nightly")
-    member.node.until_status("nightly", run, status)
-    return get(member, f"/runs/{run}")
+def run_to_end(running, member, status):
+    run = running.trigger("nightly", via=member)
+    member.until_status("nightly", run, status)
+    return running.request("GET", f"/runs/{run}", via=member).body
 
 
 def kill_leader(running):
     """Kill the leader, and start it again once another leads. Returns a follower."""
     leader = running.leader()
     leader.kill()
-    status_of(next(each for each in running.machines if each is not leader))
+    status_of(running, running.started[0])
     leader.start()
-    running.until_ready()
-    return running.followers()[0]
+    running.ready()
+    return running.leader_first()[1]
 
 
 def received(ops, **wanted):
@@ -61,34 +57,34 @@ def test_forgotten_pause_is_reported_once(tmp_path):
     database.touch()
     with receiver() as ops:
         file.write_text(configuration(database, ops.url))
-        with cluster(tmp_path, {}, SlimFaas__PublicUrl="https://jobs.example.com/", **settings) as running:
-            member = running.until_ready()
-            last = run_to_end(member, "Succeeded")["FinishTimestamp"]
-            assert member.request("POST", "/queues/nightly/pause")[0] == 200
+        with cluster(tmp_path, {}, settings | {"SlimFaas__PublicUrl": "https://jobs.example.com/"}) as running:
+            member = running.leader()
+            last = run_to_end(running, member, "Succeeded")["FinishTimestamp"]
+            assert running.request("POST", "/queues/nightly/pause", via=member).status == 200
             database.unlink()
-            tonight = member.node.trigger("nightly")
+            tonight = running.trigger("nightly", via=member)
 
             kill_leader(running)
             until(lambda: received(ops, NoSuccessSince=last), "the lapse is reported")
             member = kill_leader(running)
-            assert status_of(member)["OverdueSinceTimestamp"] == last + 3000
-            shown = slimjobs("list", "--url", member.node.url)
+            assert status_of(running, member)["OverdueSinceTimestamp"] == last + 3000
+            shown = slimjobs("list", "--url", member.url)
             assert "overdue since" in shown.stdout
             assert "(ExpectSuccessSeconds is 3). Its queue is paused" in shown.stderr
-            lines = b"".join(member.node.client.stream("/metrics")).decode().splitlines()
+            lines = member.get("/metrics").splitlines()
             metrics = dict(line.split() for line in lines if '{definition="nightly"}' in line)
             assert metrics['slimfaas_jobs_overdue{definition="nightly"}'] == "1.0"
             assert float(metrics['slimfaas_jobs_last_success_timestamp_seconds{definition="nightly"}']) == last / 1000
 
-            assert member.request("POST", "/queues/nightly/resume")[0] == 200
-            run_to_end(member, "Failed")
+            assert running.request("POST", "/queues/nightly/resume", via=member).status == 200
+            run_to_end(running, member, "Failed")
             database.touch()
-            repaired = run_to_end(member, "Succeeded")
+            repaired = run_to_end(running, member, "Succeeded")
             until(lambda: received(ops, Id=repaired["Id"], Outcome="Recovered"), "the recovery is reported")
             [failure] = until(lambda: received(ops, Status="Failed"), "the first failure is reported")
             assert (failure["Url"], failure["Output"]) == (f"{PAGE}/{tonight}", "connecting\nno database")
             assert [each["Url"] for each in received(ops, NoSuccessSince=last)] == [PAGE]
-            assert status_of(member)["LastSuccessTimestamp"] == repaired["FinishTimestamp"]
-            changes = get(member, "/changes?job=nightly&kind=Queue")
+            assert status_of(running, member)["LastSuccessTimestamp"] == repaired["FinishTimestamp"]
+            changes = running.request("GET", "/changes?job=nightly&kind=Queue", via=member).body
             fields = [(each["Action"], field["To"]) for each in changes for field in each["Fields"]]
             assert fields.count(("Overdue", last)) == fields.count(("Recovered", last + 3000)) == 1

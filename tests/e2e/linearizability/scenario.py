@@ -3,12 +3,11 @@
 from collections import Counter
 from random import Random
 
-from tests.deploy.cluster.support.machines import cluster
 from tests.e2e.linearizability.faults import cut_to_follower
 from tests.e2e.linearizability.recorder import Recorder
 from tests.e2e.linearizability.workload import DEFINITION, WRITES, Workload
-from tests.support.http_requests import try_request
-from tests.support.processes import until
+from tests.support.clusters import cluster
+from tests.support.network import Network
 
 MAX_REPEATED_CUTS = 5
 
@@ -18,8 +17,8 @@ def record(directory, seed, faults, *, period, workload_count=1, operations_per_
     random = Random(seed)
     workloads = [Workload(f"job-{number}", random.random()) for number in range(workload_count)]
     definitions = {job: DEFINITION for each in workloads for job in each.jobs}
-    with cluster(directory, definitions, SlimData__SnapshotIntervalEntries="500") as nodes:
-        recorder = Recorder({machine.name: machine.port for machine in nodes.machines}, workloads)
+    with cluster(directory, definitions, {"SlimData__SnapshotIntervalEntries": "500"}, network=Network) as nodes:
+        recorder = Recorder({member.name: member.port for member in nodes}, workloads)
         _until_healed(nodes)
         with recorder.running(period):
             recorder.until_all_nodes_write()
@@ -49,9 +48,9 @@ def _schedule(faults, operations, random):
 def _until_healed(nodes):
     """Wait as the manual requires before the next volume is replaced."""
 
-    def is_healed(machine):
-        if not machine.is_ready or (view := try_request(machine.port, "GET", "/cluster", seconds=10)).status != 200:
+    def is_healed(member):
+        if not member.is_ready or (view := member.try_request("GET", "/cluster", seconds=10)).status != 200:
             return False
         return all(each["Voter"] and each["History"] == "Complete" for each in view.body["Members"])
 
-    until(lambda: all(map(is_healed, nodes.machines)), "all nodes vote and have the history", pause=0.2)
+    nodes.until(lambda: all(map(is_healed, nodes)), "all nodes vote and have the history")

@@ -4,8 +4,10 @@ import random
 import threading
 from collections import Counter, defaultdict
 
+from tests.support.jobs import ENDLESS
+
 JOB_COUNT = 20
-DEFINITION = {"Command": ["sh", "-c", "exec sleep 86400"], "NumberParallelJob": 1, "MaxQueuedJobs": 8}
+DEFINITION = {"Command": ENDLESS, "NumberParallelJob": 1, "MaxQueuedJobs": 8}
 """As the model assumes."""
 
 WRITES = {"trigger": 28, "delete": 16, "pause": 4, "resume": 4}

@@ -22,7 +22,7 @@ from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore, state_hash
 from slimjobs.projections.state import State
 from tests.deploy.cluster.support.client_history import ClientHistory, ListedRuns, ShownRun, contradiction
-from tests.deploy.cluster.support.machines import Cluster
+from tests.support.clusters import Cluster
 
 
 class CommittedLog:
@@ -33,8 +33,8 @@ class CommittedLog:
 
     def refresh(self, cluster: Cluster) -> None:
         """Add what was committed since the last call."""
-        rows = cluster.rows()
-        readers = {machine.name: read_log(machine.directory) for machine in cluster.machines}
+        rows = cluster.members()
+        readers = {member.name: read_log(member.directory) for member in cluster}
         begins = {name: reader.stat().first_index for name, reader in readers.items()}
         assert min(begins.values()) <= len(self.entries) + 1, (begins, "no node has the next entry", len(self.entries))
         for name in sorted(rows, key=lambda each: -int(rows[each]["CommitIndex"])):
@@ -70,7 +70,7 @@ def replay_directory(directory: Path, entries: list[Entry], up_to: int) -> State
 
 def assert_same_everywhere(cluster: Cluster, log: CommittedLog, up_to: int) -> None:
     """Check that the files of all nodes, each replayed separately, give the same state and the same chain."""
-    states = {machine.name: replay_directory(machine.directory, log.entries, up_to) for machine in cluster.machines}
+    states = {member.name: replay_directory(member.directory, log.entries, up_to) for member in cluster}
     assert len({state.chain for state in states.values()}) == 1, {
         name: state.chain.hex() for name, state in states.items()
     }

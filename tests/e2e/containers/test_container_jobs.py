@@ -358,7 +358,7 @@ def registry(engine, tmp_path):
     configuration = {"version": "0.1", "storage": {"inmemory": {}}, "http": {"addr": REGISTRY}, "auth": auth}
     (tmp_path / "registry.yml").write_text(json.dumps(configuration))
     process = engine.process("docker-registry", "serve", f"{tmp_path}/registry.yml").start()
-    process.wait_for_output("listening on")
+    process.expect_log("listening on")
     yield
     kill_inside(process)
 

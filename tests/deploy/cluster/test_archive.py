@@ -19,14 +19,15 @@ from tests.support.nodes import SLIMJOBS, slimjobs
 from tests.support.processes import Process, environment
 
 JOBS = {"job": {"Command": ["true"], "DependsOn": ["absent"]}}
-RETENTION = {"SlimData__RetentionDays": f"{2 / 86_400:.8f}", "SlimData__SnapshotIntervalEntries": "10"}
+RETENTION = {"SlimData__RetentionDays": f"{2 / 86_400:.8f}"}
+SNAPSHOTS = {"SlimData__SnapshotIntervalEntries": "10"}
 
 
 @pytest.mark.slow
 def test_archive_survives_leader_kills_and_retention(tmp_path):
     directory, log = tmp_path / "archive", CommittedLog()
     KEY.save(tmp_path / "key")
-    with cluster(tmp_path, JOBS, RETENTION) as nodes, ExitStack() as stack:
+    with cluster(tmp_path, JOBS, SNAPSHOTS) as nodes, ExitStack() as stack:
         urls = ",".join(member.url for member in nodes)
         command = ["archive", str(directory), "--key", str(tmp_path / "key"), "--url", urls]
 
@@ -50,6 +51,11 @@ def test_archive_survives_leader_kills_and_retention(tmp_path):
         copy_log()
         once = slimjobs(*command, "--json")
         assert once.returncode == 0, once.stderr
+        # Retention begins only now that both archives hold it back. Otherwise it could drop the first entries.
+        nodes.stop()
+        for member in nodes:
+            member.settings |= RETENTION
+        nodes.start().ready()
         add_runs(25)
 
         archivers = [follow(), follow()]

@@ -49,7 +49,7 @@ def test_refused_hook_old_configuration_and_second_runner(tmp_path, second_runne
             assert "notice: new: " in shown.stderr
         running.until(lambda: command(other, "cluster", "status").returncode == 0, "the warning keeps the exit code")
         assert "different runners" in command(other, "cluster", "status").stderr
-        running.leader().expect_log("different runners")
+        running.leader().expect_log("new problem", problem="different runners")
 
         odd.stop()
         odd.start()

@@ -22,6 +22,7 @@ from slimjobs.http.routes.hooks import HOOK_REFUSED
 from slimjobs.http.routes.table import ROUTES
 from tests.http.support.client import Client, Response, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
+from tests.http.support.runs import started
 
 NETWORK, POD, PROXY, EXTERNAL_ADDRESS = "127.0.0.2", "127.0.1.3", "127.0.2.4", "127.0.3.5"
 TOKEN: Final = "valid.token"
@@ -175,10 +176,7 @@ def as_caller(client: Client, caller: Caller) -> Client:
 
 async def names_of(client: Client, job: str) -> Mapping[str, str]:
     """The name of the job, a running run of it, and a schedule of it."""
-    run = (await client.post(f"/job/{job}")).json["Id"]
-    with trio.fail_after(10):
-        while (await client.get(f"/job/{job}/{run}?wait=0.05")).json["Status"] != "Running":
-            pass
+    run = await started(client, job)
     return {"job": job, "run": run, "schedule": (await client.post(f"/job-schedules/{job}", PLAN.encode())).json["Id"]}
 
 

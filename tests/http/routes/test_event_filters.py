@@ -8,7 +8,8 @@ import trio
 from slimjobs.core.node.event_feed import feed
 from slimjobs.eventlog.storage.pages import PageReader
 from tests.http.support.event_client import open_event_stream
-from tests.http.support.event_node import client, events_of, external, node, trigger, types
+from tests.http.support.event_node import client, events_of, external, node, types
+from tests.http.support.runs import trigger
 
 __all__ = ["client", "external", "node"]
 
@@ -18,12 +19,12 @@ async def get_events(client, query):
 
 
 async def test_type_filter_takes_a_list_in_any_case(client):
-    await trigger(client)
+    await trigger(client, "fib")
     assert types(await get_events(client, "type=runenqueued,ClusterFounded")) == ["ClusterFounded", "RunEnqueued"]
 
 
 async def test_run_filter_respects_visibility(client, external):
-    public, private = await trigger(client), await trigger(client, "secret")
+    public, private = await trigger(client, "fib"), await trigger(client, "secret")
     for run in (public, private):
         events = await get_events(client, f"run={run}")
         assert events[0]["Type"] == "RunEnqueued"
@@ -37,7 +38,7 @@ async def test_time_filters_equal_a_scan_and_read_less(client, monkeypatch):
     monkeypatch.setattr(feed, "READ_BYTES", 1)  # one entry a page
     monkeypatch.setattr(feed, "SEARCH_PRECISION_ENTRIES", 2)
     for _ in range(40):
-        await trigger(client)
+        await trigger(client, "fib")
     everything = await get_events(client, "type=RunEnqueued")
     times = [event["At"] for event in everything]
     for since, until in [(0, times[3]), (times[0], times[-1] + 1), (times[-1], times[-1]), (times[-1] + 1, 2 * 10**13)]:
@@ -52,10 +53,10 @@ async def test_time_filters_equal_a_scan_and_read_less(client, monkeypatch):
 
 
 async def test_live_stream_begins_at_since(client):
-    before = await trigger(client)
+    before = await trigger(client, "fib")
     with trio.fail_after(10):
         async with open_event_stream(client, "/events?type=RunEnqueued&since=2001-01-01") as stream:
-            after = await trigger(client)
+            after = await trigger(client, "fib")
             assert [(await stream.event())["Id"], (await stream.event())["Id"]] == [before, after]
 
 

@@ -19,9 +19,10 @@ from slimjobs.http.routes import events
 from slimjobs.projections.runs import tables
 from tests.http.support.client import LOOPBACK, Client, running
 from tests.http.support.event_client import open_event_stream
-from tests.http.support.event_node import DEFINITIONS, Event, client, events_of, external, node, trigger, types
+from tests.http.support.event_node import DEFINITIONS, Event, client, events_of, external, node, types
 from tests.http.support.live_node import node_on_disk
 from tests.http.support.memory_service import MemoryService
+from tests.http.support.runs import trigger
 from tests.support.nodes import slimjobs
 
 __all__ = ["client", "external", "node"]
@@ -39,7 +40,7 @@ def on_disk(directory: Path) -> Iterator[tuple[str, str]]:
 
 
 async def test_response_has_all_events_up_to_its_index(client: Client, tmp_path: Path) -> None:
-    run = await trigger(client, Args=["7"])
+    run = await trigger(client, "fib", {"Args": ["7"]})
     response = await client.get("/events")
     received = events_of(response)
     assert [(event["Index"], event["Type"]) for event in received] == [
@@ -63,7 +64,7 @@ async def test_response_has_all_events_up_to_its_index(client: Client, tmp_path:
 
 async def test_from_and_limit_page_through_events(client: Client) -> None:
     for _ in range(3):
-        await trigger(client)
+        await trigger(client, "fib")
     everything = events_of(await client.get("/events"))
     read: list[Event] = []
     while more := events_of(await client.get("/events?limit=2", {"Last-Event-ID": read[-1]["Index"]} if read else {})):
@@ -101,7 +102,7 @@ async def test_future_cursor_is_empty_and_invalid_is_400(client: Client) -> None
 
 async def test_job_filter_covers_all_event_kinds(client: Client) -> None:
     await trigger(client, "secret")
-    run = await trigger(client)
+    run = await trigger(client, "fib")
     schedule = (await client.post("/job-schedules/fib", {"Schedule": "@yearly"})).json["Id"]
     await client.delete(f"/job-schedules/fib/{schedule}")
     await client.delete(f"/job/fib/{run}")
@@ -123,10 +124,10 @@ async def test_job_filter_covers_all_event_kinds(client: Client) -> None:
 
 
 async def test_external_caller_sees_redacted_public_events(client: Client, external: Client) -> None:
-    hidden = await trigger(client, "secret", Args=["hush"])
+    hidden = await trigger(client, "secret", {"Args": ["hush"]})
     await client.delete(f"/job/secret/{hidden}")
-    await trigger(client, Environments=[{"name": "KEY", "value": "hush"}])
-    await trigger(external)
+    await trigger(client, "fib", {"Environments": [{"name": "KEY", "value": "hush"}]})
+    await trigger(external, "fib")
     response = await external.get("/events")
     received = events_of(response)
     assert {event["Job"] for event in received} == {"fib"}
@@ -143,7 +144,7 @@ async def test_external_caller_sees_redacted_public_events(client: Client, exter
 
 
 async def test_live_stream_has_new_events(client: Client) -> None:
-    await trigger(client)
+    await trigger(client, "fib")
     async with open_event_stream(client) as followed:
         run = await trigger(client, "secret")
         received = await followed.event()
@@ -156,7 +157,7 @@ async def test_live_stream_resumes_after_last_event_id(client: Client) -> None:
     received: list[Event] = []
     headers: dict[str, str] = {}
     for round_ in range(8):
-        await trigger(client)
+        await trigger(client, "fib")
         async with open_event_stream(client, "/events?from=1", headers) as followed:
             received += [await followed.event() for _ in range(1 + round_ % 3)]
             headers["Last-Event-ID"] = followed.last_id
@@ -230,7 +231,7 @@ async def test_stalled_client_buffers_nothing(service: MemoryService, external_c
 async def test_job_filter_covers_remembered_runs(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 5)
     for _ in range(10):
-        await client.delete(f"/job/fib/{await trigger(client)}")
+        await client.delete(f"/job/fib/{await trigger(client, 'fib')}")
     gone = await client.get("/events?job=fib&from=1")
     assert (gone.status, "the job is not known" in gone.json["detail"]) == (410, True)
     known = events_of(await client.get("/events?job=fib"))
@@ -245,10 +246,10 @@ async def test_job_filter_covers_remembered_runs(client: Client, monkeypatch: py
 @pytest.mark.parametrize("query", ["job=fib", "job=fib&from=0", "job=rare"])
 async def test_incomplete_response_has_header(client, monkeypatch, query):
     monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 5)
-    await trigger(client)
+    await trigger(client, "fib")
     assert "x-slimfaas-complete-from" not in (await client.get("/events?job=other")).headers
     for _ in range(10):
-        await client.delete(f"/job/fib/{await trigger(client)}")
+        await client.delete(f"/job/fib/{await trigger(client, 'fib')}")
     oldest = (await client.get("/events?job=fib&from=1")).json["Oldest"]
     response = await client.get(f"/events?{query}")
     assert (response.status, response.headers["x-slimfaas-complete-from"]) == (200, str(oldest))
@@ -275,7 +276,7 @@ async def test_compacted_cursor_reports_oldest_index(tmp_path: Path, monkeypatch
         with trio.fail_after(60):
             while first <= 1:
                 for _ in range(20):
-                    await trigger(client, "secret", Args=["x" * 50_000])
+                    await trigger(client, "secret", {"Args": ["x" * 50_000]})
                 first = read_log(tmp_path).stat().first_index
         shown: list[Event] = []
         while "Index" in (received := await slow.event()):
@@ -293,7 +294,7 @@ async def test_compacted_cursor_reports_oldest_index(tmp_path: Path, monkeypatch
 async def test_cli_reports_missing_events(client, monkeypatch):
     monkeypatch.setattr(tables, "TOMBSTONES_KEPT", 5)
     for _ in range(10):
-        await client.delete(f"/job/fib/{await trigger(client)}")
+        await client.delete(f"/job/fib/{await trigger(client, 'fib')}")
     url = f"http://127.0.0.1:{client.port}"
     ended = await trio.to_thread.run_sync(slimjobs, "events", "--job", "fib", "--url", url)
     assert (ended.returncode, "RunEnqueued" in ended.stdout) == (0, True)

@@ -5,7 +5,6 @@ from ipaddress import ip_network
 
 import msgspec
 import pytest
-import trio
 
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
@@ -14,6 +13,7 @@ from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import node_with_history
+from tests.http.support.runs import in_status, trigger
 
 PRIVATE = Definition(image="a:1", number_parallel_job=1)
 PUBLIC = msgspec.structs.replace(PRIVATE, visibility=Visibility.PUBLIC)
@@ -47,16 +47,6 @@ async def declare(node, *plans, **definitions):
     await node.command(Configure(declared, {"pay": plans}))
 
 
-async def trigger(client, job="pay", **body):
-    return (await client.post(f"/job/{job}", body)).json["Id"]
-
-
-async def await_status(client, run, status):
-    with trio.fail_after(10):
-        while (await client.get(f"/runs/{run}")).json["Status"] != status:  # noqa: ASYNC110 - polls as a client does
-            await trio.sleep(0.01)
-
-
 # Runs from a private time -------------------------------------------------------------------------------------------
 
 
@@ -67,10 +57,10 @@ async def published(request, node, client, orchestrator):
     The name `undefined` used the private default definition, which becomes public too.
     """
     job, orchestrator.written = request.param, SECRET.encode()
-    runs = [await trigger(client, job, Args=[SECRET]) for _ in range(4)]
-    await await_status(client, runs[0], "Running")
+    runs = [await trigger(client, job, {"Args": [SECRET]}) for _ in range(4)]
+    await in_status(client, runs[0], "Running")
     orchestrator.end(parse_run_id(runs[0]), 1)
-    await await_status(client, runs[1], "Running")
+    await in_status(client, runs[1], "Running")
     assert (await client.delete(f"/job/{job}/{runs[3]}")).status == 200
     await declare(node, default=PUBLIC, pay=PUBLIC)
     return job, runs
@@ -127,12 +117,12 @@ async def test_counts_have_no_private_runs(client, external, published):
 
 
 async def test_pages_pass_over_private_runs_of_every_priority(node, client, external):
-    await trigger(client)  # it takes the slot
+    await trigger(client, "pay")  # it takes the slot
     visible = {0: [], 3: []}
     for definition in (PUBLIC, PRIVATE, PUBLIC, PRIVATE):
         await declare(node, pay=definition)
         for priority, ids in visible.items():
-            runs = [await trigger(client, Priority=priority) for _ in range(3)]
+            runs = [await trigger(client, "pay", {"Priority": priority}) for _ in range(3)]
             await client.delete(f"/job/pay/{runs.pop(1 if priority else 2)}")
             ids += runs if definition is PUBLIC else ()
     await declare(node, pay=PUBLIC)

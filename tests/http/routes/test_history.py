@@ -23,7 +23,7 @@ from slimjobs.projections.history.views import HistoryGap, HistoryStart
 from slimjobs.projections.runs import tables
 from tests.http.support.client import TRUSTING, Client, running, until_closed
 from tests.http.support.live_node import node_with_history
-from tests.http.support.runs import running_run, until
+from tests.http.support.runs import started, until
 
 DEFINITIONS = [
     ("default", Definition()),
@@ -50,7 +50,7 @@ async def client(node):
 
 
 async def expired_run(client, orchestrator, exit_code, *args):
-    run = await running_run(client, "brief", *args)
+    run = await started(client, "brief", {"Args": args})
     orchestrator.end(parse_run_id(run), exit_code)
     await until(client, f"/job/brief/{run}", lambda response: response.status == 404)
     return run
@@ -101,7 +101,7 @@ async def test_expired_run_stays_in_history(client, orchestrator):
 
 
 async def test_live_runs_have_the_values_of_the_job_list(client):
-    await running_run(client, "slow")
+    await started(client, "slow")
     await queue(client, 3)
     live = {each["Id"]: each for each in (await client.get("/job/slow")).json}
     items = (await client.get("/runs")).json
@@ -340,7 +340,7 @@ async def test_bulk_retry_says_what_the_history_lacks(client, node, query):
 
 
 async def test_output_is_live_then_kept(client, orchestrator):
-    run = await running_run(client, "brief")
+    run = await started(client, "brief")
     live = await client.get(f"/runs/{run}/logs?tail=5&attempt=1")
     assert (live.headers["x-slimfaas-output"], live.body.split()[1:]) == ("live", [b"1", b"5", b"False"])
     orchestrator.written = b"x" * 5000 + b"\nwhy\n"
@@ -355,11 +355,11 @@ async def test_output_is_live_then_kept(client, orchestrator):
 
 
 async def test_kept_output_replaces_unreachable_output(client, orchestrator, monkeypatch):
-    failed = await running_run(client, "slow")
+    failed = await started(client, "slow")
     orchestrator.written = b"why\n"
     orchestrator.end(parse_run_id(failed), 1)
     await until(client, f"/runs/{failed}", lambda response: response.json["AttemptList"][0]["OutputKept"])
-    active = await running_run(client, "slow")
+    active = await started(client, "slow")
 
     def unreachable(*_):
         raise OutputUnavailable("the kubelet is down")
@@ -408,7 +408,7 @@ async def test_changes(client):
 
 
 async def test_external_caller_sees_no_actor_and_no_secret(client, orchestrator):
-    run = await running_run(client, "brief")
+    run = await started(client, "brief")
     orchestrator.end(parse_run_id(run), 1, detail='secret "db-password" not found')
     await until(client, f"/job/brief/{run}", lambda response: response.status == 404)
     await client.post("/job-schedules/brief", {"Schedule": "0 0 1 1 *"})

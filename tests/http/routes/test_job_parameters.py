@@ -3,7 +3,6 @@
 import json
 
 import pytest
-import trio
 
 from slimjobs.core import ports
 from slimjobs.core.configuration.jobs import read_configuration
@@ -12,7 +11,7 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import LOOPBACK, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
-from tests.timing import HANG_SECONDS
+from tests.http.support.runs import in_status
 
 PARAMETERS = {
     "CUSTOMER": {"Required": True},
@@ -89,23 +88,16 @@ async def pointers(client, path, body, status=400):
     return sorted(each["pointer"] for each in (await post(client, path, body, status))["errors"])
 
 
-async def until_status(client, run, status):
-    with trio.fail_after(HANG_SECONDS):
-        while (found := await get(client, f"/runs/{run}"))["Status"] != status:
-            await get(client, f"/job/{found['Job']}/{run}?wait=0.05")
-    return found
-
-
 async def succeed(client, orchestrator, run):
-    await until_status(client, run, "Running")
+    await in_status(client, run, "Running")
     orchestrator.end(parse_run_id(run), 0)
-    return await until_status(client, run, "Succeeded")
+    return await in_status(client, run, "Succeeded")
 
 
 async def test_job_gets_canonical_literal_values(admin, orchestrator):
     run = (await post(admin, "/job/bill", {"Parameters": {"DRY": "True", "CUSTOMER": "$(A)", "DAYS": None}}))["Id"]
     expected = {"CUSTOMER": "$(A)", "DAYS": "30", "DRY": "true"}
-    assert (await until_status(admin, run, "Running"))["Parameters"] == expected
+    assert (await in_status(admin, run, "Running"))["Parameters"] == expected
     assert (await get(admin, f"/job/bill/{run}"))["Parameters"] == expected
     [job] = orchestrator.created.values()
     assert {each.name: each.value for each in job.definition.environments} == expected

@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import node_with_history
+from tests.http.support.runs import until_status
 
 DEFINITIONS = [
     ("default", Definition(image="a:1")),
@@ -32,16 +33,9 @@ def external(client):
     return Client(client.port, client.stop, validated=True, address="127.0.0.2")
 
 
-async def reach(client, job, run, status):
-    with trio.fail_after(10):
-        while (shown := (await client.get(f"/job/{job}/{run}?wait=0.05")).json)["Status"] != status:
-            pass
-    return shown
-
-
 async def enqueue(client, job, count):
     runs = [each["Id"] for each in (await client.post("/jobs", [{"Name": job}] * count)).json]
-    await reach(client, job, runs[0], "Running")
+    await until_status(client, f"/job/{job}/{runs[0]}", "Running")
     return runs
 
 
@@ -50,7 +44,7 @@ async def test_recent_outcomes_are_grouped_by_definition(client, orchestrator):
     for definition, job in (("default", "other"), ("open", "open")):
         [run] = await enqueue(client, job, 1)
         orchestrator.end(parse_run_id(run), 3)
-        shown = await reach(client, job, run, "Failed")
+        shown = await until_status(client, f"/job/{job}/{run}", "Failed")
         keys = ("Id", "Job", "Status", "Reason", "StartTimestamp", "FinishTimestamp")
         expected.append({"Job": definition, "Runs": [{key: shown[key] for key in keys}]})
     assert (await client.get("/jobs/recent")).json == expected

@@ -11,7 +11,7 @@ from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from tests.http.support.client import TRUSTING, Client, running
 from tests.http.support.live_node import node_with_history
-from tests.http.support.runs import running_run, until
+from tests.http.support.runs import started, until
 
 DEFINITIONS = [
     ("default", Definition(image="a:1", visibility=Visibility.PUBLIC)),
@@ -123,7 +123,7 @@ async def test_external_caller_sees_the_pause_without_its_reason(client, outside
 
 
 async def test_follow_ups_are_linked_for_internal_callers(client, outsider, orchestrator):
-    parent = await running_run(client, "open")
+    parent = await started(client, "open")
     orchestrator.end(parse_run_id(parent), 0)
     ended = await until(client, f"/job/open/{parent}", lambda response: response.json["Status"] == "Succeeded")
     child = ended.json["FollowUps"][0]["Id"]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator
-from typing import Any
 
 import pytest
 import trio
@@ -16,6 +15,7 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import LOOPBACK, Client, running
 from tests.http.support.live_node import LiveNode, live_node
+from tests.http.support.runs import until_status
 
 FIBONACCI = Definition(
     image="fibonacci:1",
@@ -51,15 +51,6 @@ def run_of(text: str) -> RunId:
     run = parse_run_id(text)
     assert run is not None
     return run
-
-
-async def until_status(client: Client, location: str, status: str) -> Any:
-    """The run, once it has this status. The waits are short, since a change may come between two requests."""
-    with trio.fail_after(10):
-        shown = (await client.get(location)).json
-        while shown["Status"] != status:
-            shown = (await client.get(location + "?wait=0.05")).json
-    return shown
 
 
 async def test_syntax_and_limit_errors_come_together(client: Client) -> None:

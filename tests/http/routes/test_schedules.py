@@ -17,6 +17,7 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import LOOPBACK, Client, Response, running
 from tests.http.support.live_node import LiveNode, live_node
+from tests.http.support.runs import until, until_status
 
 FIBONACCI: Final = Definition(
     image="fibonacci:1", images_whitelist=("fibonacci:*",), visibility=Visibility.PUBLIC, number_parallel_job=2
@@ -85,16 +86,8 @@ async def shown(client: Client, location: str) -> Any:
 
 async def fires(client: Client, location: str, count: int) -> list[Any]:
     """The outcomes of its instants, as soon as there are this many rows."""
-    with trio.fail_after(10):
-        while len(rows := (await client.get(f"{location}/fires")).json["Fires"]) < count:
-            pass
-    return list(rows)
-
-
-async def until_status(client: Client, run: str, status: str) -> None:
-    with trio.fail_after(10):
-        while (await client.get(f"/job/fibonacci/{run}?wait=0.05")).json["Status"] != status:
-            pass
+    listed = await until(client, f"{location}/fires", lambda response: len(response.json["Fires"]) >= count)
+    return list(listed.json["Fires"])
 
 
 def run_of(text: str) -> RunId:
@@ -295,9 +288,9 @@ async def test_forbid_policy_prevents_overlap(client: Client, live: LiveNode, wa
     wall.advance(MINUTE)
     skipped, _ = await fires(client, location, 2)
     assert (skipped["Outcome"], skipped["Reason"]) == ("Skipped", "Overlap")
-    await until_status(client, first["Id"], "Running")
+    await until_status(client, f"/job/fibonacci/{first['Id']}", "Running")
     live.orchestrator.move(run_of(first["Id"]), Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, 0))
-    await until_status(client, first["Id"], "Succeeded")
+    await until_status(client, f"/job/fibonacci/{first['Id']}", "Succeeded")
     wall.advance(MINUTE)
     assert (await fires(client, location, 3))[0]["Outcome"] == "Fired"
 

@@ -50,8 +50,3 @@ def events_of(response: Response) -> list[Event]:
 
 def types(received: list[Event]) -> list[str]:
     return [event["Type"] for event in received]
-
-
-async def trigger(client: Client, job: str = "fib", **overrides: object) -> str:
-    run: str = (await client.post(f"/job/{job}", overrides)).json["Id"]
-    return run

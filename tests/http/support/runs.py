@@ -12,14 +12,14 @@ async def until(client, target, holds):
     return response
 
 
-async def running_run(client, job, *args):
-    run = (await client.post(f"/job/{job}", {"Args": args})).json["Id"]
-    await until(client, f"/job/{job}/{run}", lambda response: response.json["Status"] == "Running")
-    return run
+async def until_status(client, target, status):
+    """The run at this path, once it has this status."""
+    return (await until(client, target, lambda response: response.json["Status"] == status)).json
 
 
 async def in_status(client, run, status):
-    return (await until(client, f"/runs/{run}", lambda response: response.json["Status"] == status)).json
+    """Like `until_status`, for a run in the history."""
+    return await until_status(client, f"/runs/{run}", status)
 
 
 async def trigger(client, target="slow", body=b""):

@@ -37,8 +37,9 @@ from slimjobs.client.client import MAX_KEYED_RETRY_SECONDS
 from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
 from tests.support.documents import blocks, table
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import node
-from tests.support.ports import free_ports
+from tests.support.ports import free_port
 from tests.support.processes import until
 from tests.timing import HANG_SECONDS
 
@@ -46,9 +47,9 @@ PAGE = "docs/reference/python-client.md"
 DEFINITIONS = {
     **yaml.safe_load(next(blocks(PAGE, "yaml")))["Configurations"],
     "echo": {"Command": ["sh", "-c", 'echo "$0" "$@" $TONE $SLIMFAAS_JOB_PATH']},
-    "sleep": {"Command": ["sleep", "600"]},
+    "sleep": {"Command": ENDLESS},
     "imaged": {"Command": ["true"], "Image": "app:1"},
-    "many": {"Command": ["sleep", "600"]},
+    "many": {"Command": ENDLESS},
     "brief": {"Command": ["sh", "-c", "echo gone; exit 1"], "BackoffLimit": 0},
 }
 
@@ -66,7 +67,7 @@ def client(served):
 
 @pytest.fixture
 def closed_url():
-    return f"http://127.0.0.1:{free_ports(1)[0]}"
+    return f"http://127.0.0.1:{free_port()}"
 
 
 def count(client, marker):
@@ -373,20 +374,20 @@ def test_followed_output_has_each_byte_once(served, client):
 
 
 @pytest.mark.slow
-def test_calls_outlast_a_killed_node(tmp_path):
-    jobs = {"patient": {"Command": ["sh", "-c", f"while ! [ -e {tmp_path}/go ]; do sleep 0.02; done"]}}
-    settings = {"SlimFaas__HttpPort": str(free_ports(1)[0]), "SlimFaas__BackoffSeconds": "0.01"}
+def test_calls_outlast_a_killed_node(tmp_path, held):
+    jobs = {"patient": {"Command": held.command()}}
+    settings = {"SlimFaas__HttpPort": free_port(), "SlimFaas__BackoffSeconds": "0.01"}
     retries = []
-    with ThreadPoolExecutor() as pool, node(tmp_path / "data", jobs, **settings) as first:
-        client = Client(first.url, on_retry=retries.append)
+    with ThreadPoolExecutor() as pool, node(tmp_path / "data", jobs, **settings) as running:
+        client = Client(running.ready().url, on_retry=retries.append)
         waiting = pool.submit(client.wait, client.trigger("patient"), 30)
-        first.kill()
+        running.kill()
         triggering = pool.submit(client.trigger, "patient")
         until(lambda: len(retries) > 1, "the client retries")
-        with node(tmp_path / "data", jobs, **settings):
-            (tmp_path / "go").touch()
-            assert waiting.result().succeeded
-            assert client.wait(triggering.result(), 30).succeeded
+        running.start()
+        held.release()
+        assert waiting.result().succeeded
+        assert client.wait(triggering.result(), 30).succeeded
 
 
 @pytest.mark.parametrize(("status", "is_sign_in"), [(302, True), (401, True), (403, True), (404, False), (502, False)])

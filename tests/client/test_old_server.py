@@ -6,7 +6,7 @@ import pytest
 
 from slimjobs.client import Client, NotFound, RequestInvalid, ServerTooOld
 from tests.support.builds import extract_release
-from tests.support.nodes import Node, configuration, slimjobs
+from tests.support.nodes import node, slimjobs
 
 pytestmark = pytest.mark.slow
 
@@ -14,15 +14,10 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module")
 def client(tmp_path_factory):
     folder = tmp_path_factory.mktemp("release")
-    (folder / "tree").mkdir()
-    settings = {
-        "SlimData__Directory": str(folder / "data"),
-        "SlimFaas__JobsConfiguration": configuration({"greet": {"Command": ["echo", "hello"]}}),
-    }
-    build = extract_release(folder / "tree")
-    settings["PYTHONPATH"] = build.environment({})["PYTHONPATH"]
-    with Node(settings, program=build.command(folder / "imports")) as old:
+    jobs = {"greet": {"Command": ["echo", "hello"], "TtlSecondsAfterFinished": 3600}}
+    with node(folder / "data", jobs, build=extract_release(folder / "tree")) as old:
         yield Client(old.url)
+        old.stop()
 
 
 def test_released_routes_work(client):

@@ -17,13 +17,13 @@ from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.testing import Simulation
 from tests.support.documents import REPOSITORY
+from tests.support.jobs import HeldJob
 from tests.support.nodes import node
 from tests.support.processes import until
 from tests.support.transcripts import saved_files
 
 pytestmark = pytest.mark.slow
 
-SCRIPT = 'f="$0/$SLIMFAAS_JOB_ID.$SLIMFAAS_JOB_ATTEMPT"; until [ -s "$f" ]; do sleep 0.01; done; exit "$(cat "$f")"'
 OUTSIDE = ("Image", "Environments", "WorkingDirectory", "DependsOn", "Notify")
 """These keys need something that the real node does not have."""
 
@@ -37,7 +37,7 @@ RECIPES = {
 }
 
 
-def sections_of(recipe, folder):
+def sections_of(recipe, held):
     """The recipe's jobs and pools. Their names begin with its own, so that one node can run all recipes."""
     configuration = read_texts([ConfigurationText(text, may_be_yaml=True) for text in RECIPES[recipe]]).configuration
     jobs = {}
@@ -51,20 +51,20 @@ def sections_of(recipe, folder):
         if job.get("Pool"):
             job["Pool"] = f"{recipe}.{job['Pool']}"
         if "GroupOf" not in job:
-            job["Command"] = ["sh", "-c", SCRIPT, str(folder)]
+            job["Command"] = held.command("hold $SLIMFAAS_JOB_ID.$SLIMFAAS_JOB_ATTEMPT")
         jobs[f"{recipe}.{name}"] = job
     return jobs, {f"{recipe}.{name}": {"Slots": pool.slots} for name, pool in configuration.pools.items()}
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory):
-    return tmp_path_factory.mktemp("exit-codes")
+def held(tmp_path_factory):
+    return HeldJob(tmp_path_factory.mktemp("held"))
 
 
 @pytest.fixture(scope="module")
-def services(tmp_path_factory, folder):
+def services(tmp_path_factory, held):
     configuration = {"Configurations": {}, "Pools": {}}
-    for jobs, pools in (sections_of(recipe, folder) for recipe in RECIPES):
+    for jobs, pools in (sections_of(recipe, held) for recipe in RECIPES):
         configuration["Configurations"] |= jobs
         configuration["Pools"] |= pools
     with (
@@ -98,8 +98,8 @@ def without_ids(events):
 
 
 @pytest.mark.parametrize("recipe", RECIPES)
-def test_recipe_has_the_same_events(recipe, services, folder):
-    (simulation, real), (jobs, _) = services, sections_of(recipe, folder)
+def test_recipe_has_the_same_events(recipe, services, held):
+    (simulation, real), (jobs, _) = services, sections_of(recipe, held)
     for name in jobs:
         simulation.job(name, takes=(20, 50), exit_codes=[1, 2, 0])
     read_simulated, read_real = trigger_all(simulation.client, jobs), trigger_all(real, jobs)
@@ -112,5 +112,5 @@ def test_recipe_has_the_same_events(recipe, services, folder):
 
     for position, (kind, _, run, attempt, code, _) in enumerate(expected):
         if kind == "AttemptEnded":
-            (folder / f"{run_ids(first_events(position))[run]}.{attempt}").write_text(str(code))
+            held.release(f"{run_ids(first_events(position))[run]}.{attempt}", code=code)
     assert without_ids(first_events(len(expected))) == expected

@@ -9,17 +9,18 @@ import pytest
 from slimjobs.deploy.cli.printing import tables
 from slimjobs.deploy.cli.reports import waiting
 from tests.deploy.cli.support.commands import in_process
+from tests.support.jobs import ENDLESS, held_command
 from tests.support.nodes import node
 
 ADMIN, CI = secrets.token_hex(32), secrets.token_hex(32)
 DEFINITIONS = {
     "greet": {"Command": ["echo"], "Visibility": "Private"},
-    "nap": {"Command": ["sleep", "600"]},
+    "nap": {"Command": ENDLESS},
     "quote": {"Command": ["true"], "Parameters": {"DAYS": {"Required": True}}},
     "album": {"GroupOf": ["greet"], "Visibility": "Private"},
     "flaky": {"Command": ["sh", "-c", "exit 7"], "Requeue": {"Times": 2, "DelaySeconds": 1}},
     "noisy": {"Command": ["sh", "-c", "echo down; exit 7"], "Requeue": {"Times": 1, "DelaySeconds": 1}},
-    "lingers": {"Command": ["sh", "-c", "echo done; exec >&- 2>&-; sleep 0.2"]},
+    "lingers": {"Command": held_command("echo done; exec >&- 2>&-; hold")},
 }
 
 
@@ -52,7 +53,7 @@ def test_status_says_when_it_sees_only_public_jobs(command, monkeypatch, tmp_pat
     monkeypatch.delenv("SLIMJOBS_TOKEN")
     assert command("status").err == ""
     with node(tmp_path / "data", DEFINITIONS, SlimFaas__TrustedNetworks="none") as closed:
-        printed = command(f"status --url {closed.ready().url}")
+        printed = command(f"status --url {closed.url}")
     assert printed.out.startswith("nothing needs attention\n")
     assert "public jobs only" in printed.err
 
@@ -131,8 +132,13 @@ def test_failed_try_is_reported_before_the_output_of_the_next(served, command, m
     assert re.findall(r"(?m)^down$|exited with 7$", err) == ["down", "exited with 7", "down"]
 
 
-def test_running_is_not_reported_after_the_output(command):
-    assert "is running" not in command("run --logs lingers").err
+def test_running_is_not_reported_after_the_output(command, held, monkeypatch):
+    def release_at_output(chunks):
+        for _ in chunks:
+            held.release()
+
+    monkeypatch.setattr(waiting, "write_output", release_at_output)
+    assert "is running" not in command(f"run --logs lingers {held.argument}").err
 
 
 def test_terminal_says_who_holds_the_slots(command, monkeypatch):

@@ -19,6 +19,7 @@ from slimjobs.client import RequestRefused
 from slimjobs.deploy.cli.client import command_error
 from slimjobs.deploy.cli.printing.tables import local_time
 from tests.deploy.cli.support.commands import slimjobs_in_process
+from tests.support.jobs import ENDLESS, HeldJob, held_command
 from tests.support.mock_server import MockHandler, MockServer
 from tests.support.nodes import (
     AT_A_TERMINAL,
@@ -31,20 +32,20 @@ from tests.support.nodes import (
     node,
     slimjobs,
 )
-from tests.support.ports import free_ports
-from tests.support.processes import environment, until
+from tests.support.ports import free_port
+from tests.support.processes import environment
 
 DEFINITIONS: Definitions = {
     "echo": {"Command": ["/bin/echo", "said:"]},
     "fail": {"Command": ["/bin/sh", "-c", "echo oh no; exit 3"], "BackoffLimit": 0},
     "twice": {"Command": ["/bin/sh", "-c", "echo once more; exit 1"], "BackoffLimit": 1},
-    "long": {"Command": ["/bin/sh", "-c", "echo begun; exec sleep 1000"]},
-    "behind": {"Command": ["/bin/sh", "-c", "echo begun; exec sleep 1000"]},
-    "sleep": {"Command": ["/bin/sleep", "1000"]},
+    "long": {"Command": ["/bin/sh", "-c", "echo begun; exec sleep 86400"]},
+    "behind": {"Command": held_command("echo begun; hold")},
+    "sleep": {"Command": ENDLESS},
     "image": {"Image": "busybox"},
     "flood": {"Command": ["/bin/sh", "-c", "yes | head -n 100000"]},
 }
-CLOSED_URL = "http://127.0.0.1:1"
+CLOSED_URL = f"http://127.0.0.1:{free_port()}"
 
 
 @pytest.fixture(scope="module")
@@ -66,7 +67,7 @@ def test_run_prints_name_and_id(served: Node) -> None:
     result = run_command(served, "run", "echo", "a", "b")
     assert (result.returncode, result.stderr) == (0, "")
     run_name = result.stdout.strip()
-    until(lambda: "succeeded" in run_command(served, "show", run_name).stdout, "it has succeeded")
+    served.until(lambda: "succeeded" in run_command(served, "show", run_name).stdout, "it has succeeded")
     assert run_command(served, "logs", run_name).stdout == "said: a b\n"
 
 
@@ -118,22 +119,19 @@ def test_run_wait_json_prints_the_run(served: Node) -> None:
 
 
 @pytest.mark.slow
-def test_run_wait_survives_a_service_restart(tmp_path: Path) -> None:
-    [port] = free_ports(1)
-    script = f"while ! [ -e {tmp_path}/go ]; do sleep 0.02; done"
-    jobs = {"patient": {"Command": ["/bin/sh", "-c", script]}}
-    settings = {"SlimFaas__HttpPort": str(port), "SlimFaas__BackoffSeconds": "0.01"}
+def test_run_wait_survives_a_service_restart(tmp_path: Path, held: HeldJob) -> None:
+    jobs = {"patient": {"Command": held.command()}}
     with (
-        node(tmp_path / "data", jobs, **settings) as first,
-        client(first.url, "run", "patient", "--wait") as command,
+        node(tmp_path / "data", jobs, SlimFaas__HttpPort=free_port(), SlimFaas__BackoffSeconds="0.01") as running,
+        client(running.ready().url, "run", "patient", "--wait") as command,
     ):
         wait_for_stderr(command, "is running")
-        first.kill()
+        running.kill()
         wait_for_stderr(command, "; retrying")
-        with node(tmp_path / "data", jobs, **settings):
-            (tmp_path / "go").touch()
-            assert command.communicate(timeout=TIMEOUT_SECONDS)[0].endswith(" succeeded\n")
-            assert command.returncode == 0
+        running.start()
+        held.release()
+        assert command.communicate(timeout=TIMEOUT_SECONDS)[0].endswith(" succeeded\n")
+        assert command.returncode == 0
 
 
 def test_interrupted_run_wait_leaves_the_run(served: Node) -> None:
@@ -205,6 +203,7 @@ def test_run_id_as_job_name_is_bad_usage(served: Node, command: str) -> None:
     ],
 )
 @pytest.mark.slow
+@pytest.mark.real_start
 def test_unsendable_argument_is_bad_usage(served: Node, arguments: list[str]) -> None:
     result = slimjobs(*arguments, SLIMJOBS_URL=served.url)
     assert (result.returncode, result.stdout) == (2, "")
@@ -228,7 +227,7 @@ def test_show_says_why_a_run_waits(served: Node) -> None:
     served.trigger("long")
     run_name = run_command(served, "run", "long").stdout.strip()
     shown = run_command(served, "show", run_name).stdout
-    assert "/bin/sh -c 'echo begun; exec sleep 1000'" in shown
+    assert "/bin/sh -c 'echo begun; exec sleep 86400'" in shown
     assert "queued" in shown
     assert "waiting (Cap)" in shown
     assert "Cap" in {why["Kind"] for why in json.loads(run_command(served, "show", run_name, "--json").stdout)["Why"]}
@@ -237,9 +236,9 @@ def test_show_says_why_a_run_waits(served: Node) -> None:
 @pytest.mark.slow
 def test_logs_follow_ends_when_run_is_deleted(served: Node) -> None:
     served.trigger("long")  # takes the slot, unless an earlier test left a run in it
-    for row in served.client.request("GET", "/job/long?status=Queued").body:
+    for row in served.get("/job/long?status=Queued"):
         served.client.request("DELETE", f"/job/long/{row['Id']}")
-    (running,) = (row for row in served.client.request("GET", "/job/long").body if row["Status"] != "Queued")
+    (running,) = (row for row in served.get("/job/long") if row["Status"] != "Queued")
     run_name = f"long/{running['Id']}"
     served.until_status("long", running["Id"], "Running")
     following = subprocess.Popen(
@@ -255,8 +254,8 @@ def test_logs_follow_ends_when_run_is_deleted(served: Node) -> None:
 
 
 @pytest.mark.slow
-def test_logs_follow_waits_for_the_first_output(served: Node) -> None:
-    running, waiting = (run_command(served, "run", "behind").stdout.strip() for _ in range(2))
+def test_logs_follow_waits_for_the_first_output(served: Node, held: HeldJob) -> None:
+    running, waiting = (run_command(served, "run", "behind", held.argument).stdout.strip() for _ in range(2))
     with client(served.url, "logs", "-f", waiting) as following:
         assert "is queued, number 1" in wait_for_stderr(following, waiting)
         run_command(served, "delete", running)
@@ -266,6 +265,7 @@ def test_logs_follow_waits_for_the_first_output(served: Node) -> None:
         assert following.wait(TIMEOUT_SECONDS) == 0
 
 
+@pytest.mark.usefixtures("local_midday")
 def test_local_time_omits_only_todays_date() -> None:
     today, then = datetime.now().astimezone(), datetime(2026, 3, 1, 6, 30).astimezone()
     assert [local_time(int(at.timestamp() * 1000)) for at in (today, then)] == [
@@ -443,29 +443,17 @@ def test_events_output_equals_log_cat(served: Node) -> None:
 
 @pytest.mark.slow
 def test_events_follow_survives_a_restart(tmp_path: Path) -> None:
-    [port] = free_ports(1)
-    echo = {"echo": {"Command": ["/bin/echo"]}}
-    with node(tmp_path, echo, SlimFaas__HttpPort=str(port)) as first:
-        first.ready()
-        following = subprocess.Popen(
-            [*SLIMJOBS, "events", "--follow", "--from", "1", "--json", "--url", first.url],
-            env=environment({}),
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
-        try:
-            assert following.stdout is not None
-            printed = [json.loads(following.stdout.readline())]
-            first.kill()
-            with node(tmp_path, echo, SlimFaas__HttpPort=str(port)) as second:
-                run = second.trigger("echo")
-                while printed[-1].get("Id") != run:
-                    printed.append(json.loads(following.stdout.readline()))
-                read = slimjobs_in_process("log", "cat", "--json", "--directory", str(tmp_path)).stdout.splitlines()
-        finally:
-            following.kill()
-            following.communicate()
+    with (
+        node(tmp_path, {"echo": {"Command": ["/bin/echo"]}}, SlimFaas__HttpPort=free_port()) as running,
+        client(running.ready().url, "events", "--follow", "--from", "1", "--json") as following,
+    ):
+        assert following.stdout is not None
+        printed = [json.loads(following.stdout.readline())]
+        running.kill()
+        run = running.start().ready().trigger("echo")
+        while printed[-1].get("Id") != run:
+            printed.append(json.loads(following.stdout.readline()))
+        read = slimjobs_in_process("log", "cat", "--json", "--directory", str(tmp_path)).stdout.splitlines()
     assert printed == [json.loads(line) for line in read[: len(printed)]]
 
 
@@ -582,6 +570,7 @@ def test_check_reports_absent_configuration() -> None:
     assert nothing.stderr.startswith("slimjobs: no FILE given and none set in the environment")
 
 
+@pytest.mark.real_start
 def test_version_help_and_completion() -> None:
     assert slimjobs("--version").stdout.startswith("slimjobs, version ")
     for shell in ("bash", "zsh", "fish"):
@@ -677,6 +666,7 @@ def test_ctrl_c_prints_newline_only_on_a_terminal(open_stderr, expected):
         assert b"".join(iter(lambda: stderr.read(1), b".")) == expected
 
 
+@pytest.mark.real_start
 def test_completion_offers_matching_commands():
     offered = slimjobs(_SLIMJOBS_COMPLETE="bash_complete", COMP_WORDS="slimjobs ser", COMP_CWORD="1")
     assert (offered.returncode, offered.stdout, offered.stderr) == (0, "plain,serve\n", "")

@@ -7,7 +7,6 @@ import sys
 import pytest
 
 from slimjobs.client import InvalidArgument, WaitTimeout
-from slimjobs.client.watch import RunWatch
 from slimjobs.deploy.cli import main
 from tests.support.nodes import node
 
@@ -75,7 +74,7 @@ def test_terminal_shows_a_run_by_the_name_that_commands_take(served, command, mo
 
 def test_logs_of_a_job_between_two_tries_are_those_of_the_failed_one(served, command):
     run = served.client.trigger("flaky")
-    RunWatch(served.client.transport, run, None, 30).until(lambda state: state.has_ended)
+    served.until_status(*run, "Failed")
     assert command("logs", "flaky").out == "boom\n"
     assert json.loads(command("show", "flaky", "--json").out)["RetryOf"] == run.id
 
@@ -120,7 +119,7 @@ def test_status_names_the_next_try_on_a_terminal(served, command, monkeypatch):
         return re.search(r"again\W+(.*?); slimjobs show (\w+)", command("status", *options, code=1).out).groups()
 
     run = served.client.trigger("again")
-    RunWatch(served.client.transport, run, None, 30).until(lambda state: state.has_ended)
+    served.until_status(*run, "Failed")
     next_try = served.client.get(run).requeued_as
     piped = line()
     assert (piped[0].startswith("last run failed at "), piped[1]) == (True, run.id)
@@ -139,6 +138,7 @@ def test_failure_list_drops_colours_and_overwritten_text(command):
     assert command("history", "colours", "--failed").out.endswith("  | disk is full\n  | 100%\n")
 
 
+@pytest.mark.usefixtures("local_midday")
 def test_tables_fit_80_columns_and_say_cancelled(command, monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     run = command("run", "--in", "1h", "later", "word " * 30).out.strip()

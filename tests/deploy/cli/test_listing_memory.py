@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import MEASURED, node
 from tests.support.processes import environment
 
@@ -34,12 +35,14 @@ def fill(service, runs, schedules_per_job):
     for number in range(schedules_per_job * len(JOBS)):
         job = JOBS[0] if number % 2 else JOBS[number // 2 % len(JOBS)]
         service.client.request("POST", f"/job-schedules/{job}", {"Schedule": "0 0 29 2 *", "Args": [ARGUMENT]})
+    service.until(lambda: service.get("/job/waits?status=Running"), "the first run has started")
+    service.settle()
 
 
 @pytest.fixture(scope="module")
 def services(tmp_path_factory):
     """A node with a few runs and schedules, and one with many."""
-    definitions = {name: {"Command": ["/bin/sleep", "3600"]} for name in ("waits", *JOBS)}
+    definitions = {name: {"Command": ENDLESS} for name in ("waits", *JOBS)}
     with (
         node(tmp_path_factory.mktemp("small"), definitions) as small,
         node(tmp_path_factory.mktemp("large"), definitions) as large,
@@ -72,6 +75,7 @@ def test_command_memory_does_not_grow_with_the_list(services, command):
     assert large - small < GROWTH_MIB
 
 
+@pytest.mark.usefixtures("local_midday")
 def test_long_run_list_has_every_run_once_in_aligned_columns(services):
     rows = json.loads(measure(services[1], "list", "waits", "--json")[0])
     header, _, *lines = measure(services[1], "list", "waits")[0].strip("\n").splitlines()

@@ -13,8 +13,8 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from tests.core.audit.archive.support.archives import MemoryLog, archive, files_of, lines_of
+from tests.deploy.cli.support.schedules import NOT_DUE
 from tests.support.nodes import node, slimjobs
-from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -47,10 +47,10 @@ def made(tmp_path_factory):
     with node(made.data, {"fail": FAILING}) as running:
         made.run = running.trigger("fail")
         running.until_status("fail", made.run, "Failed")
-        running.client.request("POST", "/job-schedules/fail", {"Schedule": "0 0 1 1 *"})
+        running.client.request("POST", "/job-schedules/fail", {"Schedule": NOT_DUE})
         summary = json.loads(succeeds("archive", made.archive, "--key", made.key, "--url", running.url, "--json"))
         made.forgotten = succeeds("audit", "forget", summary["Archive"], "--url", running.url)
-        assert running.stop() == 0
+        running.stop()
     succeeds("archive", made.archive, "--key", made.key, "--directory", made.data)
     return made
 
@@ -176,12 +176,12 @@ def test_dropped_entries_become_a_signed_gap(made, tmp_path):
         command = ("archive", str(target), "--key", str(made.key), "--url", running.url)
         last = json.loads(succeeds(*command, "--no-report", "--json"))["LastIndex"]
         running.trigger("fail")
-        until(lambda: read_log(data).start().first_index > last + 1, "retention drops what is not archived")
+        running.until(lambda: read_log(data).start().first_index > last + 1, "retention drops what is not archived")
         assert "--accept-gap" in fails(1, *command[:4], "--directory", data)
         assert f"the entries {last + 1} to " in slimjobs(*command).stderr
         late = slimjobs("archive", str(tmp_path / "late"), *command[2:], "--no-report")
         assert (late.returncode, "the entries 1 to " in late.stderr) == (0, True), late.stderr
-        [problem] = [each for each in running.client.request("GET", "/jobs/status").body["Problems"] if "gap" in each]
+        [problem] = [each for each in running.get("/jobs/status")["Problems"] if "gap" in each]
     assert f"has a gap: the log entries {last + 1} to " in problem
     assert f"signed gap: the entries {last + 1} to " in succeeds("audit", "verify", target, "--key", made.public)
     replayed = slimjobs("replay", "--job", "fail", "--json", "--archive", str(target))

@@ -19,8 +19,8 @@ from slimjobs.deploy.cli.arguments.options import TimeParameter
 from tests.compatibility.releases import FIRST_RELEASE, Archive
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.builds import extract_release
-from tests.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs
-from tests.support.processes import copy_while_paused, environment, until
+from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, node, slimjobs
+from tests.support.processes import copy_while_paused, environment
 
 HOSTILE = "=1+1\x1b]0;mine\x07\x9b31m\u202e"
 EXPIRES = {"TtlSecondsAfterFinished": 0, "BackoffLimit": 0}
@@ -34,32 +34,29 @@ JOBS = {
 }
 
 
-def trigger(running, job, *arguments, user="alice", **headers):
-    headers = {"X-User": user, **headers}
-    return f"{job}/{running.client.request('POST', f'/job/{job}', {'Args': arguments}, headers).body['Id']}"
-
-
 @pytest.fixture(scope="module")
 def past(tmp_path_factory):
     """A node on which two runs have failed and one has succeeded, and one was deleted."""
     settings = {"SlimFaas__TrustedProxies": "127.0.0.1", "SlimFaas__TrustedProxyUserHeader": "X-User"}
     with node(tmp_path_factory.mktemp("history"), JOBS, **settings) as running:
-        failed = trigger(running, "report", "orders", **{"Idempotency-Key": "orders"})
-        hostile = trigger(running, "report", HOSTILE, user="bob")
-        succeeded, deleted = trigger(running, "greet", "100%"), trigger(running, "asleep")
+        running.headers = {"X-User": "alice"}
+        failed = "report/" + running.trigger("report", "orders", headers={"Idempotency-Key": "orders"})
+        hostile = "report/" + running.trigger("report", HOSTILE, headers={"X-User": "bob"})
+        succeeded, deleted = "greet/" + running.trigger("greet", "100%"), "asleep/" + running.trigger("asleep")
         running.client.request("DELETE", f"/job/{deleted}", None, {"X-User": "carol"})
-        running.until_status(*succeeded.split("/"), "Succeeded")
-        for run in (failed, hostile):
-            running.until_status(*run.split("/"), "Failed")
-            path = f"/runs/{run.partition('/')[2]}"
-            until(lambda path=path: running.client.request("GET", path).body["AttemptList"][0]["OutputKept"], "output")
+        ended = running.client.wait_all([succeeded, failed, hostile], TIMEOUT_SECONDS)  # also if they have expired
+        assert [run.status for run in ended] == ["Succeeded", "Failed", "Failed"]
+        running.until(
+            lambda: all(running.get(f"/runs/{run.id}")["AttemptList"][0]["OutputKept"] for run in ended[1:]),
+            "the output of the failed runs is kept",
+        )
         yield SimpleNamespace(node=running, failed=failed, hostile=hostile, succeeded=succeeded, deleted=deleted)
 
 
 @pytest.fixture(scope="module")
 def expired(past):
     """The same, once its runs have left the lists. That takes 10 s at least."""
-    until(lambda: not any(past.node.client.request("GET", f"/job/{job}").body for job in JOBS), "the runs have expired")
+    past.node.until(lambda: not any(past.node.get(f"/job/{job}") for job in JOBS), "the runs have expired", pause=0.2)
     return past
 
 
@@ -147,7 +144,7 @@ def test_missing_run_or_output_exits_with_1(command, past):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("expired")
+@pytest.mark.usefixtures("expired", "local_midday")
 def test_service_and_directory_print_the_same(past):
     for arguments in (
         ["history"],
@@ -227,8 +224,8 @@ def test_progress_is_shown_on_a_terminal_and_erased(past, tmp_path, arguments):
 def test_changes_show_old_and_new_values(tmp_path):
     for slots in (1, 4):
         with node(tmp_path, {"greet": {"Command": ["true"], "NumberParallelJob": slots}}) as running:
-            running.ready().trigger("greet")
-            assert running.stop() == 0
+            running.trigger("greet")
+            running.stop()
     title, field = slimjobs("changes", "greet", "--limit", "1", "--directory", str(tmp_path)).stdout.splitlines()
     assert "definition greet: Changed by " in title
     assert field == "  NumberParallelJob: 1 -> 4"
@@ -259,7 +256,7 @@ def test_period_before_the_history_exits_with_1(tmp_path):
         running.ready()
         while (tmp_path / "segment-000000000001.log").exists():
             running.client.request("DELETE", f"/job/asleep/{running.trigger('asleep', 'x' * 130_000)}")
-        assert running.stop() == 0
+        running.stop()
     for file in tmp_path.glob("history.sqlite*"):
         file.unlink()
     with node(tmp_path, JOBS) as running:
@@ -315,8 +312,8 @@ def test_duration_means_before_now():
 @pytest.mark.slow
 def test_released_server_is_too_old_only_for_the_history(tmp_path):
     release, directory = extract_release(tmp_path / "release"), tmp_path / "data"
-    settings = {"SlimData__Directory": str(directory), "SlimFaas__JobsConfiguration": configuration(JOBS)}
-    with Node(release.environment(settings), program=release.command(tmp_path / "imports")) as old:
+    jobs = JOBS | {"report": JOBS["report"] | {"TtlSecondsAfterFinished": 3600}}
+    with node(directory, jobs, build=release) as old:
         queued, deleted = f"asleep/{old.trigger('asleep')}", f"report/{old.trigger('report')}"
         old.until_status(*deleted.split("/"), "Failed")
         old.client.request("DELETE", f"/job/{deleted}")
@@ -329,6 +326,5 @@ def test_released_server_is_too_old_only_for_the_history(tmp_path):
             assert (result.returncode, result.stdout) == (1, "")
             assert "too old" in result.stderr
         assert "exit code 3" in slimjobs("history", "--failed", "--directory", str(directory)).stdout
-        assert old.stop() == 0
-    release.check_imports(tmp_path / "imports")
+        old.stop()
     assert not list(directory.glob("history*"))

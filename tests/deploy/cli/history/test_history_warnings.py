@@ -13,7 +13,6 @@ from slimjobs.eventlog.storage.requests import LogStart
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
 from tests.support.nodes import node, slimjobs
-from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -55,11 +54,14 @@ def test_directory_does_not_call_live_output_gone(log):
     assert ("--url" in result.stderr, "is gone" in result.stderr) == (True, False)
 
 
-def test_service_labels_output_of_earlier_attempt(tmp_path):
-    script = f"test -e {tmp_path}/ran || {{ touch {tmp_path}/ran; echo boom; exit 1; }}"
-    with node(tmp_path / "data", {"flaky": {"Command": ["sh", "-c", script], "BackoffLimit": 1}}) as running:
+def test_service_labels_output_of_earlier_attempt(tmp_path, held):
+    script = f"test -e {tmp_path}/ran || {{ touch {tmp_path}/ran; echo boom; exit 1; }}; hold"
+    jobs = {"flaky": {"Command": held.command(script), "BackoffLimit": 1}}
+    with node(tmp_path / "data", jobs, SlimFaas__BackoffSeconds="0.01") as running:
         run = running.trigger("flaky")
-        until(lambda: running.client.request("GET", f"/runs/{run}").body["Status"] == "Succeeded", "success", 30)
+        running.until(lambda: any(running.client.events(run=run, types="OutputKept")), "the first output is kept")
+        held.release()
+        running.until(lambda: running.get(f"/runs/{run}")["Status"] == "Succeeded", "the history has its success")
         running.client.request("DELETE", f"/job/flaky/{run}")
         logs = slimjobs("logs", f"flaky/{run}", "--url", running.url)
     assert (logs.stdout, "attempt 1 of 2" in logs.stderr) == ("boom\n", True)

@@ -9,10 +9,11 @@ from pathlib import Path
 import pytest
 
 from slimjobs.deploy.cli.sources.event_log import LogCompacted, open_replayer, retry_if_compacted
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import Definitions, Node, node, slimjobs
 
 JOBS: Definitions = {
-    "long": {"Command": ["/bin/sleep", "1000"]},
+    "long": {"Command": ENDLESS},
     "asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]},
 }
 MINIMAL_RETENTION = {
@@ -42,7 +43,7 @@ def test_explain_marks_early_run_as_incomplete(compacting: Node) -> None:
     run = f"asleep/{compacting.trigger('asleep')}"
     while (compacting.directory / FIRST_SEGMENT).exists():
         compacting.client.request("DELETE", f"/job/asleep/{compacting.trigger('asleep', 'x' * 130_000)}")
-    assert compacting.stop() == 0
+    compacting.stop()
     for file in compacting.directory.glob("history.sqlite*"):
         file.unlink()
     rebuilt = slimjobs("explain", run, *directory)
@@ -59,7 +60,7 @@ def test_snapshot_from_before_the_log_is_ignored(compacting: Node) -> None:
     content, index = older.read_bytes(), str(int(older.stem.removeprefix("snapshot-")) + 1)
     while (compacting.directory / FIRST_SEGMENT).exists():
         compacting.client.request("DELETE", f"/job/asleep/{compacting.trigger('asleep', 'x' * 130_000)}")
-    assert compacting.stop() == 0
+    compacting.stop()
     older.write_bytes(content)
     directory = ("--directory", str(compacting.directory))
     for command in ("verify", "stat"):
@@ -110,8 +111,8 @@ def test_job_names_are_case_insensitive(compacting: Node) -> None:
 @pytest.mark.slow
 def test_damaged_log_exits_4(tmp_path: Path) -> None:
     with node(tmp_path, JOBS) as running:
-        run = f"long/{running.ready().trigger('long')}"
-        assert running.stop() == 0  # after a kill, damage in the last batches may count as an incomplete write
+        run = f"long/{running.trigger('long')}"
+        running.stop()  # after a kill, damage in the last batches may count as an incomplete write
     (tmp_path / "hard-state").write_bytes(b"")
     for command in (["replay"], ["log", "stat"]):
         result = slimjobs(*command, "--directory", str(tmp_path))

@@ -6,8 +6,9 @@ import time
 import pytest
 
 from tests.compatibility.releases import FIRST_RELEASE, Archive
-from tests.support.builds import extract_release
-from tests.support.nodes import Node, configuration, node, slimjobs
+from tests.support import stall
+from tests.support.builds import CURRENT, extract_release
+from tests.support.nodes import node, slimjobs
 from tests.support.processes import paused, until
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}, "tick": {"Command": ["/bin/true"]}}
@@ -34,7 +35,7 @@ def trimmed(tmp_path_factory):
             running.client.request("DELETE", f"/job/asleep/{running.trigger('asleep', 'x' * 60_000)}")
         for _ in range(3):
             running.trigger("asleep")
-        assert running.stop() == 0
+        running.stop()
     return directory, events_of(directory)
 
 
@@ -93,15 +94,18 @@ def test_quiet_node_drops_old_records_from_its_disk(tmp_path):
 
     with node(tmp_path, JOBS, SlimData__RetentionDays=f"{3 / DAY_SECONDS:.8f}") as running:
         running.ready()
-        sent = time.monotonic()
-        run = running.trigger("asleep", "an-old-argument")
-        assert holds_argument_while_paused()
-        running.client.request("DELETE", f"/job/asleep/{run}")
-        # The node ends a segment every second, so the argument need not be in the first one.
-        until(lambda: not holds_argument_while_paused(), "the argument's segment is removed", 30, pause=0.1)
-        assert time.monotonic() - sent >= 3
+        with stall.pause_after():
+            sent = time.monotonic()
+            run = running.trigger("asleep", "an-old-argument")
+            assert holds_argument_while_paused()
+            running.client.request("DELETE", f"/job/asleep/{run}")
+            # The node ends a segment every second, so the argument need not be in the first one.
+            until(lambda: not holds_argument_while_paused(), "the argument's segment is removed", 30, pause=0.1)
+            assert time.monotonic() - sent >= 3
         assert not (tmp_path / "segment-000000000001.log").exists()
-        until(lambda: "HistoryDropped" in {each["Type"] for each in events_of(tmp_path)}, "it is recorded", 30)
+        until(
+            lambda: "HistoryDropped" in {each["Type"] for each in events_of(tmp_path)}, "it is recorded", 30, pause=0.1
+        )
     assert not holds_argument()
     assert slimjobs("log", "verify", "--directory", str(tmp_path)).returncode == 0
 
@@ -124,23 +128,20 @@ def test_records_before_oldest_snapshot_of_release_are_partial(tmp_path):
 
 @pytest.mark.slow
 def test_release_serves_a_trimmed_directory_after_a_rollback(tmp_path):
-    build, directory = extract_release(tmp_path / "tree"), tmp_path / "data"
-    release = ["env", f"PYTHONPATH={build.environment({})['PYTHONPATH']}", *build.command(tmp_path / "imports")]
+    release, directory = extract_release(tmp_path / "tree"), tmp_path / "data"
     settings = {
-        "SlimFaas__JobsConfiguration": configuration(JOBS),
-        "SlimData__Directory": str(directory),
         "SlimData__HoldEventLevel": "true",
         "SlimData__SnapshotIntervalEntries": "10",
         "SlimData__RetentionBytes": "0",
     }
     runs = set()
-    for options in ({"program": release}, {}, {"program": release}, {}):
-        with Node(settings, **options) as running:
-            runs.add(running.ready().trigger("asleep"))
-            assert {row["Id"] for row in running.client.request("GET", "/job/asleep").body} == runs
+    for build in (release, CURRENT, release, CURRENT):
+        with node(directory, JOBS, build=build, **settings) as running:
+            runs.add(running.trigger("asleep"))
+            assert {row["Id"] for row in running.get("/job/asleep")} == runs
             for _ in range(20):
                 running.client.request("DELETE", f"/job/asleep/{running.trigger('asleep', 'x' * 120_000)}")
-            assert running.stop() == 0
+            running.stop()
         assert slimjobs("log", "verify", "--directory", str(directory)).returncode == 0
     assert index_of(events_of(directory)[0]) > 100
     assert "HistoryDropped" not in {event["Type"] for event in events_of(directory)}

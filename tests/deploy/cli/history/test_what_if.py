@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.compatibility.releases import FIRST_RELEASE, Archive
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import configuration, node, slimjobs
 
 pytestmark = pytest.mark.slow
@@ -15,17 +16,18 @@ NAP = {"Command": ["/bin/sleep", "0.3"]}
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory):
     """A node has run three runs in one slot."""
-    with node(tmp_path_factory.mktemp("what-if"), {"nap": NAP}) as served:
+    with node(tmp_path_factory.mktemp("what-if") / "data", {"nap": NAP}) as served:
         served.client.request("POST", "/jobs", [{"Name": "nap"}] * 3)
-        for row in served.client.request("GET", "/job/nap").body:
+        for row in served.get("/job/nap"):
             served.until_status("nap", row["Id"], "Succeeded")
-        assert served.stop() == 0
+        served.stop()
     return served.directory
 
 
 def what_if(directory, *arguments, slots=3):
-    jobs = configuration({"nap": NAP | {"NumberParallelJob": slots}})
-    return slimjobs("replay", "--what-if", "-", "--directory", str(directory), *arguments, stdin=jobs)
+    file = directory.with_suffix(".json")
+    file.write_text(configuration({"nap": NAP | {"NumberParallelJob": slots}}))
+    return slimjobs("replay", "--what-if", str(file), "--directory", str(directory), *arguments)
 
 
 def test_unchanged_configuration_gives_the_record(directory):
@@ -80,8 +82,8 @@ def test_log_of_the_first_release(tmp_path):
 
 def test_log_whose_start_was_dropped(tmp_path):
     retention = {"SlimData__SnapshotIntervalEntries": "10", "SlimData__RetentionBytes": "0"}
-    with node(tmp_path, {"nap": {"Command": ["/bin/sleep", "1000"]}}, **retention) as served:
-        served.trigger("nap")
+    with node(tmp_path / "data", {"nap": {"Command": ENDLESS}}, **retention) as served:
+        served.until_status("nap", served.trigger("nap"), "Running")
         served.trigger("nap")
         while (served.directory / "segment-000000000001.log").exists():
             served.client.request("DELETE", f"/job/nap/{served.trigger('nap', 'x' * 130_000)}")

@@ -11,19 +11,21 @@ import pytest
 
 from slimjobs.deploy.cli import main
 from slimjobs.deploy.cli.printing.tables import local_time
+from tests.support.jobs import ENDLESS, held_command
 from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, node
 from tests.support.processes import environment, until
 
-SLEEP = {"Command": ["sh", "-c", "echo begun; exec sleep 600"]}
 FAIL = {"Command": ["sh", "-c", "echo no $0; exit 3"], "BackoffLimit": 0}
 DEFINITIONS = {
     "echo": {"Command": ["echo", "said:"]},
     "parent": {"Command": ["true"], "OnSuccess": ["echo"]},
     "requeued": {"Command": FAIL["Command"], "Requeue": {"Times": 1, "DelaySeconds": 1}},
     "index": {"Command": ["true"], "ReplaceQueued": True},
-    "wide": {**SLEEP, "NumberParallelJob": 3},
+    "wide": {"Command": ENDLESS, "NumberParallelJob": 3},
     **dict.fromkeys(("fail", "flaky"), FAIL),
-    **dict.fromkeys(("sleep", "backlog", "asked"), SLEEP),
+    "backlog": {"Command": ENDLESS},
+    "asked": {"Command": ENDLESS},
+    "held": {"Command": held_command("echo begun; hold")},
 }
 
 
@@ -62,8 +64,8 @@ def test_retry_runs_again_and_both_runs_say_so(served, command):
     assert again.partition("/")[2] in command("show", first.ref, "--directory", served.directory).out
 
 
-def test_cancel_keeps_the_output(served, command):
-    run = served.client.trigger("sleep")
+def test_cancel_keeps_the_output(served, command, held):
+    run = served.client.trigger("held", [held.argument])
     next(served.client.follow_logs(run))
     assert "409" in command("retry", run, code=1).err
     assert command("cancel", run).out == f"{run} is cancelled\n"
@@ -73,6 +75,7 @@ def test_cancel_keeps_the_output(served, command):
     assert json.loads(command("delete", run.id, "--json").out) == {"Id": run.id, "Certain": True}
 
 
+@pytest.mark.usefixtures("local_midday")
 def test_id_alone_names_a_run_in_every_command(served, command):
     run = served.client.wait(served.client.trigger("fail", ["name"]))
     until(lambda: any(served.client.events(run=run, types="OutputKept")), "its output is kept")
@@ -180,6 +183,7 @@ def test_wrong_usage_exits_2(command, arguments, message):
     assert (printed.out, message in printed.err) == ("", True), printed.err
 
 
+@pytest.mark.usefixtures("local_midday")
 def test_queue_commands_show_everywhere(served, command):
     assert "NOTE" not in command("list", "wide").out
     assert command("queue", "limit", "wide", "2").out == "wide is limited to 2\n"
@@ -198,6 +202,7 @@ def test_queue_commands_show_everywhere(served, command):
     assert "404" in command("queue", "pause", "nobody", code=1).err
 
 
+@pytest.mark.usefixtures("local_midday")
 def test_priority_and_delay_are_shown(served, command):
     before = time.time()
     printed = command("run", "--priority=-3", "--in", "1h30m", "echo")
@@ -251,7 +256,7 @@ def test_show_names_parent_and_follow_ups(served, command):
     [child] = parent.follow_ups
     assert f"  follow-up echo/{child.id}\n" in command("show", parent.ref).out
     assert f"  follow-up of {parent.id}\n" in command("show", f"echo/{child.id}").out
-    until(lambda: served.client.get(child.id).has_ended, "the follow-up has ended")
+    served.until_status("echo", child.id, "Succeeded")
 
 
 @pytest.mark.dated

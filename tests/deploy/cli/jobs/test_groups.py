@@ -10,6 +10,7 @@ import pytest
 from slimjobs.client import InvalidArgument, RequestInvalid, WaitTimeout
 from slimjobs.deploy.cli.printing.tables import local_time
 from tests.deploy.cli.support.commands import in_process
+from tests.support.jobs import HeldJob, held_command
 from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, configuration, node
 from tests.support.processes import environment
 
@@ -17,7 +18,7 @@ SIZE = {"SIZE": {"Type": "integer", "Default": 640}}
 DEFINITIONS = {
     "resize": {"Command": ["sh", "-c", 'echo "$0 $SIZE"; [ "$0" != bad ]'], "BackoffLimit": 0, "Parameters": SIZE},
     "album": {"GroupOf": ["resize"], "Parameters": SIZE},
-    "gate": {"Command": ["sh", "-c", 'until [ -e "$0" ]; do sleep 0.05; done']},
+    "gate": {"Command": held_command()},
     "close": {"Command": ["true"], "ReplaceQueued": True},
     "gates": {"GroupOf": ["gate"]},
 }
@@ -138,16 +139,18 @@ def test_terminal_gets_a_bar_that_is_erased(served):
     assert shown.decode().endswith(f"\r[{'#' * 24}] 2 of 2 ended\x1b[K\r\x1b[K$")
 
 
-def test_client_reports_progress_while_the_status_stays(served, tmp_path):
-    client, gate, seen = served.client, tmp_path / "gate", []
-    group = client.trigger("gates", items=iter([tmp_path, [tmp_path], {"Args": [gate]}]))
+def test_client_reports_progress_while_the_status_stays(served, held, tmp_path):
+    client, released, seen = served.client, HeldJob(tmp_path), []
+    released.release()
+    ends, stays = Path(released.argument), Path(held.argument)
+    group = client.trigger("gates", items=iter([ends, [ends], {"Args": [stays]}]))
     with pytest.raises(WaitTimeout):
         client.wait(group, 0.1, on_progress=seen.append)
 
     def on_progress(progress):
         seen.append(progress)
         if progress.ended == 2:
-            gate.touch()
+            held.release()
 
     ended = client.wait(group, TIMEOUT_SECONDS, on_progress=on_progress)
     assert (ended.progress.succeeded, ended.progress) == (3, seen[-1])

@@ -14,6 +14,7 @@ from slimjobs.deploy.cli.jobs.schedule import make_up_requests
 from slimjobs.deploy.cli.jobs.schedule.make_up_requests import RemoteSchedule
 from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import in_process
+from tests.support.jobs import ENDLESS
 from tests.support.nodes import SLIMJOBS, node
 from tests.support.processes import environment
 
@@ -258,7 +259,7 @@ def test_edited_schedule_repeats_only_failures_and_dropped_history_nothing(monke
 
 
 def test_restore_is_named_and_a_run_that_it_gave_up_is_not_repeated(tmp_path, monkeypatch, capfd):
-    jobs = {"report": {"Command": ["sleep", "600"]}}
+    jobs = {"report": {"Command": ENDLESS}}
     with node(tmp_path / "lost", jobs) as lost:
         command = in_process(lost.url, monkeypatch, capfd)
         line = f"schedule run {add(lost, 'report')} -y --json --from 2024-11-01 --to"

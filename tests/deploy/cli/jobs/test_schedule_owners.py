@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 
 from slimjobs.client import Client
+from tests.deploy.cli.support.backups import problems
 from tests.support.nodes import node, slimjobs
-from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
 
@@ -20,10 +20,6 @@ KEPT = f"ops:{TOKENS['ops']} operate\n"
 def add(served, name, job="report"):
     client = Client(served.url, token=TOKENS.get(name, ""))
     return client.request("POST", f"/job-schedules/{job}", {"Schedule": "0 0 29 2 *"}).body["Id"]
-
-
-def problems(served):
-    return served.client.request("GET", "/jobs/status").body["Problems"]
 
 
 def test_schedules_of_revoked_tokens_are_listed_and_removed_after_a_restore(tmp_path):
@@ -38,21 +34,24 @@ def test_schedules_of_revoked_tokens_are_listed_and_removed_after_a_restore(tmp_
             shown = b"".join(Client(served.url, token=TOKENS["ops"]).transport.stream(path))
             assert not any(name in shown for name in (b'"ci"', b'"root"')), path
         file.unlink()  # nobody must be advised to remove all schedules
-        [problem] = until(lambda: problems(served), "the missing file")
+        [problem] = served.until(lambda: problems(served), "the missing file")
         assert "cannot be read" in problem
         backup = backups / "schedule-jobs-backup.json"
-        until(lambda: backup.exists() and kept[-1] in backup.read_text(), "a backup")
+        served.until(lambda: backup.exists() and kept[-1] in backup.read_text(), "a backup")
         assert json.loads(backup.read_text())["Format"] == 4
 
     file.write_text(KEPT)
     with node(tmp_path / "new", JOBS, **settings) as served:
         remove = partial(slimjobs, "schedule", "remove", SLIMJOBS_URL=served.url)
-        until(lambda: of_root in str(problems(served)), "the restored schedules")
-        assert [each.rpartition(" --owner ")[2] for each in problems(served)] == ["ci", "root"]
+        served.until(
+            lambda: [each.rpartition(" --owner ")[2] for each in problems(served)] == ["ci", "root"],
+            "the owners of the restored schedules are the only problems",
+        )
+        assert of_root in str(problems(served))
         assert remove("--dry-run", f"report/{of_root}").returncode == 2
         assert remove("--owner", "root", "--dry-run").stdout == f"report/{of_root} would be removed\n"
         assert remove("--owner", "root").stdout == f"report/{of_root} is removed\n"
         assert [each["Id"] for each in json.loads(remove("--owner", "ci", "--json").stdout)] == leaked
-        left = served.client.request("GET", "/job-schedules/report").body
+        left = served.get("/job-schedules/report")
         assert [(each["Id"], each.get("Owner")) for each in left] == [(kept[0], "ops"), (kept[1], None)]
         assert problems(served) == []

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from slimjobs.client import RequestRefused
+from tests.deploy.cli.support.schedules import NOT_DUE
 from tests.support.nodes import RELOAD_SECONDS, Node, node, slimjobs
 
 
@@ -20,7 +21,7 @@ def with_schedules(*expressions: str) -> str:
 
 
 def schedules(running: Node) -> list[Mapping[str, Any]]:
-    body: list[Mapping[str, Any]] = running.client.request("GET", "/job-schedules/report").body
+    body: list[Mapping[str, Any]] = running.get("/job-schedules/report")
     return body
 
 
@@ -52,7 +53,7 @@ def test_declared_schedules_follow_their_file(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_schedules_survive_a_kill(tmp_path: Path) -> None:
     with node(tmp_path / "data", {"report": {"Command": ["/bin/true"]}}) as running:
-        created = running.ready().client.request("POST", "/job-schedules/report", {"Schedule": "@yearly"}).body["Id"]
+        created = running.client.request("POST", "/job-schedules/report", {"Schedule": NOT_DUE}).body["Id"]
         running.kill()
     with node(tmp_path / "data", {"report": {"Command": ["/bin/true"]}}) as running:
         assert [each["Id"] for each in schedules(running.ready())] == [created]
@@ -62,7 +63,7 @@ def test_schedules_survive_a_kill(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_audit_reports_period_and_bad_times(tmp_path: Path) -> None:
     with node(tmp_path / "data", {"report": {"Command": ["/bin/true"]}}) as running:
-        running.ready().client.request("POST", "/job-schedules/report", {"Schedule": "@yearly"})
+        running.client.request("POST", "/job-schedules/report", {"Schedule": NOT_DUE})
         running.stop()
     directory = f"--directory={tmp_path / 'data'}"
     audited = slimjobs("schedule", "audit", directory)

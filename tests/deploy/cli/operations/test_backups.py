@@ -20,9 +20,11 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.deploy.cli.support.backups import REPORT, backed_up, problems, schedules
-from tests.deploy.cluster.support.machines import NAMES, ClusterMember, cluster
-from tests.support.nodes import Node, node, slimjobs
-from tests.support.processes import copy_while_paused, until
+from tests.deploy.cli.support.schedules import NOT_DUE
+from tests.support.clusters import NAMES, Cluster
+from tests.support.nodes import Node, configuration, node, slimjobs
+from tests.support.ports import free_port
+from tests.support.processes import copy_while_paused
 
 
 @pytest.fixture
@@ -32,7 +34,7 @@ def backup_settings(tmp_path: Path) -> Mapping[str, str]:
 
 def add(running: Node, expression: str, **more: Any) -> str:
     body = {"Schedule": expression, **more}
-    created: str = running.ready().client.request("POST", "/job-schedules/report", body).body["Id"]
+    created: str = running.client.request("POST", "/job-schedules/report", body).body["Id"]
     return created
 
 
@@ -40,18 +42,18 @@ def add(running: Node, expression: str, **more: Any) -> str:
 def test_schedules_are_restored_after_log_loss(tmp_path: Path, backup_settings: Mapping[str, str]) -> None:
     folder = tmp_path / "backup"
     with node(tmp_path / "data", REPORT, **backup_settings) as running:
-        yearly = add(running, "@yearly", TimeZone="Europe/Berlin", Args=["--all"])
+        yearly = add(running, NOT_DUE, TimeZone="Europe/Berlin", Args=["--all"])
         paused = add(running, "*/5 * * * *", Paused=True)
-        until(lambda: backed_up(folder) == {yearly, paused}, "they are backed up")
+        running.until(lambda: backed_up(folder) == {yearly, paused}, "they are backed up")
         before = schedules(running)
         running.kill()
     shutil.rmtree(tmp_path / "data")
     with node(tmp_path / "data", REPORT, **backup_settings) as running:
-        until(lambda: schedules(running) == before, "they are restored")
-        until(lambda: problems(running) == [], "nothing is waited for")
+        running.until(lambda: schedules(running) == before, "they are restored")
+        running.until(lambda: problems(running) == [], "nothing is waited for")
         running.client.request("DELETE", f"/job-schedules/report/{yearly}")
         running.client.request("DELETE", f"/job-schedules/report/{paused}")
-        until(lambda: backed_up(folder) == set(), "the log has removed them, and so has the backup")
+        running.until(lambda: backed_up(folder) == set(), "the log has removed them, and so has the backup")
     assert (folder / NAME).exists()
 
 
@@ -61,25 +63,20 @@ def test_damaged_backup_is_kept_and_reported(tmp_path: Path, backup_settings: Ma
     file.parent.mkdir()
     file.write_text('{"Format": 1, "Cluster": "c1", "Ind')
     with node(tmp_path / "data", REPORT, **backup_settings) as running:
-        until(lambda: any("is not overwritten" in each for each in running_problems(running)), "it is reported")
+        running.until(lambda: any("is not overwritten" in each for each in problems(running)), "it is reported")
         assert file.read_text().endswith("Ind")
-        created = add(running, "@yearly")
-        until(lambda: created in file.read_text(), "what is there now is backed up")
-        until(lambda: problems(running) == [], "the problem is gone")
+        created = add(running, NOT_DUE)
+        running.until(lambda: created in file.read_text(), "what is there now is backed up")
+        running.until(lambda: problems(running) == [], "the problem is gone")
     [kept] = file.parent.glob(f"{NAME}.kept-*")
     assert kept.read_text().endswith("Ind")
-
-
-def running_problems(running: Node) -> list[str]:
-    running.ready()
-    return problems(running)
 
 
 @pytest.mark.slow
 def test_backup_and_restore_commands(tmp_path: Path) -> None:
     file = tmp_path / "by hand.json"
     with node(tmp_path / "old", REPORT) as running:
-        created = {add(running, "@yearly"), add(running, "0 12 1 * *")}
+        created = {add(running, NOT_DUE), add(running, "0 12 1 * *")}
         result = slimjobs("backup", "--directory", str(tmp_path / "old"))  # while the node runs
         assert {each["Id"] for each in json.loads(result.stdout)["Schedules"]} == created
         dry = slimjobs("backup", str(file), "--dry-run", "--directory", str(tmp_path / "old"))
@@ -105,7 +102,7 @@ def test_backup_and_restore_commands(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_backup_writes_through_pipe_and_link(tmp_path: Path) -> None:
     with node(tmp_path / "data", REPORT) as running:
-        add(running, "@yearly")
+        add(running, NOT_DUE)
     pipe, link, file = (tmp_path / name for name in ("pipe", "link", "file"))
     os.mkfifo(pipe)
     link.symlink_to(file)
@@ -125,7 +122,7 @@ def test_backup_never_replaces_a_newer_one(tmp_path: Path) -> None:
     with node(tmp_path / "data", REPORT) as running:
         add(running, "@monthly")  # what is acknowledged is on the disk, so also in the copy
         copy_while_paused(running.pid, tmp_path / "data", tmp_path / "behind")
-        add(running, "@yearly")
+        add(running, NOT_DUE)
         assert slimjobs("backup", str(file), "--directory", str(tmp_path / "data")).returncode == 0
         newer = file.read_text()
         refused = slimjobs("backup", str(file), "--directory", str(tmp_path / "behind"))
@@ -137,9 +134,9 @@ def test_backup_never_replaces_a_newer_one(tmp_path: Path) -> None:
 def test_invalid_backup_changes_nothing(tmp_path: Path) -> None:
     file = tmp_path / "backup.json"
     with node(tmp_path / "data", REPORT) as running:
-        add(running, "@yearly")
+        add(running, NOT_DUE)
         slimjobs("backup", str(file), "--directory", str(tmp_path / "data"))
-        file.write_text(file.read_text().replace("@yearly", "@daily"))
+        file.write_text(file.read_text().replace(NOT_DUE, "@daily"))
         before = schedules(running)
         refused = slimjobs("restore", str(file), "--url", running.url)
         assert refused.returncode == 2
@@ -148,7 +145,7 @@ def test_invalid_backup_changes_nothing(tmp_path: Path) -> None:
             running.client.request("POST", "/cluster/restore", file.read_bytes())
         assert slimjobs("restore", str(file), "--edited", "--url", running.url).returncode == 0
         assert schedules(running) == before
-    missing = slimjobs("restore", str(tmp_path / "none"), "--url", "http://127.0.0.1:1")
+    missing = slimjobs("restore", str(tmp_path / "none"), "--url", f"http://127.0.0.1:{free_port()}")
     assert missing.returncode == 2
     nowhere = slimjobs("backup", "--directory", str(tmp_path / "none"))
     assert nowhere.returncode == 2
@@ -159,7 +156,7 @@ def test_large_schedules_are_restored_in_parts(tmp_path: Path) -> None:
     file = tmp_path / "many.json"
     with node(tmp_path / "old", REPORT) as running:
         for _ in range(6):
-            add(running, "@yearly", Args=["x" * 100_000] * 2)
+            add(running, NOT_DUE, Args=["x" * 100_000] * 2)
         slimjobs("backup", str(file), "--directory", str(tmp_path / "old"))
     with node(tmp_path / "new", REPORT) as running:
         done = slimjobs("restore", str(file), "--url", running.url)
@@ -185,38 +182,42 @@ def test_restore_limits_schedules_per_request(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_cluster_restores_newest_backup(tmp_path: Path) -> None:
     folders = {name: tmp_path / f"backup of {name}" for name in NAMES}
-    with cluster(tmp_path, REPORT, SlimData__BackupIntervalSeconds="0.1") as running:
-        for machine in running.machines:  # each has its own folder, from its next start on
-            machine.settings["SlimData__BackupDirectory"] = str(folders[machine.name])
-        running.until_ready()
-        founder, *others = running.machines
-        for machine in running.machines:
-            machine.stop()
-            machine.start()
-            running.until_ready()
-        old = others[0].request("POST", "/job-schedules/report", {"Schedule": "@yearly"})[1]["Id"]
-        until(lambda: all(backed_up(folder) == {old} for folder in folders.values()), "all have it")
+    settings = {"SlimFaas__JobsConfiguration": configuration(REPORT), "SlimData__BackupIntervalSeconds": "0.1"}
+    with Cluster(tmp_path, settings) as running:
+        for member in running:
+            member.settings["SlimData__BackupDirectory"] = folders[member.name]
+        founder, *others = running.start().ready()
+
+        def add_once(expression: str) -> str:
+            body, key = {"Schedule": expression}, {"Idempotency-Key": expression}
+            return running.request("POST", "/job-schedules/report", body, via=others[0], headers=key).body["Id"]
+
+        old = add_once("@yearly")
+        running.until(lambda: all(backed_up(folder) == {old} for folder in folders.values()), "all have it")
+        running.until(lambda: [row["Voter"] for row in running.members().values()] == [True] * 3, "all nodes vote")
         founder.kill()
-        # A node is still ready until it notices that its leader is dead.
-        until(lambda: running.leader() in others and others[0].is_ready, "the others go on")
-        new = others[0].request("POST", "/job-schedules/report", {"Schedule": "@monthly"})[1]["Id"]
+        running.leader()
+        new = add_once("@monthly")
         for _ in range(200):
-            others[1].request("POST", "/job/report", {})
-        newest = [folders[machine.name] for machine in others]
-        until(lambda: all(backed_up(folder) == {old, new} for folder in newest), "the surviving nodes have both")
-        for machine in others:
-            machine.kill()
-        for machine in running.machines:
-            shutil.rmtree(machine.directory)
-            machine.start()
-        running.until_ready()
+            running.trigger("report", via=others[1])
+        newest = [folders[member.name] for member in others]
+        running.until(
+            lambda: all(backed_up(folder) == {old, new} for folder in newest), "the surviving nodes have both"
+        )
+        for member in others:
+            member.kill()
+        for member in running:
+            shutil.rmtree(member.directory)
+        running.start().ready()
 
-        def has_both(machine: ClusterMember) -> bool:
-            status, result, _ = machine.request("GET", "/job-schedules/report")
-            return status == 200 and {each["Id"] for each in result} == {old, new}
+        def has_both(member: Node) -> bool:
+            response = member.request("GET", "/job-schedules/report")
+            return response.status == 200 and {each["Id"] for each in response.body} == {old, new}
 
-        until(lambda: all(map(has_both, running.machines)), "every node shows both")
-        until(lambda: all(backed_up(folder) == {old, new} for folder in folders.values()), "and has them backed up")
+        running.until(lambda: all(map(has_both, running)), "every node shows both")
+        running.until(
+            lambda: all(backed_up(folder) == {old, new} for folder in folders.values()), "and has them backed up"
+        )
 
 
 @pytest.mark.slow
@@ -226,8 +227,9 @@ def test_long_backup_is_restored_in_parts(tmp_path, backup_settings):
     (tmp_path / "backup").mkdir()
     (tmp_path / "backup" / NAME).write_bytes(document(head_of(Backup("c1", 50, 1000, entries))))
     with node(tmp_path / "data", REPORT, **backup_settings) as running:
-        until(lambda: running.logged("schedules restored"), "they are restored")
-        assert (len(schedules(running)), problems(running)) == (7, [])
+        running.expect_log("schedules restored")
+        assert len(schedules(running)) == 7
+        running.until(lambda: problems(running) == [], "nothing is waited for")
         events = [*map(json.loads, slimjobs("events", "--json", "--url", running.url).stdout.splitlines())]
     assert [each["Schedules"] for each in events if each["Type"] == "BackupRestored"] == [7]
     records = {each["Index"].partition(".")[0] for each in events if each["Type"] == "ScheduleAdded"}

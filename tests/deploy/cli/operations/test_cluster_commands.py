@@ -21,8 +21,9 @@ from slimjobs.projections.history.views import HistoryCondition
 from tests.http.support.client import LOOPBACK, running
 from tests.http.support.memory_service import CLUSTER, MemoryService, member
 from tests.support.nodes import slimjobs
+from tests.support.ports import free_ports
 
-CLOSED_URL = "http://127.0.0.1:1"
+CLOSED_URL, OTHER_CLOSED_URL = (f"http://127.0.0.1:{port}" for port in free_ports(2))
 INTERNAL = ApiSettings(trusted_networks=LOOPBACK)
 
 
@@ -212,10 +213,10 @@ async def test_client_skips_unreachable_nodes(service: MemoryService, url: str) 
 
 
 async def test_unreachable_error_names_every_url() -> None:
-    result = await run_command(f"{CLOSED_URL},http://127.0.0.1:2", "list")
+    result = await run_command(f"{CLOSED_URL},{OTHER_CLOSED_URL}", "list")
     assert result.returncode == 1
     assert result.stderr.startswith(f"slimjobs: no service answers at {CLOSED_URL} (")
-    assert "), nor at http://127.0.0.1:2 (" in result.stderr
+    assert f"), nor at {OTHER_CLOSED_URL} (" in result.stderr
     assert len(result.stderr.splitlines()) == 1
 
 

@@ -12,12 +12,11 @@ from slimjobs.deploy.cli.operations.diff.command import diff
 from slimjobs.deploy.exits import CommandError
 from tests.support import nodes
 from tests.support.mock_server import MockHandler, MockServer
-from tests.support.ports import free_ports
-from tests.support.processes import until
+from tests.support.ports import free_port
 
 JOBS = """\
 Pools: {db: {Slots: 1}}
-Webhooks: {ops: {Url: "http://127.0.0.1:1/secret-1"}}
+Webhooks: {ops: {Url: "http://127.0.0.1:PORT/secret-1"}}
 Configurations:
   export:
     Description: Exports orders.
@@ -31,7 +30,7 @@ Configurations:
 Schedules:
   export:
     - {Schedule: 0 3 29 2 *, Parameters: {DAY: secret-1}, Environments: [{name: D, value: secret-1}]}
-"""
+""".replace("PORT", str(free_port()))
 NOT_STORED = "not compared: Webhooks and Dependencies, which the service does not store\n"
 TOKENS = {name: secrets.token_hex(32) for name in ("read", "trigger", "limited", "admin")}
 
@@ -116,7 +115,7 @@ def test_syntax_error_in_json_prints_no_variable(file):
 
 
 def test_every_failure_exits_with_2(file):
-    [port] = free_ports(1)
+    port = free_port()
     for text, options, words in (
         (JOBS, ("--url", f"http://127.0.0.1:{port}"), "slimjobs serve"),
         (JOBS, ("--against", file.with_name("none")), "cannot be read"),
@@ -194,9 +193,11 @@ def test_service_makes_the_changes_that_were_announced(file):
         assert client.request("GET", "/changes").body == earlier
 
         file.write_text(changed)
-        until(lambda: run(changed, "--url", node.url)[0] == 0, "the service has the configuration")
+        node.until(lambda: run(changed, "--url", node.url)[0] == 0, "the service has the configuration")
         client.delete_runs(job="import")
-        until(lambda: not any(each.slots for each in client.pools() if each.name == "db"), "the old pool is removed")
+        node.until(
+            lambda: not any(each.slots for each in client.pools() if each.name == "db"), "the old pool is removed"
+        )
         made = fields_by_change(client.request("GET", "/changes").body[: -len(earlier)])
     expected = fields_by_change(announced["Changes"])
     made.pop(("Queue", "import", "Resumed"), None)  # follows the deletion of its last run

@@ -17,24 +17,22 @@ from slimjobs.core.node.backups.blocks import BackupBegin, BackupEnd, BlockKind,
 from slimjobs.core.node.backups.folder import NAME
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
+from tests.deploy.cli.support.schedules import NOT_DUE
+from tests.support.jobs import ENDLESS
 from tests.support.mock_server import MockHandler, MockServer
 from tests.support.nodes import SLIMJOBS, node, slimjobs, started
 from tests.support.processes import environment, until
 
 JOBS = {
     "fail": {"Command": ["/bin/sh", "-c", "echo it broke; exit 3"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 0},
-    "long": {"Command": ["/bin/sleep", "600"], "NumberParallelJob": 1},
+    "long": {"Command": ENDLESS, "NumberParallelJob": 1},
     "report": {"Command": ["/bin/true"], "NumberParallelJob": 3},
 }
 KEY = {"Idempotency-Key": "order-17"}
 
 
-def get(running, path):
-    return running.client.request("GET", path).body
-
-
 def has_expired(running, run):
-    return all(each["Id"] != run for each in get(running, "/job/fail"))
+    return all(each["Id"] != run for each in running.get("/job/fail"))
 
 
 def take_snapshot(running):
@@ -53,10 +51,10 @@ def take_snapshot(running):
 def original(tmp_path_factory):
     """A node with a run in each state, of which `runs` has the ids. Only its history has the one that failed."""
     with node(tmp_path_factory.mktemp("original"), JOBS, SlimData__SnapshotIntervalEntries="20") as running:
-        failed, active = running.ready().trigger("fail"), running.trigger("long")
+        failed, active = running.trigger("fail"), running.trigger("long")
         running.until_status("long", active, "Running")
-        until(lambda: has_expired(running, failed), "the failed run has expired")
-        running.client.request("POST", "/job-schedules/report", {"Schedule": "@yearly"})
+        running.until(lambda: has_expired(running, failed), "the failed run has expired", pause=0.2)
+        running.client.request("POST", "/job-schedules/report", {"Schedule": NOT_DUE})
         running.client.request("PUT", "/queues/report/limit", {"Limit": 2})
         take_snapshot(running)
         queued = running.client.request("POST", "/job/long", {}, KEY).body["Id"]
@@ -69,7 +67,7 @@ def backup(original, tmp_path_factory):
     file = tmp_path_factory.mktemp("backup") / "all.backup"
     done = back_up(file, original.url, "--json")
     assert (done.returncode, done.stderr) == (0, "")
-    cluster = get(original, "/cluster")["ClusterId"]
+    cluster = original.get("/cluster")["ClusterId"]
     assert json.loads(done.stdout) == {"Cluster": cluster, "Index": index_of(file), "Bytes": file.stat().st_size}
     return file
 
@@ -111,9 +109,9 @@ def test_everything_is_back_after_all_volumes_are_lost(original, backup, tmp_pat
     assert (result["queued"], result["failed"], result["paused"]) == (1, 1, ["long"])
     failed, active, queued = original.runs.values()
     with node(tmp_path, JOBS) as restored:
-        assert get(restored, "/cluster")["ClusterId"] == result["cluster"] != result["before"]
+        assert restored.get("/cluster")["ClusterId"] == result["cluster"] != result["before"]
         for path in (f"/runs/{failed}", "/job-schedules/report"):
-            assert get(restored, path) == get(original, path)
+            assert restored.get(path) == original.get(path)
         assert b"".join(restored.client.stream(f"/runs/{failed}/logs")) == b"it broke\n"
         assert restored.row("long", active)["Reason"] == "ClusterRecovered"
         assert restored.client.request("POST", "/job/long", {}, KEY).body["Id"] == queued
@@ -121,7 +119,7 @@ def test_everything_is_back_after_all_volumes_are_lost(original, backup, tmp_pat
         assert restored.client.request("POST", "/queues/report/resume").body["Limit"]["Limit"] == 2
         restored.client.request("POST", "/queues/long/resume")
         restored.until_status("long", queued, "Running")
-        assert get(restored, "/jobs/status")["Problems"] == []
+        assert restored.get("/jobs/status")["Problems"] == []
     assert backup.stat().st_mode & 0o777 == 0o600
     assert slimjobs("log", "verify", "--directory", str(tmp_path)).returncode == 0
 
@@ -129,14 +127,14 @@ def test_everything_is_back_after_all_volumes_are_lost(original, backup, tmp_pat
 @pytest.mark.slow
 def test_backup_without_a_snapshot_passes_through_pipes(tmp_path):
     with node(tmp_path / "old", JOBS) as running:
-        run = running.ready().trigger("report")
+        run = running.trigger("report")
         running.until_status("report", run, "Succeeded")
         options = {"env": environment({}), "check": True, "stdout": subprocess.PIPE}
         content = subprocess.run([*SLIMJOBS, "cluster", "backup", "-", "--url", running.url], **options).stdout
     arguments = ["cluster", "recover", "--from", "-", "--directory", tmp_path / "new"]
     subprocess.run([*SLIMJOBS, *arguments], input=content, **options)
     with node(tmp_path / "new", JOBS) as restored:
-        assert get(restored, f"/runs/{run}")["Status"] == "Succeeded"
+        assert restored.get(f"/runs/{run}")["Status"] == "Succeeded"
 
 
 @pytest.mark.slow
@@ -144,12 +142,12 @@ def test_pause_comes_back_with_the_automatic_backup(tmp_path):
     settings = {"SlimData__BackupDirectory": str(tmp_path / "backup"), "SlimData__BackupIntervalSeconds": "0.1"}
     file = tmp_path / "backup" / NAME
     with node(tmp_path / "data", JOBS, **settings) as running:
-        schedule = running.client.request("POST", "/job-schedules/report", {"Schedule": "@yearly"}).body["Id"]
+        schedule = running.client.request("POST", "/job-schedules/report", {"Schedule": NOT_DUE}).body["Id"]
         running.client.request("POST", "/queues/report/pause", {"Reason": "the database is down"})
         until(lambda: file.exists() and "the database is down" in file.read_text(), "the pause is backed up")
     shutil.rmtree(tmp_path / "data")
     with node(tmp_path / "data", JOBS, **settings) as running:
-        until(lambda: get(running, "/job-schedules/report") != [], "the schedule is restored")
+        until(lambda: running.get("/job-schedules/report") != [], "the schedule is restored")
         run = running.client.request("POST", f"/job-schedules/report/{schedule}/run").body["Id"]
         row = running.row("report", run)
         assert (row["Status"], "the database is down" in json.dumps(row["Why"])) == ("Queued", True)
@@ -175,7 +173,7 @@ def test_stalled_client_holds_nothing_back(tmp_path):
             with pytest.raises(RequestRefused, match="already sending a backup"):
                 next(running.client.stream("/cluster/backup"))
             run = running.trigger("report")
-            until(lambda: get(running, f"/runs/{run}")["Status"] == "Succeeded", "the history has a new run")
+            until(lambda: running.get(f"/runs/{run}")["Status"] == "Succeeded", "the history has a new run")
         until(lambda: back_up(tmp_path / "all.backup", running.url).returncode == 0, "another backup succeeds")
 
 
@@ -283,4 +281,4 @@ def test_no_node_starts_after_a_killed_recovery(original, backup, tmp_path):
         shutil.move(next((directory / UNFINISHED_RECOVERY).glob(moved)), directory)
     assert recover(backup, directory).returncode == 0
     with node(directory, JOBS) as restored:
-        assert {each["Id"] for each in get(restored, "/runs")} == set(original.runs.values())
+        assert {each["Id"] for each in restored.get("/runs")} == set(original.runs.values())

@@ -9,11 +9,12 @@ from typing import Any
 
 import pytest
 
-from tests.support.nodes import Node, node, slimjobs
+from tests.support.jobs import ENDLESS
+from tests.support.nodes import node, slimjobs
 from tests.support.processes import until
 
 DEFINITIONS: Mapping[str, Mapping[str, Any]] = {
-    "long": {"Command": ["/bin/sleep", "60"], "NumberParallelJob": 1},
+    "long": {"Command": ENDLESS, "NumberParallelJob": 1},
     "short": {"Command": ["/bin/true"], "NumberParallelJob": 1, "TtlSecondsAfterFinished": 3600},
 }
 
@@ -24,25 +25,20 @@ def recover(directory: Path, *arguments: str) -> Any:
     return json.loads(done.stdout)
 
 
-def cluster_of(running: Node) -> Mapping[str, Any]:
-    view: Mapping[str, Any] = running.client.request("GET", "/cluster").body
-    return view
-
-
 @pytest.mark.slow
 def test_recover_changes_id_and_fails_active_runs(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS, SlimData__Name="a") as before:
-        ended = before.ready().trigger("short")
+        ended = before.trigger("short")
         before.until_status("short", ended, "Succeeded")
         started, queued = before.trigger("long"), before.trigger("long")
         before.until_status("long", started, "Running")
-        old = cluster_of(before)["ClusterId"]
+        old = before.get("/cluster")["ClusterId"]
         before.kill()
     done = recover(tmp_path, "--name", "a")
     assert done["before"] == old
     assert (done["queued"], done["failed"]) == (1, 1)
     with node(tmp_path, DEFINITIONS, SlimData__Name="a") as after:
-        view = cluster_of(after.ready())
+        view = after.get("/cluster")
         assert view["ClusterId"] == done["cluster"] != old
         assert [(member["Name"], member["Voter"]) for member in view["Members"]] == [("a", True)]
         assert after.row("short", ended)["Status"] == "Succeeded"
@@ -60,7 +56,7 @@ def test_recover_from_snapshot_keeps_runs(tmp_path: Path) -> None:
     done = recover(tmp_path, "--name", "a")
     assert (done["queued"], done["failed"]) == (len(queued), 1)
     with node(tmp_path, DEFINITIONS, SlimData__Name="a") as after:
-        assert cluster_of(after)["ClusterId"] == done["cluster"]
+        assert after.get("/cluster")["ClusterId"] == done["cluster"]
         after.until_status("long", queued[0], "Running")
         assert [after.row("long", run)["PositionInQueue"] for run in queued[1:]] == list(range(1, len(queued)))
 
@@ -68,7 +64,7 @@ def test_recover_from_snapshot_keeps_runs(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_recovering_twice_is_harmless(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS, SlimData__Name="a") as before:
-        ended = before.ready().trigger("short")
+        ended = before.trigger("short")
         before.until_status("short", ended, "Succeeded")
     first, second = recover(tmp_path, "--name", "a"), recover(tmp_path, "--name", "a")
     assert second["before"] == first["cluster"]

@@ -1,7 +1,6 @@
 """A real node takes over the volumes and the schedules of SlimFaas."""
 
 import os
-import shutil
 
 import pytest
 
@@ -17,9 +16,8 @@ from tests.core.node.backups.support.slimfaas import (
     text,
 )
 from tests.deploy.cli.support.backups import REPORT, backed_up, problems, schedules
-from tests.deploy.cluster.support.machines import cluster
-from tests.support.nodes import node, slimjobs
-from tests.support.processes import until
+from tests.support.clusters import Cluster
+from tests.support.nodes import configuration, node, slimjobs
 
 pytestmark = pytest.mark.slow
 
@@ -35,11 +33,12 @@ def test_cold_start_restores_and_keeps_the_files(tmp_path):
         file.write_bytes(content)
     settings = {"SlimData__BackupDirectory": str(folder), "SlimData__BackupIntervalSeconds": "0.1"}
     with node(tmp_path / "data", REPORT, **settings) as running:
-        until(lambda: len(schedules(running)) == 2, "they are restored")
-        until(lambda: b"Hashsets" not in (folder / NAME).read_bytes(), "they are backed up")
+        running.until(lambda: len(schedules(running)) == 2, "they are restored")
+        running.until(lambda: b"Hashsets" not in (folder / NAME).read_bytes(), "they are backed up")
         restored = schedules(running)
         assert backed_up(folder) == set(restored)
         assert all(each["NextExecutionTimestamp"] > 0 for each in restored.values())
+        running.until(lambda: len(problems(running)) == 2, "both problems are reported")
         refused, left_out = problems(running)
         assert "were not restored: ScheduleJob:report guid-1: it is null" in left_out
         assert "cannot fire" in refused
@@ -65,28 +64,25 @@ def test_other_times_than_in_slimfaas_are_named(tmp_path):
     (file := tmp_path / "copy.json").write_bytes(content)
     (tmp_path / NAME).write_bytes(content)
     with node(tmp_path / "data", REPORT, SlimData__BackupDirectory=str(tmp_path)) as running:
-        until(lambda: any(words in each["warning"] for each in running.logged("a restored schedule")), "it warns")
+        running.expect_log("a restored schedule", warning=words)
         result = slimjobs("restore", str(file), "--url", running.url)
         assert (result.returncode, words in result.stderr) == (0, True)
         assert words in running.client.request("POST", "/cluster/restore", content).body["Warnings"][0]
 
 
 def test_cluster_restores_the_file_that_was_modified_last(tmp_path):
-    with cluster(tmp_path, REPORT, SlimData__BackupIntervalSeconds="0.1") as running:
+    settings = {"SlimFaas__JobsConfiguration": configuration(REPORT), "SlimData__BackupIntervalSeconds": "0.1"}
+    with Cluster(tmp_path, settings) as running:
         files = {}
-        for machine in running.machines:
-            machine.kill()
-        for count, machine in enumerate(running.machines, 1):
-            file = tmp_path / f"backup of {machine.name}" / NAME
+        for count, member in enumerate(running, 1):
+            file = tmp_path / f"backup of {member.name}" / NAME
             file.parent.mkdir()
             files[file] = backup_file(*[DAILY] * count)
             file.write_bytes(files[file])
             os.utime(file, (0, 2000 if count == 2 else 1000))
-            shutil.rmtree(machine.directory, ignore_errors=True)
-            machine.settings["SlimData__BackupDirectory"] = str(file.parent)
-            machine.start()
-        running.until_ready()
-        until(lambda: all(b"Hashsets" not in file.read_bytes() for file in files), "every node has backed up")
+            member.settings["SlimData__BackupDirectory"] = str(file.parent)
+        running.start().ready()
+        running.until(lambda: all(b"Hashsets" not in file.read_bytes() for file in files), "every node has backed up")
         for file, content in files.items():
             assert len(backed_up(file.parent)) == 2
             assert [each.read_bytes() for each in file.parent.glob(f"{NAME}.kept-*")] == [content]

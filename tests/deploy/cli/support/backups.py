@@ -14,7 +14,7 @@ REPORT = {"report": {"Command": ["/bin/true"]}}
 
 
 def schedules(running: Node) -> dict[str, Mapping[str, Any]]:
-    result = running.ready().client.request("GET", "/job-schedules/report").body
+    result = running.get("/job-schedules/report")
     return {each["Id"]: each for each in result}
 
 
@@ -24,5 +24,5 @@ def backed_up(folder: Path) -> set[str]:
 
 
 def problems(running: Node) -> list[str]:
-    result: list[str] = running.client.request("GET", "/jobs/status").body["Problems"]
+    result: list[str] = running.get("/jobs/status")["Problems"]
     return result

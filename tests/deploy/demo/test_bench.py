@@ -21,12 +21,10 @@ from tests.timing import HANG_SECONDS
 
 BENCH_SECONDS = 5 * HANG_SECONDS
 
-# The usual ports of a benchmark overlap with those that other tests have picked, and may not have bound yet.
 PROGRAM = """
 import sys, trio
 from unittest import mock
 from slimjobs.deploy import entry
-mock.patch("slimjobs.deploy.demo.bench.PORTS", range(11_000, 13_000)).start()
 if endless := sys.argv.pop(1):
     mock.patch(f"slimjobs.deploy.demo.bench.{endless}", lambda *_: trio.sleep_forever()).start()
 entry.main()
@@ -50,6 +48,7 @@ def wait_for_stderr(command: subprocess.Popen[str], text: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("own_ports")
 def test_bench_ignores_settings_and_cleans_up(tmp_path: Path) -> None:
     unrelated = {"SlimFaas__Orchestrator": "Kubernetes", "SlimFaas__HttpPort": "none", "SLIMDATA__PEERS": "nobody"}
     with start_bench(tmp_path, "--json", **unrelated) as command:
@@ -85,6 +84,7 @@ def test_summarize_computes_percentiles() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("own_ports")
 @pytest.mark.parametrize(
     ("text", "number"),
     [("fdatasync", signal.SIGINT), ("starting three nodes", signal.SIGTERM), ("1 caller", signal.SIGINT)],
@@ -101,6 +101,7 @@ def test_interrupted_bench_cleans_up(tmp_path: Path, text: str, number: signal.S
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("own_ports")
 def test_bench_removes_leftovers_of_a_killed_one(tmp_path: Path) -> None:
     with start_bench(tmp_path, stays_at="fdatasync") as killed, start_bench(tmp_path, stays_at="fdatasync") as command:
         wait_for_stderr(killed, "fdatasync")
@@ -118,6 +119,7 @@ def test_bench_removes_leftovers_of_a_killed_one(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("own_ports")
 def test_unwritable_directory_gives_no_traceback() -> None:
     with start_bench(Path("/proc/self/fd")) as command:
         stdout, message = command.communicate(timeout=BENCH_SECONDS)
@@ -126,6 +128,7 @@ def test_unwritable_directory_gives_no_traceback() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("own_ports")
 def test_bench_fails_if_a_node_is_killed(tmp_path: Path) -> None:
     with start_bench(tmp_path, stays_at="1 caller") as command:
         wait_for_stderr(command, "1 caller")

@@ -7,7 +7,6 @@ import re
 import signal
 import socket
 import subprocess
-import sys
 from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
@@ -15,6 +14,9 @@ from pathlib import Path
 import pytest
 
 from slimjobs.deploy.cli.client import connect
+from tests.support import stall
+from tests.support.builds import Build, patched
+from tests.support.jobs import HeldJob
 from tests.support.nodes import SLIMJOBS
 from tests.support.processes import Process, alive, assert_orphans_end, descendants, environment, until
 from tests.timing import HANG_SECONDS
@@ -22,15 +24,13 @@ from tests.timing import HANG_SECONDS
 DEMO_SECONDS = 5 * HANG_SECONDS
 PORT = 5000
 
-# Adds a last step to the script of the fibonacci jobs: wait while there is a file for their argument.
-WITH_HOLDS = """
-import sys
-from slimjobs.deploy import entry
-from slimjobs.deploy.demo import configuration
-prefix = sys.argv.pop(1)
-configuration.FIBONACCI += f"while os.path.exists({prefix!r} + sys.argv[2]): time.sleep(0.02)"
-entry.main()
-"""
+pytestmark = [pytest.mark.real_start, pytest.mark.usefixtures("own_ports")]
+
+
+def with_holds(job: HeldJob, numbers: Collection[int]) -> Build:
+    """A build in which the fibonacci runs with these arguments continue as this job, instead of ending."""
+    step = f"if n in {tuple(numbers)}: sys.stdout.flush(); os.execv('/bin/sh', {job.command()})"
+    return patched(f"from slimjobs.deploy.demo import configuration; configuration.FIBONACCI += {step!r}")
 
 
 class Demo(Process):
@@ -43,10 +43,8 @@ class Demo(Process):
         directory.mkdir(exist_ok=True)
         self._stderr = directory / "stderr"
         (directory / "stdout").write_text("")
-        self._holds = [directory / f"hold-{number}" for number in held]
-        for file in self._holds:
-            file.touch()
-        program = (sys.executable, "-c", WITH_HOLDS, str(directory / "hold-")) if held else SLIMJOBS
+        self._job = HeldJob(directory)
+        program = with_holds(self._job, held).program if held else SLIMJOBS
         command = [*program, "demo", "--directory", str(directory / "data"), *arguments]
         variables = environment({"PYTHONUNBUFFERED": "1", **settings})
         with self._stderr.open("w") as stderr:
@@ -61,13 +59,17 @@ class Demo(Process):
     def stderr(self) -> str:
         return self._stderr.read_text()
 
-    @property
-    def output(self) -> str:
+    def _read_log(self) -> str:
         return self.stdout + self.stderr
 
+    def kill(self) -> None:
+        """Also waits for its nodes to end, since the next test may need their ports."""
+        children = descendants(self.pid) if self.is_running else ()
+        super().kill()
+        assert_orphans_end(children)
+
     def release(self) -> None:
-        for file in self._holds:
-            file.unlink()
+        self._job.release()
 
     def wait_for_output(self, pattern: str, times: int = 1) -> None:
         description = f"{pattern} is shown {times} times"
@@ -158,8 +160,7 @@ def test_demo_leaves_a_failure_a_queue_and_schedules(tmp_path: Path) -> None:
     with Demo(tmp_path) as demo:
         demo.wait_for_output(r"in the dashboard: \S+\n")
         client = connect(*in_order(demo.stdout, r"in the dashboard: (\S+)/#/\?period=15m\n"))
-        until(lambda: client.request("GET", "/runs?status=Failed").body, "an import fails")
-        [failed] = client.request("GET", "/runs?status=Failed").body
+        [failed] = demo.until(lambda: client.request("GET", "/runs?status=Failed").body, "an import fails")
         assert b"expected a price" in b"".join(client.stream(f"/runs/{failed['Id']}/logs"))
         jobs = {each["Name"]: each for each in client.request("GET", "/jobs/status").body["Definitions"]}
         assert (jobs["encode-video"]["Queued"] > 30, len(jobs["send-report"]["Schedules"])) == (True, 2)
@@ -236,8 +237,9 @@ def test_second_demo_in_a_directory_exits_3(tmp_path: Path) -> None:
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_demo_stops_during_startup(tmp_path: Path, number: signal.Signals) -> None:
     with Demo(tmp_path, "--exit-when-done") as demo:
-        demo.wait_for_output("Starting three nodes")
-        demo.signal(number)
+        with stall.pause_after():
+            demo.wait_for_output("Starting three nodes")
+            demo.signal(number)
         assert demo.exit_code() == 0
         assert demo.stderr == ""
 

@@ -236,8 +236,7 @@ def test_show_says_why_a_run_waits(served: Node) -> None:
 @pytest.mark.slow
 def test_logs_follow_ends_when_run_is_deleted(served: Node) -> None:
     served.trigger("long")  # takes the slot, unless an earlier test left a run in it
-    for row in served.get("/job/long?status=Queued"):
-        served.client.request("DELETE", f"/job/long/{row['Id']}")
+    served.client.delete_runs(job="long", status="Queued")
     (running,) = (row for row in served.get("/job/long") if row["Status"] != "Queued")
     run_name = f"long/{running['Id']}"
     served.until_status("long", running["Id"], "Running")

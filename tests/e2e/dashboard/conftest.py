@@ -23,6 +23,7 @@ def context(browser, request):
     Chromium logs each failed request there, so a test that provokes one asks for `failing_requests`.
     """
     opened, wrong = browser.new_context(viewport=WIDE, timezone_id="Asia/Kolkata"), []
+    opened.set_default_timeout(1000 * HANG_SECONDS)
     opened.on("weberror", lambda error: wrong.append(str(error.error)))
     opened.on("console", lambda message: message.type in ("warning", "error") and wrong.append(message.text))
     yield opened

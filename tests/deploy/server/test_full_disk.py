@@ -84,7 +84,7 @@ def test_run_can_be_deleted_on_a_full_disk(tmp_path: Path) -> None:
         fill(running)
         assert running.client.request("DELETE", f"/job/long/{first}").status == 200
         with pytest.raises(RequestRefused, match="404"):
-            running.row("long", first)
+            running.client.request("GET", f"/job/long/{first}")
         running.stop()
 
 

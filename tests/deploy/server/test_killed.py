@@ -243,6 +243,10 @@ def test_acknowledged_runs_survive_repeated_kills(tmp_path: Path) -> None:
             with node(directory, **settings) as running:
                 shared.port = running.port
                 time.sleep(0.5)
+                running.until(
+                    lambda: min(len(shared.accepted), shared.listings) > ROUNDS or any(each.done() for each in others),
+                    "there was enough load, also on a slow machine",
+                )
                 shared.stopping.set()
                 for other in others:
                     other.result()

@@ -184,8 +184,10 @@ def test_kept_end_stands_in_while_the_runner_is_away(tmp_path):
 
 @pytest.mark.slow
 def test_administrator_reads_and_deletes_output_that_outlasts_the_history(tmp_path):
-    with with_shared_runner(tmp_path) as (served, _):
+    with with_shared_runner(tmp_path) as (served, runner):
         run, other = (expired(served.client, "count", count).id for count in "23")
+        # An object outlives its run for a moment. Its output is stored when it is removed.
+        runner.until(lambda: not any((runner.directory / "objects").iterdir()), "the objects are removed")
     shutil.rmtree(tmp_path / "data")
     with with_shared_runner(tmp_path) as (served, runner):
         client, logs = served.client, partial(slimjobs, "logs", SLIMJOBS_URL=served.url)

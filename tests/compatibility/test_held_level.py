@@ -46,7 +46,7 @@ def test_configuration_with_allowed_overrides_waits_until_the_hold_is_lifted(fro
         assert problem.startswith(WAITING)
         assert "SlimData__HoldEventLevel" in problem
         assert (node.get("/cluster")["EventLevel"], allowed_overrides(node)) == (1, None)
-        assert external_trigger(node, "1") == 202
+        assert external_trigger(node, {"Args": ["1"]}) == 202
         assert external_trigger(node, {"Environments": [{"name": "BASH_ENV", "value": "x"}]}) == 403
         node.stop()
 
@@ -55,7 +55,7 @@ def test_configuration_with_allowed_overrides_waits_until_the_hold_is_lifted(fro
         # A restarted node is ready with the configuration that its log has.
         node.until(lambda: allowed_overrides(node), "the new configuration to be active")
         assert (node.get("/cluster")["EventLevel"], allowed_overrides(node)) == (EVENT_LEVEL, ["Environments/REPORT_*"])
-        assert external_trigger(node, "1") == 403
+        assert external_trigger(node, {"Args": ["1"]}) == 403
         assert external_trigger(node, {"Environments": [{"name": "REPORT_DAY", "value": "1"}]}) == 202
         node.until(lambda: WAITING not in "".join(problems(node)), "the configuration to leave the problems")
         # The released schedule of this job overrides more than the list allows.

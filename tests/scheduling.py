@@ -26,6 +26,7 @@ FIRST = (
     "e2e/test_memory_*",
     "compatibility/test_released_data.py",
     "deploy/test_manual.py",
+    "deploy/server/test_small_disk.py",
     "simulation/*",
     "compatibility/*",
     "testing/*",

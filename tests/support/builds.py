@@ -6,7 +6,6 @@ Source trees use the interpreter and the libraries of the test run.
 import ast
 import fcntl
 import io
-import shlex
 import shutil
 import subprocess
 import sys
@@ -87,13 +86,6 @@ class Build:
         """Run a command, and capture its output. The settings are variables of its environment."""
         command = [*self.program, *map(str, arguments)]
         return forking.run(command, env=environment(settings), stdin=stdin, timeout=timeout)
-
-    def write_script(self, directory):
-        """Write a `slimjobs` command into this directory, and return the directory."""
-        script = directory / "slimjobs"
-        script.write_text(f'#!/bin/sh\nexec {shlex.join(self.program)} "$@"\n')
-        script.chmod(0o755)
-        return directory
 
 
 CURRENT = Build("current", forking.SLIMJOBS, REPOSITORY)

@@ -184,7 +184,7 @@ class Node(Process):
         """Those of `messages` whose event begins with this text."""
         return [message for message in self.messages if message["event"].startswith(event)]
 
-    def _describe(self):
+    def last_output(self):
         return f"last messages of {self.name}:\n" + "(restart)\n".join(log.tail for log in self._logs[-3:])
 
     # Requests ---------------------------------------------------------------------------------------------------------

@@ -61,10 +61,11 @@ class Process:
         self.kill()
 
     def _explain(self, error: BaseException) -> None:
-        if (note := self._describe()) not in getattr(error, "__notes__", ()):
+        if (note := self.last_output()) not in getattr(error, "__notes__", ()):
             error.add_note(note)
 
-    def _describe(self) -> str:
+    def last_output(self) -> str:
+        """Only to explain a failure, since lines may be missing."""
         return f"last output of {self.log or self.command[-1]}:\n{self._read_log()[-2000:]}"
 
     @property

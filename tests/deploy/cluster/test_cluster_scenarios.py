@@ -69,7 +69,7 @@ def running(shared: Cluster) -> Iterator[Cluster]:
             member.start()
     shared.ready()
     yield shared
-    sys.stdout.write("\n".join(member._describe() for member in shared))
+    sys.stdout.write("\n".join(member.last_output() for member in shared))
 
 
 def assert_all_know(members: Iterable[Node], *runs: str) -> None:

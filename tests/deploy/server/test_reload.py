@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from tests.deploy.cli.support.schedules import NOT_DUE
 from tests.support.jobs import ENDLESS
 from tests.support.nodes import RELOAD_SECONDS, Node, configuration, node
 from tests.support.processes import until
@@ -115,7 +116,7 @@ def test_orphaned_schedule_is_reported(tmp_path):
     file = tmp_path / "jobs.json"
     file.write_text(job(1))
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:
-        running.client.request("POST", "/job-schedules/long", {"Schedule": "@yearly"})
+        running.client.request("POST", "/job-schedules/long", {"Schedule": NOT_DUE})
         replace(file, job(1).replace('"long"', '"longer"'))
         running.expect_log("new problem")
         problems = running.until(lambda: status(running)["Problems"], "the problem is listed")

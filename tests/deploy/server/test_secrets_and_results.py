@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.core.node.notifications.support.receiver import receiver
+from tests.deploy.cli.support.schedules import NOT_DUE
 from tests.support.nodes import node, slimjobs
 from tests.support.processes import until
 
@@ -74,7 +75,7 @@ def world(tmp_path_factory):
         settings = {"SlimFaas__JobsConfiguration": json.dumps(configuration), "SlimFaas__LogLevel": "debug"}
         backups = {"SlimData__BackupDirectory": str(root / "backups"), "SlimData__BackupIntervalSeconds": "0.1"}
         with node(root / "data", **settings, **backups) as first:
-            schedule = first.request("POST", "/job-schedules/leaky", {"Schedule": "@yearly"}).json()["Id"]
+            schedule = first.request("POST", "/job-schedules/leaky", {"Schedule": NOT_DUE}).json()["Id"]
             waited = [first.request("POST", "/job/leaky?wait=60", {"Args": [code]}) for code in "01"]
             runs = [each.json()["Id"] for each in waited]
             until(lambda: len(ops.requests) >= 2, "both are notified")

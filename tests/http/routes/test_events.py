@@ -103,7 +103,7 @@ async def test_future_cursor_is_empty_and_invalid_is_400(client: Client) -> None
 async def test_job_filter_covers_all_event_kinds(client: Client) -> None:
     await trigger(client, "secret")
     run = await trigger(client, "fib")
-    schedule = (await client.post("/job-schedules/fib", {"Schedule": "@yearly"})).json["Id"]
+    schedule = (await client.post("/job-schedules/fib", {"Schedule": "0 0 29 2 *"})).json["Id"]
     await client.delete(f"/job-schedules/fib/{schedule}")
     await client.delete(f"/job/fib/{run}")
     received = events_of(await client.get("/events?job=fib"))

@@ -134,7 +134,7 @@ async def test_last_ended_stays_after_ttl(client, orchestrator, node):
 async def test_filters(client, orchestrator):
     failed = await expired_run(client, orchestrator, 1, "100%_sure")
     succeeded = await expired_run(client, orchestrator, 0, "100 is sure")
-    schedule = (await client.post("/job-schedules/slow", {"Schedule": "0 0 1 1 *"})).json["Id"]
+    schedule = (await client.post("/job-schedules/slow", {"Schedule": "0 0 29 2 *"})).json["Id"]
     scheduled = (await client.post(f"/job-schedules/slow/{schedule}/run")).json["Id"]
     first = (await client.get(f"/runs/{failed}")).json
     for query, expected in {

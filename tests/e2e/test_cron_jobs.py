@@ -161,6 +161,7 @@ def test_elaborate_pod_template_runs(service):
     service.apply("elaborate", job={"activeDeadlineSeconds": 2**40, "completions": 1, "parallelism": 2}, pod=pod)
     assert service.problems("elaborate") == []
     assert service.finish("elaborate")[2] == b"2\n"
+    assert service.problems("elaborate") == []  # a problem may arrive later than the definition
 
 
 def test_variables_expand_only_in_declared_schedules(service):

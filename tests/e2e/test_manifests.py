@@ -123,8 +123,9 @@ def test_three_nodes_pass_probes_and_survive_one_loss(
     settings = {**as_mounted(demo, tmp_path), "SlimFaas__TrustedNetworks": "127.0.0.0/8"}
     with three_pods(plane, NAMESPACE, {**container_environment(demo), **settings}, tmp_path / "pods") as nodes:
         for node in nodes.start().ready():
-            for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
-                assert nodes.request("GET", container[probe]["httpGet"]["path"], via=node).status == 200
+            for probe in ("startupProbe", "livenessProbe"):  # these must pass during an election too
+                assert node.request("GET", container[probe]["httpGet"]["path"]).status == 200
+            assert nodes.request("GET", container["readinessProbe"]["httpGet"]["path"], via=node).status == 200
         with stall.pause_after():  # the loss should meet runs that are under way
             runs = [nodes.trigger("fibonacci", "10", via=node) for node in nodes]
             nodes.leader().kill()

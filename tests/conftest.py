@@ -15,8 +15,9 @@ from hypothesis import HealthCheck, settings
 from slimjobs.client import Client
 from tests.scheduling import FIRST, position
 from tests.support import forking, stall
+from tests.support.clocks import avoid_midnight
 from tests.support.jobs import HeldJob
-from tests.timing import run_with_idle_clock
+from tests.timing import HANG_SECONDS, run_with_idle_clock
 
 E2E = Path(__file__).parent / "e2e"
 
@@ -78,6 +79,7 @@ def pytest_collection_modifyitems(config, items):
 def pytest_runtest_setup(item):
     forking.is_enabled = not item.get_closest_marker("real_start")
     stall.begin_test()
+    avoid_midnight(HANG_SECONDS)
 
 
 @pytest.fixture

@@ -53,6 +53,8 @@ def test_single_node_settles(tmp_path):
 def test_wait_fails_when_a_process_ends_by_itself(tmp_path):
     with cluster(tmp_path, JOBS, names=["alone"], shared_runner=True) as nodes:
         nodes.runner.signal(signal.SIGKILL)
+        until(lambda: not nodes.runner.is_running, "it has ended")
+        nodes.runner.expect_log("ready")  # reading its log must not hide the exit
         with pytest.raises(UnexpectedExit, match=r"runner \(current\) exited with -9"):
             nodes.until(lambda: False, "never")
 

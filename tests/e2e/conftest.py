@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ssl
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from tests.e2e.support.limit_scenario import grant_access
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, apply, built, one
 from tests.e2e.support.namespaces import await_account, remove_namespace
 from tests.scheduling import ONE_AT_A_TIME, is_listed
+from tests.support.clocks import avoid_midnight
 
 MIDNIGHT_MARGIN_SECONDS = 240
 
@@ -64,12 +64,8 @@ def admin(plane: ControlPlane) -> AdminApi:
 
 @pytest.fixture
 def _no_midnight() -> None:
-    """Shortly before midnight UTC, wait until it has passed. The schedules of the manifests would add runs then.
-
-    A node with a shifted clock would disagree with the times that Kubernetes reports.
-    """
-    if (seconds := -time.time() % 86_400) < MIDNIGHT_MARGIN_SECONDS:
-        time.sleep(seconds + 1)
+    """The manifests have daily schedules, and a shifted clock would disagree with the times of Kubernetes."""
+    avoid_midnight(MIDNIGHT_MARGIN_SECONDS)
 
 
 @pytest.fixture

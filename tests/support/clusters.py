@@ -152,14 +152,14 @@ class Cluster:
 
     # Requests that outlast an election, which a busy machine can cause at any time ------------------------------------
 
-    def request(self, method, target, body=None, *, via=None, **options):
+    def request(self, method, target, body=None, *, via=None, total_seconds=HANG_SECONDS, **options):
         """Repeat a request until its outcome is certain. It goes to the node `via`, or to the first that is started."""
 
         def certain():
             response = (via or self.started[0]).try_request(method, target, body, **options)
             return None if response.is_retryable else response
 
-        return self.until(certain, f"{method} {target} has an outcome")
+        return self.until(certain, f"{method} {target} has an outcome", total_seconds)
 
     def trigger(self, job, *arguments, via=None, headers=None, **fields):
         """Like `Node.trigger`. The request has an idempotency key, so that repeating it adds no run."""

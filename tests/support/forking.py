@@ -47,8 +47,7 @@ def is_forked(pid):
 
 def popen(command, **options):
     """Like `subprocess.Popen`. While forking is enabled, the working tree's `slimjobs` is forked."""
-    is_supported = options["stdin"] == subprocess.DEVNULL and options.keys() <= ForkedProcess.OPTIONS
-    if is_supported and (arguments := _forkable_arguments(command)):
+    if ForkedProcess.supports(**options) and (arguments := _forkable_arguments(command)):
         return ForkedProcess(arguments, next(_server_numbers), **options)
     return subprocess.Popen(command, **options)
 
@@ -86,7 +85,11 @@ def _forkable_arguments(command):
 class ForkedProcess:
     """The part of `subprocess.Popen` that the harnesses use. Its stdin is empty, and only stderr can be a pipe."""
 
-    OPTIONS = frozenset(("env", "cwd", "stdin", "stdout", "stderr"))
+    @staticmethod
+    def supports(*, stdin, stdout, stderr, **others):
+        outputs = (stdout,) if stderr == subprocess.PIPE else (stdout, stderr)
+        are_files = not any(isinstance(each, int) for each in outputs)
+        return stdin == subprocess.DEVNULL and are_files and others.keys() <= {"env", "cwd"}
 
     def __init__(self, arguments, server_number, *, stdout, stderr, stdin=subprocess.DEVNULL, env=os.environ, cwd="."):
         assert stdin == subprocess.DEVNULL

@@ -113,7 +113,10 @@ class Node(Process):
     # The process ------------------------------------------------------------------------------------------------------
 
     def start(self, build=None, /, **settings):
-        """Start it without waiting. A build replaces its own for good, while these settings last only until it ends."""
+        """Start it without waiting. A build replaces its own for good, while these settings last only until it ends.
+
+        Change its directory or port in `settings` instead.
+        """
         self.build = build or self.build
         self.command = [*(self.cgroup.launcher if self.cgroup else ()), *self.build.program, *self._arguments]
         self._options["env"] = environment(self.settings | settings)
@@ -127,14 +130,21 @@ class Node(Process):
     def stop(self, seconds=HANG_SECONDS):
         """Stop it with SIGTERM. It must exit with 0."""
         self.check()
+        self.is_started = False  # before the signal, since another thread may call `check`
         assert super().stop(seconds) == 0, f"{self.name} exited with {self.popen.returncode} after SIGTERM"
 
+    def kill(self):
+        self.is_started = False
+        if self._network:
+            self._network.switch_off(self.name)  # first, so that the next connection of a peer is already refused
+        super().kill()
+
     def exit_code(self, seconds=HANG_SECONDS):
-        was_started, self.is_started = self.is_started, False
+        self.is_started = False
         code = super().exit_code(seconds)
-        if self._network and was_started:
+        if self._network:
             self._network.switch_off(self.name)
-        self._logs[-1].finish(seconds, was_killed=code == -signal.SIGKILL)
+        self._finish_log()
         return code
 
     def check(self):
@@ -151,7 +161,7 @@ class Node(Process):
 
     # Its log messages -------------------------------------------------------------------------------------------------
 
-    def expect_log(self, *texts, times=1, **fields):
+    def expect_log(self, *texts, times=1, seconds=HANG_SECONDS, **fields):
         """Wait until it has logged so many matching messages since its last start. Returns the last of them.
 
         A message matches if its event contains all these texts, and each of these fields contains the given text.
@@ -164,7 +174,10 @@ class Node(Process):
         def found():
             return [line.message for line in self._logs[-1].arrived if matches(line.message)][times - 1 :]
 
-        return self.until(found, f"{self.name} has logged {texts} {fields or ''} {times} times", pause=0.01)[0]
+        return self.until(found, f"{self.name} has logged {texts} {fields or ''} {times} times", seconds, 0.01)[0]
+
+    def _finish_log(self):
+        self._logs[-1].finish(HANG_SECONDS, was_killed=self.popen.returncode == -signal.SIGKILL)
 
     @property
     def _lines(self):

@@ -84,7 +84,10 @@ class Process:
 
     def _require_exit(self) -> None:
         assert not self.is_running, "its last lines may be under way: use expect_log(), or stop it first"
-        self.exit_code()
+        self._finish_log()
+
+    def _finish_log(self) -> None:
+        """Collect the last lines of a process that has ended. A file has them already."""
 
     def _read_log(self) -> str:
         return self.log.read_text(errors="replace") if self.log and self.popen else ""
@@ -96,7 +99,7 @@ class Process:
 
         def probe_while_running() -> Any:
             if not (was_running := self.is_running):
-                self.exit_code()  # its output is then complete
+                self._finish_log()
             result = probe()
             assert result or was_running, f"exited with {self.popen.returncode} before: {description}"
             return result

@@ -74,7 +74,9 @@ class Upgrade:
 
     def _succeed(self, node, method, path, body=None, **options):
         """Like `Cluster.request`, but the outcome must be a success."""
-        response = self.cluster.request(method, path, body, via=node, seconds=REQUEST_SECONDS, **options)
+        response = self.cluster.request(
+            method, path, body, via=node, seconds=REQUEST_SECONDS, total_seconds=TIMEOUT_SECONDS, **options
+        )
         assert response.status < 300, f"{method} {path} at {node.name} ({node.build.name}): {response}"
         return response
 

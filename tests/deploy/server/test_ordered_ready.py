@@ -66,7 +66,8 @@ def test_leaderless_pod_is_ready_only_to_get_later_pods(policy, running, is_read
     }
     with pod("slimjobs-1", tmp_path / "data", api.service_account, api.environment, **settings) as node:
         until(lambda: any("/pods" in each.path and "watch" in each.query for each in api.requests), "pods are watched")
+        node.until(lambda: node.try_request("GET", "/health").status, "it listens")
         if is_ready:
-            node.until(lambda: node.is_ready, "it is ready without a leader")
+            assert node.is_ready
         with pytest.raises(RequestRefused, match=r"the cluster is not formed yet.* \(HTTP 503\)"):
             node.client.request(*(("POST", "/job/echo") if is_ready else ("GET", "/ready")))

@@ -210,8 +210,8 @@ def test_directory_above_a_new_limit_shrinks_below_it(tmp_path):
 @both_kinds
 def test_small_volumes_compact_in_a_cluster(tmp_path, volume):
     def is_accepted(job):
-        response = nodes.request("POST", f"/job/{job}", LARGE, via=nodes.leader())
-        assert response.status in (202, DISK_FULL), response
+        response = nodes.leader().request("POST", f"/job/{job}", LARGE)
+        assert response.status in (202, DISK_FULL, 503), response
         return response.status == 202
 
     def leader_status():

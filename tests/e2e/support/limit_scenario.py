@@ -105,7 +105,7 @@ def _all_at_once(cluster, filler, admin):
         yield "all requests too; snapshot and backup"
         if filler.outcome.refused:
             cluster.until(lambda: "Memory is short" in str(filler.problems()), "a problem is listed", TIMEOUT_SECONDS)
-            cluster[LEADER].expect_log("new problem", problem="Memory is short")
+            cluster[LEADER].expect_log("new problem", problem="Memory is short", seconds=TIMEOUT_SECONDS)
 
         cluster[LEADER].kill()
         cluster.lead_with(cluster[FOLLOWER], TIMEOUT_SECONDS)
@@ -138,7 +138,7 @@ def _snapshot_and_back_up(cluster, schedules):
     cluster.until(lambda: all(map(has_snapshot, cluster)), "every node has a snapshot", TIMEOUT_SECONDS)
     for node in cluster:
         backups = 1
-        while node.expect_log("schedules backed up", times=backups)["index"] <= filled:
+        while node.expect_log("schedules backed up", times=backups, seconds=TIMEOUT_SECONDS)["index"] <= filled:
             backups += 1
 
 

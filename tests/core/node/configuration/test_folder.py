@@ -54,6 +54,7 @@ def test_change_is_loaded_after_two_equal_reads(tmp_path, path):
 
 
 @pytest.mark.slow
+@pytest.mark.real_start
 def test_node_loads_no_yaml_code_for_json_and_another_form_causes_no_event(tmp_path):
     (folder := tmp_path / "jobs").mkdir()
     (folder / "a.yaml").write_text(
@@ -62,10 +63,10 @@ def test_node_loads_no_yaml_code_for_json_and_another_form_causes_no_event(tmp_p
     settings = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(folder)}
     with nodes.node(tmp_path / "data", PYTHONPROFILEIMPORTTIME="1", **settings) as node:
         changes = node.client.request("GET", "/changes").body
+        node.stop()
         imported = [each["event"].split()[-1] for each in node.logged("import time:")]
         assert "slimjobs.core.json.relaxed" in imported
         assert [name for name in imported if "yaml" in name] == ["msgspec.yaml"]  # msgspec always imports it
-        node.kill()
     save(folder / "a.yaml", "job", "added")
     (folder / "b.yml").write_text("Schedules:\n  job:\n    - Schedule: 0 0 29 2 *")
     with nodes.node(tmp_path / "data", **settings) as node:

@@ -261,7 +261,8 @@ class Node(Process):
     def settle(self, seconds=HANG_SECONDS):
         """Wait until the leader's whole log is committed, on this node's disk and in its history. Returns its index.
 
-        The history has then also copied what it can get from peers. Runs that are under way are not waited for.
+        The history has then also copied what it can get from peers. If it lacks the space for that, it never settles;
+        wait for `caught_up` instead. Runs that are under way are not waited for.
         """
         return self.until(lambda: settled_index([self]), f"{self.name} has settled", seconds)
 
@@ -275,17 +276,21 @@ def run_id_of(response):
     return response.body["Id"]
 
 
-def settled_index(nodes):
-    """The last index of the log if all these nodes have settled at it, else None."""
+def caught_up(nodes):
+    """The rows of these nodes and the leader in `GET /cluster` if all have committed the whole log, else None."""
     if (view := _read(nodes[0], "/cluster")) is None or not view.body["Leader"]:
         return None
     names = {view.body["Leader"], *(node.name for node in nodes)}
     rows = [row for row in view.body["Members"] if row["Name"] in names]
-    index, *others = {row[key] for row in rows for key in ("Index", "CommitIndex")}
-    if others or any(row.get("History") == "Copying" for row in rows):
+    return rows if len({row[key] for row in rows for key in ("Index", "CommitIndex")}) == 1 else None
+
+
+def settled_index(nodes):
+    """The last index of the log if all these nodes have settled at it, else None."""
+    if not (rows := caught_up(nodes)) or any(row.get("History") == "Copying" for row in rows):
         return None
     # A query of the history waits until the store has all that is committed.
-    return index if all(_read(node, "/runs?limit=1") for node in nodes) else None
+    return rows[0]["Index"] if all(_read(node, "/runs?limit=1") for node in nodes) else None
 
 
 def _read(node, target):

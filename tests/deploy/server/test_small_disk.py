@@ -11,7 +11,7 @@ from tests.deploy.support.volumes import MIB, VOLUME_BYTES, Volumes, max_bytes, 
 from tests.support.builds import CURRENT, extract_release
 from tests.support.clusters import NAMES, Cluster
 from tests.support.jobs import ENDLESS, HeldJob
-from tests.support.nodes import configuration, node
+from tests.support.nodes import caught_up, configuration, node
 from tests.support.processes import until
 
 pytestmark = pytest.mark.slow
@@ -221,7 +221,7 @@ def test_small_volumes_compact_in_a_cluster(tmp_path, volume):
     with volume(*(tmp_path / name for name in NAMES)) as volumes, three_serving(tmp_path, volumes, gate=gate) as nodes:
         for _ in range(60):
             nodes.until(lambda: is_accepted("quick"), "a trigger is accepted")
-        nodes.settle()
+        nodes.until(lambda: caught_up(nodes.started), "all nodes have caught up")
         _, lagging, _ = nodes.leader_first()
         lagging.kill()
         for _ in range(50):
@@ -233,7 +233,7 @@ def test_small_volumes_compact_in_a_cluster(tmp_path, volume):
         gate.release()
         nodes.until(lambda: not unfinished(leader_status()), "the queue drains")
         nodes.until(lambda: is_accepted("quick"), "a trigger is accepted")
-        nodes.settle()
+        nodes.until(lambda: caught_up(nodes.started), "all nodes have caught up")
         nodes.until(lambda: not disk_problems(leader_status()), "no disk is listed as full")
         for member in nodes:
             assert volumes.used_bytes(member.directory) <= VOLUME_BYTES

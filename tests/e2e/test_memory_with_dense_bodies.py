@@ -30,7 +30,8 @@ def cluster(quiet_plane, tmp_path, record_property):
 
 
 def send(cluster, name, case, method="POST"):
-    response = cluster[name].try_request(method, case.target, case.body, headers=case.headers)
+    # The densest invalid backup takes several seconds of processor time, and far longer on a busy machine.
+    response = cluster[name].try_request(method, case.target, case.body, headers=case.headers, seconds=TIMEOUT_SECONDS)
     assert [node.cgroup.oom_kills for node in cluster] == [0, 0, 0], (name, case.label, case.target)
     return response
 

@@ -123,6 +123,7 @@ def test_schedule_shows_instants_and_ledger(page, shown, failing_requests):
     fact(page, "Schedule").get_by_role("link").click()
     expect(page).to_have_url(shown.views()["schedule"])
     page.get_by_role("link", name="All its runs").click()
+    expect(page.locator("td a.job").first).to_be_visible()  # the schedule's own view also lists ids
     expect(listed_ids(page).first).to_be_visible()
     assert set(page.locator("td a.job").all_inner_texts()) == {"backup"}
 

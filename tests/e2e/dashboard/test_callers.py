@@ -118,6 +118,23 @@ def test_dialog_of_new_caller_stays_open(page, served):
     expect(page.get_by_role("dialog")).to_be_visible()
 
 
+def test_cluster_is_not_read_between_signing_out_and_the_new_identity(page, served):
+    page.clock.install()
+    visit(page, served.url)
+    sign_in(page)
+    expect(card(page, "Jobs")).to_contain_text("secret")
+    delayed, without_token = [], []
+    page.route("**/whoami*", lambda route: delayed.append(route), times=1)
+    page.on("request", lambda sent: "authorization" in sent.headers or without_token.append(sent.url))
+    press(page, "Sign out")
+    until(lambda: page.title() and delayed, "it asks who the viewer is")
+    page.clock.set_system_time(page.evaluate("Date.now()") / 1000 + 10)  # the cluster is read every 10 s
+    page.clock.run_for(1100)
+    delayed[0].continue_()
+    expect(page.get_by_role("banner").get_by_role("button", name="Sign in")).to_be_visible()
+    assert [url for url in without_token if "/cluster" in url] == []
+
+
 def test_lasting_sign_in_covers_all_tabs(context, page, served):
     visit(page, served.url)
     sign_in(page, lasting=True)

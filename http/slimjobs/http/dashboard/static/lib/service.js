@@ -90,6 +90,7 @@ export function doubtCaller() {
 
 async function updateCluster() {
   if (!may("admin")) service.cluster = undefined;
+  if (storedToken() !== checked.token) return;
   if (!may("admin") || checked.clusterInterval === intervalNumber(CLUSTER_INTERVAL_MS)) return;
   checked.clusterInterval = intervalNumber(CLUSTER_INTERVAL_MS);
   service.cluster = await getJson("cluster").catch((error) => {

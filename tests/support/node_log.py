@@ -22,7 +22,7 @@ class Line(NamedTuple):
 
 
 class NodeLog:
-    """Reads the stream in a thread. `ready` is the message with which the process said that it is ready, or None."""
+    """Reads the stream in a thread. `ready` is the "ready" message, or None until it has arrived."""
 
     def __init__(self, stream):
         self.ready = None

@@ -114,7 +114,11 @@ def index_of(item):
 def log_between(member, first, last):
     """What the routes of the log have between two indices."""
     lines = fetch(member, f"/events?from={first}")[1].splitlines()
-    records = member.get(f"/log/records?from={first}")["Records"]
+    records, following = [], first
+    while following <= last:  # a page also ends where a segment of the log does
+        page = member.get(f"/log/records?from={following}")
+        assert page["First"] == following < page["Next"]
+        records, following = records + page["Records"], page["Next"]
     return [[each for each in items if index_of(each) <= last] for items in (map(json.loads, lines), records)]
 
 

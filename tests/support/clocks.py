@@ -6,14 +6,21 @@ from pathlib import Path
 
 
 def shifted_clock(seconds):
-    """The environment variables that shift a node's wall clock. `datetime.now()` and the times of output stay real."""
+    """The environment variables that shift a node's wall clock.
+
+    `datetime.now()` and the times of output and of files stay real. So to a node that is ahead, its files look older.
+    """
     path = filter(None, [str(Path(__file__).parent / "clock_shift"), os.environ.get("PYTHONPATH")])
     return {"PYTHONPATH": os.pathsep.join(path), "TEST_CLOCK_OFFSET_NS": str(int(seconds * 1e9))}
 
 
 def seconds_to_midday():
-    """The shift to the next 12:20 UTC. With it, no day ends during a test, and no hour for 40 minutes."""
-    return (12 * 3600 + 20 * 60 - int(time.time())) % 86_400
+    """The shift to 12:20 UTC tomorrow. With it, no day ends during a test, and no hour for 40 minutes.
+
+    It is tomorrow's so that a test does the same in the morning as in the afternoon: the node's date always differs
+    from the real one, and its log's segments always look over 12 hours old, which closes them.
+    """
+    return 36 * 3600 + 20 * 60 - int(time.time()) % 86_400
 
 
 def avoid_midnight(margin_seconds):

@@ -107,8 +107,10 @@ def test_leader_refuses_what_only_the_follower_has_memory_for(cluster):
     pod.set_limit(round(pod.anonymous_mib) + 8)  # as if other requests had taken the rest
     restart(cluster)
     items = compact({"Items": filling(BATCH_BYTES * 5 // 8, dense_bodies.OVERRIDES["arguments"])})
-    for target in ("/job/g", "/dry-run/g"):
-        response = send(cluster, FOLLOWER, Case("arguments", target, items))
+    # Each follower gets one such body. CPython keeps some of its arenas, so the follower itself might refuse a second.
+    followers = [name for name in PODS if name != LEADER]
+    for name, target in zip(followers, ("/job/g", "/dry-run/g"), strict=True):
+        response = send(cluster, name, Case("arguments", target, items))
         assert (response.status, "the leader is short of memory" in response.text) == (503, True), response.text
     assert send(cluster, FOLLOWER, Case("short", "/job/w", b"{}")).status == 202
     assert queued(cluster) == 1

@@ -275,14 +275,16 @@ class ImageGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=Fals
     run: RunId
 
 
-@event("RunStopping", archive="run reason detail")
+@event("RunStopping", archive="run reason detail stays_owed")
 @added(2)
+@added(6, "stays_owed", optional=True)
 class RunStopping(msgspec.Struct, frozen=True, array_like=True, tag=55, gc=False):
     """The run's object is to be stopped. Once nothing of it runs, the run fails for this reason, however it exits."""
 
     run: RunId
     reason: str
     detail: str = ""
+    stays_owed: bool = False  # see `RunDeleted`
 
 
 @event("RunSucceeded", archive="run warning")
@@ -294,8 +296,9 @@ class RunSucceeded(msgspec.Struct, frozen=True, array_like=True, tag=26, gc=Fals
     warning: str = ""  # why the success is in doubt, if the end of its last attempt was not observed
 
 
-@event("RunFailed", archive="run reason detail requeued_as>RunIsRequeue replaced_by>RunIsReplacement")
+@event("RunFailed", archive="run reason detail requeued_as>RunIsRequeue replaced_by>RunIsReplacement stays_owed")
 @added(3, "requeued_as", "replaced_by")
+@added(6, "stays_owed", optional=True)
 class RunFailed(msgspec.Struct, frozen=True, array_like=True, tag=27, gc=False):
     """The run failed and released its slot. `reason` is one CamelCase word, `detail` is text for people.
 
@@ -308,6 +311,7 @@ class RunFailed(msgspec.Struct, frozen=True, array_like=True, tag=27, gc=False):
     detail: str = ""
     requeued_as: RunId | None = None
     replaced_by: RunId | None = None
+    stays_owed: bool = False  # only for a cancellation; see `RunDeleted`
 
 
 @event("RequeueDropped", archive="run detail")
@@ -342,11 +346,14 @@ class FollowUpDropped(msgspec.Struct, frozen=True, array_like=True, tag=64, gc=F
 FollowUpEvent = FollowUpEnqueued | FollowUpDropped
 
 
-@event("RunDeleted", archive="run")
+@event("RunDeleted", archive="run stays_owed")
+@added(6, "stays_owed", optional=True)
 class RunDeleted(msgspec.Struct, frozen=True, array_like=True, tag=28, gc=False):
     """The run was deleted. It leaves the lists, and nothing of it may start any more."""
 
     run: RunId
+    stays_owed: bool = False
+    """Its schedule still owes the run's time, because an external caller or the policy `Replace` has ended it."""
 
 
 @event("RunGone", archive="run may_have_started")

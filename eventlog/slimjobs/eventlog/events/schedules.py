@@ -126,12 +126,15 @@ def added_by(author: Author | None, owner: str, administrator: str) -> str:
     return owner or administrator or (EXTERNAL_OWNER if author is Author.EXTERNAL else "")
 
 
-@event("ScheduleRemoved", archive="schedule job")
+@event("ScheduleRemoved", archive="schedule job successor")
+@added(6, "successor", optional=True)
 class ScheduleRemoved(msgspec.Struct, frozen=True, array_like=True, tag=41, gc=False):
     """The schedule is no longer due. Its runs continue."""
 
     schedule: ScheduleId
     job: str = ""
+    successor: ScheduleId | None = None
+    """The edited form of the schedule, which the same record adds. It takes over the times that are owed."""
 
 
 @event("SchedulePaused", archive="schedule job")
@@ -198,6 +201,14 @@ class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=Fa
     job: str
 
 
+@event("JobDismissed", archive="job")
+@added(6, name="dismissing a job's faults")
+class JobDismissed(msgspec.Struct, frozen=True, array_like=True, tag=124, gc=False):
+    """An operator has settled the failures of a job, and the times that its schedules owe. No run is changed."""
+
+    job: str
+
+
 @event("BackupExpected", archive="node backup_at backup_index")
 class BackupExpected(msgspec.Struct, frozen=True, array_like=True, tag=47, gc=False):
     """The newest backup that any node had when the cluster was founded, by its time and index.
@@ -228,6 +239,7 @@ ScheduleEvent = (
     | ScheduleFired
     | ScheduleSkipped
     | ScheduleMadeUp
+    | JobDismissed
     | BackupExpected
     | BackupRestored
 )

@@ -9,7 +9,7 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.projections.notifications.folds import notify_of_skip
 from slimjobs.projections.schedules.tables import LATE_MS, NEVER, LedgerOutcome, Schedule, from_snapshot, to_snapshot
 from slimjobs.projections.state import ClockState, State
-from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
+from slimjobs.projections.topic import SnapshotTable, Topic, no_change, one_per_block
 from slimjobs.projections.views import FireOutcome
 
 
@@ -128,6 +128,7 @@ TOPIC: Final = Topic(
         schedules.ScheduleFired: _fired,
         schedules.ScheduleSkipped: _skipped,
         schedules.ScheduleMadeUp: _made_up,
+        schedules.JobDismissed: no_change,
         schedules.BackupExpected: _expected,
         schedules.BackupRestored: _restored,
     },

@@ -6,6 +6,7 @@ outside world is returned as values. So the simulator runs the same logic as a r
 - `json/`, `configuration/`: read definitions, schedules and settings from text
 - `ports/`: what a node asks of an orchestrator, and what it observes there
 - `attention`: an entry of the list of what needs attention
+- `redaction`: withholds from a caller what an orchestrator's message or a reason to wait may reveal
 - `terminal_text`: a job's output without colours and progress bars
 - `decide/`: turns the state and a command into events or a refusal
 - `supervisor/`: compares desired and observed objects, and plans effects

@@ -16,8 +16,7 @@ from slimjobs.core.configuration.rendering import (
     rendered_type,
 )
 from slimjobs.core.machine.requests.queries import ClusterView, MemberRow
-from slimjobs.core.node.event_feed.redaction import redacted
-from slimjobs.core.node.history.rendering import wait_detail
+from slimjobs.core.redaction import redacted, wait_detail
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.record import TYPE_NAMES

@@ -23,8 +23,9 @@ from slimjobs.projections.runs import folds as runs
 from slimjobs.projections.schedules import folds as schedules
 from slimjobs.projections.state import State
 from slimjobs.projections.topic import Fold, UnexpectedEvent
+from slimjobs.projections.work import folds as work
 
-TOPICS: Final = (cluster.TOPIC, definitions.TOPIC, queues.TOPIC, runs.TOPIC, schedules.TOPIC, notifications.TOPIC)
+TOPICS: Final = tuple(each.TOPIC for each in (cluster, definitions, queues, runs, schedules, notifications, work))
 
 
 class BrokenLog(Exception):
@@ -74,6 +75,8 @@ def apply_without_runs(state: State, index: Index, record: Record) -> None:
     begin_record(state, index, record.at)
     for event in record.events:
         if isinstance(event, RunSucceeded | RunFailed | RunDeleted):
+            if isinstance(event, RunSucceeded):
+                work.settle_overlaps(state, event.run)
             state.schedules.finished(event.run, event.requeued_as if isinstance(event, RunFailed) else None)
         elif isinstance(event, RunEnqueued) and (version := state.versions.get(event.definition)) is not None:
             state.schedules.record_trigger(event, version.definition.args, state.level)

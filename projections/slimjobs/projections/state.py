@@ -37,6 +37,8 @@ from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.schedules.tables import Schedules
 from slimjobs.projections.views import Restriction, RunStatus
+from slimjobs.projections.work.outcomes import WorkTable
+from slimjobs.projections.work.owed import OwedTable
 
 DEFAULT_DEFINITION = "default"
 """The definition for jobs without one of their own. Names are lower case."""
@@ -616,6 +618,8 @@ class State:
         self.schedules = Schedules()
         self.notifications = Notifications()
         self.health = HealthTable()
+        self.work = WorkTable()
+        self.owed = OwedTable()
         self.counters = Counters()
         self.restored_from = Index(0), b""
 

@@ -25,6 +25,7 @@ SCHEDULE, RUN = b"schedule-1", b"run-000001"
 HOURLY = Plan("0 * * * *", "UTC", Overrides(args=("full",)))
 FIRST_INSTANT = 1_700_002_800_000  # 2800 s after the start of a world
 SKIP_FAULT, SKIP_NOTICE = ("ScheduleSkipped", "Fault", "dump"), ("ScheduleSkipped", "Notice", "dump")
+LATE_NOTICE = ("WorkLate", "Notice", "dump")
 
 
 def reader_of(*jobs):
@@ -167,7 +168,7 @@ def test_skip_by_forbid_is_a_notice():
     world = scheduled(replace(HOURLY, concurrency=ConcurrencyPolicy.FORBID))
     wait(world, 2800)
     wait(world, 3600)
-    assert (listed(world), metric(world)) == ([SKIP_NOTICE], 0)
+    assert (listed(world), metric(world)) == ([SKIP_NOTICE, LATE_NOTICE], 0)
 
 
 def test_skip_by_a_restore_is_a_notice():
@@ -218,9 +219,9 @@ def running(job=JOB, **settings):
     return world
 
 
-def assert_stuck_after(world, seconds):
+def assert_stuck_after(world, seconds, until_then=()):
     wait(world, seconds - 1)
-    assert listed(world) == []
+    assert listed(world) == list(until_then)
     wait(world, 1)
     assert (listed(world), metric(world)) == ([("RunStuck", "Fault", "dump")], 1)
     assert listed(world, viewer=reader_of("dump")) == listed(world)
@@ -249,7 +250,7 @@ def test_evicted_pod_is_stuck_only_after_its_own_grace_period():
     world = running(replace(JOB, active_deadline_seconds=1))
     (job,) = world.orchestrator.objects.values()
     world.turn(inputs.JobObserved(world.watch_number, Changed(replace(job, kill_at_ms=world.now.wall_ms + 3_600_000))))
-    assert_stuck_after(world, 3660)
+    assert_stuck_after(world, 3660, until_then=[LATE_NOTICE])
 
 
 # What nodes report --------------------------------------------------------------------------------------------------

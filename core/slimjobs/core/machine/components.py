@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from slimjobs.core.machine.attention.findings import Findings
+from slimjobs.core.machine.attention.holdups import HoldupTracker
 from slimjobs.core.machine.attention.hooks import HookRefusals
 from slimjobs.core.machine.attention.stuck_runs import StuckRuns
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
@@ -87,6 +88,7 @@ class Components:
             stuck_runs=StuckRuns(supervisor, settings),
             hooks=HookRefusals(outbox),
         )
+        self.holdups = HoldupTracker(raft, journal, supervisor)
         self.executor = executor = CommandExecutor(
             problems=problems,
             journal=journal,
@@ -107,6 +109,7 @@ class Components:
             memory=memory,
             problems=problems,
             attention=self.attention,
+            holdups=self.holdups,
             executor=executor,
             responses=responses,
             settings=settings,

@@ -132,6 +132,7 @@ class RaftDriver:
             if entry.kind is EntryKind.NO_OP and entry.term == raft.term and raft.role is Role.LEADER:
                 self._parts.forwarder.requeue_all()
                 self._parts.executor.on_elected()
+                self._parts.holdups.on_elected(now.wall_ms)
                 self._leader.on_elected(now)
             self._journal.applied_index = entry.index
             self.is_full_pass = True

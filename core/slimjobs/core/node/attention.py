@@ -5,7 +5,7 @@ from __future__ import annotations
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide.access import missing_right
 from slimjobs.core.decide.errors import Unavailable, UnavailableKind
-from slimjobs.core.machine.attention.queues import failure_entry
+from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.requests.queries import ClusterView, ShowAttention, ShowCluster
 from slimjobs.core.node.history.api import HistoryError, HistoryRefused
 from slimjobs.core.node.service import NodeService, Reply
@@ -25,7 +25,7 @@ async def attention_query(service: NodeService, viewer: Rights, *, stale: bool) 
         return reply
     if cluster.told_by != cluster.leader and not stale:
         return Reply(reply.index, Unavailable(kind=UnavailableKind.NO_LEADER))
-    return ShowAttention(failures, cluster.findings, **viewer.as_fields())
+    return ShowAttention(failures, cluster.findings, holdups=cluster.holdups, **viewer.as_fields())
 
 
 async def _last_failures(service: NodeService, viewer: Rights, *, stale: bool) -> tuple[AttentionEntry, ...]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from slimjobs.core.machine.attention.queues import failure_entry
+from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.requests.queries import AttentionList, ShowAttention
 from slimjobs.core.node.attention import attention_query
 from slimjobs.eventlog.events.roles import Right

@@ -10,10 +10,10 @@ import msgspec
 
 from slimjobs.core.decide.errors import UnknownRun, WrongState
 from slimjobs.core.machine.requests.queries import ShowRun
-from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.core.node.history.rendering import why_no_output
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.core.ports.runner_storage import RunnerStorage, StoredObject
+from slimjobs.core.redaction import redacted
 from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import (

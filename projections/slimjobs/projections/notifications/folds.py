@@ -22,6 +22,7 @@ from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import RunStatus
+from slimjobs.projections.work.folds import failed_schedules
 
 
 def notify_of_end(state: State, run: Run) -> None:
@@ -30,13 +31,15 @@ def notify_of_end(state: State, run: Run) -> None:
         return
     version = state.versions[run.definition]
     before = state.health.of(version.name)
+    # The success of one schedule is no recovery while another one's failure is not settled.
+    stays_failing = run.job in before.failing and any(failed_schedules(state, run.job))
     if state.level >= HEALTH_LEVEL and version.name in state.current:
         if run.status is RunStatus.SUCCEEDED:
             state.health.succeed(version.name, run.job, state.at)
-        else:
+        if run.status is not RunStatus.SUCCEEDED or stays_failing:
             state.health.fail(version.name, run.job)
     for subscription in version.definition.notify:
-        if (outcome := _outcome(run, before, subscription.on)) in subscription.on:
+        if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:
             reason, lines = run.reason[: tables.MAX_REASON_LENGTH], subscription.output_lines or 0
             notification = tables.Notification(
                 run.job, outcome, reason, state.at, _ending(run), output_lines=lines, requeues=run.requeues
@@ -44,7 +47,7 @@ def notify_of_end(state: State, run: Run) -> None:
             state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
 
 
-def _outcome(run: Run, before: JobHealth, wanted: tuple[NotifyOutcome, ...]) -> NotifyOutcome:
+def _outcome(run: Run, before: JobHealth, after: JobHealth, wanted: tuple[NotifyOutcome, ...]) -> NotifyOutcome:
     """The one outcome that this run has for an entry of `Notify`: the specific one if it is wanted."""
     was_failing = run.job in before.failing
     if run.status is not RunStatus.SUCCEEDED:
@@ -52,10 +55,11 @@ def _outcome(run: Run, before: JobHealth, wanted: tuple[NotifyOutcome, ...]) -> 
         return NotifyOutcome.FIRST_FAILURE if is_first else NotifyOutcome.FAILED
     # An entry that reports only failures, or only lapses, gets no recovery from the other.
     reports_failures = NotifyOutcome.FAILED in wanted or NotifyOutcome.FIRST_FAILURE in wanted
-    if reports_failures == (NotifyOutcome.OVERDUE in wanted):
-        has_recovered = was_failing or before.is_overdue
+    if NotifyOutcome.OVERDUE in wanted and not reports_failures:
+        has_recovered = before.is_overdue
     else:
-        has_recovered = was_failing if reports_failures else before.is_overdue
+        counts_lapses = NotifyOutcome.OVERDUE in wanted or not reports_failures
+        has_recovered = (was_failing or (counts_lapses and before.is_overdue)) and run.job not in after.failing
     return NotifyOutcome.RECOVERED if has_recovered and NotifyOutcome.RECOVERED in wanted else NotifyOutcome.SUCCEEDED
 
 

@@ -16,6 +16,7 @@ from slimjobs.projections.queues.slots import set_shared_limits
 from slimjobs.projections.state import EVERY_QUEUE, PoolHolds, Pools, Queue, Restrictions, State
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
 from slimjobs.projections.views import Restriction
+from slimjobs.projections.work.folds import note_resumed_queues
 
 
 def _restricted(state: State, event: queues.RestrictionEvent) -> None:
@@ -29,6 +30,8 @@ def _restricted(state: State, event: queues.RestrictionEvent) -> None:
             table[event.job] = Restriction(after.slots, before.since, after.until, after.note)
     restrictions.changed_at = state.at
     update_operator_limit(state, event.job)
+    if before is not None and after is None and event.job in state.queues:
+        note_resumed_queues(state, (state.queues[event.job],))
 
 
 def _pool_changed(state: State, event: queues.PoolChanged) -> None:
@@ -50,6 +53,8 @@ def _pool_paused(state: State, event: queues.PoolPaused | queues.PoolResumed) ->
     if isinstance(event, queues.PoolPaused):
         since = state.at if before is None else before.since
         state.pools.pauses[event.pool] = Restriction(0, since, event.until_ms, event.note)
+    else:
+        note_resumed_queues(state, (queue for queue in state.queues.values() if event.pool in queue.pools))
     state.pools.changed_at = state.at
     state.changed_queues.add(EVERY_QUEUE)
 

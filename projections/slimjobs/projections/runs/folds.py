@@ -25,6 +25,7 @@ from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
 from slimjobs.projections.runs.replacement import mark_active_runs
 from slimjobs.projections.runs.states import ACTIVE_GROUP_EVENTS, RUN_STATES, RunState
 from slimjobs.projections.views import RunStatus
+from slimjobs.projections.work import folds as work
 
 FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT = 8, 56
 
@@ -61,6 +62,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
     tables.enter_queue(state, event.run, ordinal, version, queued, packed)
     mark_active_runs(state, event)
     state.schedules.record_trigger(event, version.definition.args, state.level)
+    work.note_enqueued(state, event, version.definition.args)
     if event.retry_of is not None and state.level >= RETRIED_LEVEL and event.retry_of in state.finished:
         original = projection_state.unpack_finished(state.finished[event.retry_of])
         original.retried = True
@@ -173,6 +175,8 @@ def _image_given_up(state: projection_state.State, event: runs.ImageGivenUp) -> 
 
 
 def _stopping(state: projection_state.State, event: runs.RunStopping) -> None:
+    if event.reason == CANCELLED:
+        work.note_stop(state, event)
     if event.run in state.groups:
         groups.stop_group(state, event.run)
         if event.run in state.queued:
@@ -214,6 +218,7 @@ def _count(counts: dict[str, int], key: str) -> None:
 def _end(state: projection_state.State, run: projection_state.Run, status: RunStatus, reason: str, detail: str) -> None:
     run.status, run.reason, run.detail, run.ended_at = status, reason, detail, state.at
     run.chosen_pod = None
+    work.note_end(state, run)
     queue = state.queue_of(run.definition)
     if run.run in state.active:
         packed_input = tables.leave_active(state, run)
@@ -238,6 +243,7 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
 
 
 def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
+    work.note_stop(state, event)
     state.schedules.finished(event.run)
     if is_group := event.run in state.groups:
         groups.stop_group(state, event.run)

@@ -290,5 +290,6 @@ def _drop_queue_if_unused(state: State, name: str) -> None:
         return
     slots.set_predecessors(state, queue, 0)
     del state.queues[name]
+    state.work.pop(name, None)
     state.changed_queues.discard(name)
     state.counters.end(name, is_public=queue.is_public)

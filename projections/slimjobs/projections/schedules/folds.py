@@ -9,8 +9,10 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.projections.notifications.folds import notify_of_skip
 from slimjobs.projections.schedules.tables import LATE_MS, NEVER, LedgerOutcome, Schedule, from_snapshot, to_snapshot
 from slimjobs.projections.state import ClockState, State
-from slimjobs.projections.topic import SnapshotTable, Topic, no_change, one_per_block
+from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import FireOutcome
+from slimjobs.projections.work import folds as work
+from slimjobs.projections.work.owed import Pending
 
 
 def _added(state: State, event: schedules.ScheduleAdded) -> None:
@@ -32,9 +34,11 @@ def _added(state: State, event: schedules.ScheduleAdded) -> None:
         missed_at=NEVER if event.missed_at is None else event.missed_at,
     )
     state.schedules.enter(schedule)
+    work.note_addition(state, event)
 
 
 def _removed(state: State, event: schedules.ScheduleRemoved) -> None:
+    work.note_removal(state, event)
     state.schedules.leave(event.schedule)
     state.schedules.removed_at = state.at
 
@@ -48,6 +52,7 @@ def _resumed(state: State, event: schedules.ScheduleResumed) -> None:
     state.schedules.switched_at[event.schedule] = state.at
     schedule = state.schedules.by_id[event.schedule]
     schedule.paused_since, schedule.next_due, schedule.needs_retiming = NEVER, event.next_due, False
+    work.note_resumed_schedule(state, event.schedule)
     state.schedules.push_due(schedule)
 
 
@@ -64,6 +69,7 @@ def _fired(state: State, event: schedules.ScheduleFired) -> None:
     for run in event.replaced:
         state.schedules.record_replacement(schedule, run)
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.FIRED, late_ms=late_ms)
+    work.note_run_for(state, event.schedule, Pending(event.instant, is_due=True, run=event.run))
     if schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW:
         state.schedules.add_unfinished(schedule, event.run)
     state.schedules.push_due(schedule)
@@ -72,6 +78,7 @@ def _fired(state: State, event: schedules.ScheduleFired) -> None:
 def _skipped(state: State, event: schedules.ScheduleSkipped) -> None:
     _count_due(state, event.schedule, event.reason, event.count)
     notify_of_skip(state, event)
+    work.note_skip(state, event)
     skip_instants(state, event)
 
 
@@ -94,6 +101,7 @@ def _count_due(state: State, schedule: schedules.ScheduleId, outcome: str, count
 def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     schedule, late_ms = state.schedules.by_id[event.schedule], state.at - event.instant
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
+    work.note_run_for(state, event.schedule, Pending(event.instant, is_due=False, run=event.run))
     if schedule.plan.catches_up:
         state.schedules.add_unfinished(schedule, event.run)
 
@@ -128,7 +136,6 @@ TOPIC: Final = Topic(
         schedules.ScheduleFired: _fired,
         schedules.ScheduleSkipped: _skipped,
         schedules.ScheduleMadeUp: _made_up,
-        schedules.JobDismissed: no_change,
         schedules.BackupExpected: _expected,
         schedules.BackupRestored: _restored,
     },

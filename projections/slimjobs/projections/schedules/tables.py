@@ -22,6 +22,7 @@ from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
+from slimjobs.projections.schedules.inputs import encoded_input, has_input, is_by_hand
 
 ROWS_KEPT: Final = 32
 NEVER: Final = -1
@@ -108,7 +109,7 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     missed_at: int = NEVER
     """The latest instant, if an outage, its deadline or a refusal has skipped it, and it has not been run since."""
     was_run_by_hand: bool = False
-    """The latest instant was skipped, but a run with the schedule's input has been enqueued since."""
+    """The latest instant was skipped, but it is settled, or a run with the schedule's input has been enqueued since."""
 
     @property
     def added_by(self) -> str:
@@ -213,17 +214,8 @@ def override_bytes(plan: schedules.Plan) -> int:
     return 0 if plan.overrides == _NO_OVERRIDES else len(encode(plan.overrides))
 
 
-def _work(job: str, overrides: Overrides) -> bytes:
-    """Equal for runs that do the same work. Resources, priority and the like make no difference."""
-    values = overrides.image, overrides.environments, overrides.parameters
-    return encode((job, overrides.args, *(each or None for each in values)))
-
-
-def _forms_of_work(event: RunEnqueued, default_args: tuple[str, ...]) -> list[bytes]:
-    """Each `_work` that a run does. It may inherit its definition's arguments or repeat them, with the same effect."""
-    inherited = None, default_args
-    forms = inherited if event.overrides.args in inherited else (event.overrides.args,)
-    return [_work(event.job, msgspec.structs.replace(event.overrides, args=args)) for args in forms]
+def _work_key(job: str, overrides: Overrides) -> int:
+    return zlib.crc32(job.encode() + encoded_input(overrides))
 
 
 def _interned(plan: schedules.Plan) -> schedules.Plan:
@@ -323,23 +315,27 @@ class Schedules:
             schedule.missed_at, schedule.was_run_by_hand = event.last if is_missed else NEVER, False
 
     def record_trigger(self, event: RunEnqueued, default_args: tuple[str, ...], level: int) -> None:
-        """Marks the skipped schedules whose work a new run does. One for another time, or a requeue, does not count."""
-        if not self._skipped_work or level < SKIPS_LEVEL or event.job not in self.by_job:
+        """Marks the skipped schedules whose work a run by hand does."""
+        if not self._skipped_work or level < SKIPS_LEVEL or event.job not in self.by_job or not is_by_hand(event):
             return
-        is_for_later = event.overrides.not_before is not None and event.debounce_until is None
-        if event.scheduled_at is not None or event.requeues or event.path or is_for_later:
-            return
-        forms = _forms_of_work(event, default_args)
-        if any(zlib.crc32(work) in self._skipped_work for work in forms):
+        forms = (
+            msgspec.structs.replace(event.overrides, args=args) for args in (event.overrides.args, None, default_args)
+        )
+        if any(_work_key(event.job, each) in self._skipped_work for each in forms):
             for schedule in self.of(event.job):
-                if schedule.skipped_at != NEVER and _work(schedule.job, schedule.plan.overrides) in forms:
-                    with self._changing(schedule):
-                        schedule.missed_at, schedule.was_run_by_hand = NEVER, True
+                if has_input(schedule.plan.overrides, event, default_args):
+                    self.settle_skip(schedule)
+
+    def settle_skip(self, schedule: Schedule) -> None:
+        """Stops reporting the latest instant, if it was skipped."""
+        if schedule.skipped_at != NEVER:
+            with self._changing(schedule):
+                schedule.missed_at, schedule.was_run_by_hand = NEVER, True
 
     # A job can have thousands of schedules. This index spares a trigger from comparing its input with each.
     def _count_skipped(self, schedule: Schedule, change: int) -> None:
         if schedule.skipped_at != NEVER:
-            key = zlib.crc32(_work(schedule.job, schedule.plan.overrides))
+            key = _work_key(schedule.job, schedule.plan.overrides)
             if count := self._skipped_work.pop(key, 0) + change:
                 self._skipped_work[key] = count
 
@@ -406,6 +402,10 @@ class Schedules:
         """Tracks an unfinished run of a schedule whose concurrency policy needs that."""
         schedule.unfinished.append(run)
         self._unfinished[run] = schedule.schedule
+
+    def waiting_for(self, run: RunId) -> Schedule | None:
+        """The schedule that has this run among its `unfinished` ones."""
+        return self.by_id[self._unfinished[run]] if run in self._unfinished else None
 
     def finished(self, run: RunId, next_try: RunId | None = None) -> None:
         """Stops tracking a run that ended or was deleted, if it came from a schedule. Its next try takes over."""

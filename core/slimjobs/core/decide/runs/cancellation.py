@@ -18,7 +18,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
 from slimjobs.core.decide.runs.deletion import may_have_objects
 from slimjobs.core.decide.runs.eviction import with_cancellation_evictions
-from slimjobs.core.decide.runs.stopping import run_to_stop, was_ended
+from slimjobs.core.decide.runs.stopping import keeping_owed, run_to_stop, was_ended
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunStopping, run_id_text
@@ -43,7 +43,9 @@ def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Dec
         return has_ended(known, CANCEL_RULE)
     if (forbidden := access.forbid_ending_items(state, command.rights, run)) is not None:
         return forbidden
-    return Decision(Deleted(promised=not may_have_objects(state, run)), _cancel(state, [run], limits))
+    events = _cancel(state, [run], limits)
+    result = Deleted(promised=not may_have_objects(state, run))
+    return Decision(result, events if command.rights.has_role else keeping_owed(state, events))
 
 
 def has_ended(run: Run, rule: str) -> WrongState:

@@ -6,7 +6,7 @@ from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal, UnknownRun
-from slimjobs.core.decide.runs.stopping import run_to_stop
+from slimjobs.core.decide.runs.stopping import keeping_owed, run_to_stop
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunDeleted, RunId
 from slimjobs.eventlog.utc import utc_offset_millis
@@ -30,7 +30,8 @@ def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
     if (forbidden := access.forbid_ending_items(state, command.rights, run)) is not None:
         return forbidden
     deleted = (command.run, run) if run != command.run and command.run in state.finished else (run,)
-    return Decision(Deleted(promised=not may_have_objects(state, run)), tuple(map(RunDeleted, deleted)))
+    events, result = tuple(map(RunDeleted, deleted)), Deleted(promised=not may_have_objects(state, run))
+    return Decision(result, events if command.rights.has_role else keeping_owed(state, events))
 
 
 def may_have_objects(state: State, run: RunId) -> bool:

@@ -6,12 +6,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice
+
+from msgspec.structs import replace
 
 from slimjobs.core.configuration.job_fields import MAX_REQUEUES
 from slimjobs.core.decide.commands import MAX_RUNS_TO_END, CancelRun, DeleteRun, EndRuns, RunsEnded
-from slimjobs.eventlog.events.runs import CANCELLED, RunId, split_ids
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunStopping, split_ids
 from slimjobs.projections.runs.follow_ups import next_try_id
 from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.runs.selection import Selection
@@ -27,6 +30,21 @@ def run_to_stop(state: State, command: CancelRun | DeleteRun) -> RunId:
         # A run that is still in the lists shows that no delivery has deleted anything.
         return command.run if type(command) is DeleteRun and command.run in state.finished else last
     return last if _is_unfinished(state, last) else command.run
+
+
+def keeping_owed(state: State, events: Iterable[Event]) -> tuple[Event, ...]:
+    """A cancellation or deletion that excuses no scheduled time: an external caller's, or that of `Replace`."""
+
+    def is_scheduled(run: RunId) -> bool:
+        ended = state.active_or_finished(run) if state.owed.by_id else None
+        return state.owed.schedule_of(run) is not None or (ended is not None and ended.scheduled_at is not None)
+
+    return tuple(
+        replace(each, stays_owed=True)
+        if isinstance(each, RunStopping | RunFailed | RunDeleted) and is_scheduled(each.run)
+        else each
+        for each in events
+    )
 
 
 def was_ended(state: State, run: RunId, *, deleted: bool) -> bool:

@@ -5,5 +5,5 @@ one, so the log accounts for every instant. The id of a fired run is derived fro
 same instant create the same run.
 
 `management` adds, pauses and removes schedules, and `firing` decides due instants. `make_up` runs a missed instant on
-request, and `restore` adds the schedules of a backup.
+request, `pairing` recognizes an edited schedule, and `restore` adds the schedules of a backup.
 """

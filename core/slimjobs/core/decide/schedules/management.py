@@ -15,6 +15,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs import trigger as run_trigger
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
+from slimjobs.core.decide.schedules.pairing import pair_schedules, timing
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.record import Event
@@ -35,6 +36,7 @@ from slimjobs.eventlog.events.schedules import (
 )
 from slimjobs.projections.schedules.tables import NEVER, Schedule, override_bytes
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work.outcomes import WORK_LEVEL
 
 Calendar = Callable[[Plan], Timetable]
 """The timetable of a plan. Timetables are cached, since many schedules share one."""
@@ -186,10 +188,10 @@ def _with_next_instant(schedule: Schedule, calendar: Calendar) -> Schedule:
     return msgspec.structs.replace(schedule, next_due=next_due, needs_retiming=False)
 
 
-def _removal(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]:
+def _removal(schedule: Schedule, calendar: Calendar, at: int, successor: ScheduleId | None = None) -> Iterator[Event]:
     reason, detail = (SkipReason.PAUSED, "") if schedule.is_paused else (SkipReason.NO_LEADER, REMOVAL_DETAIL)
     yield from _skip_due(schedule, calendar, at, reason, detail)
-    yield ScheduleRemoved(schedule.schedule, schedule.job)
+    yield ScheduleRemoved(schedule.schedule, schedule.job, successor)
 
 
 def trigger_of(
@@ -249,44 +251,50 @@ def decide_declared(
 ) -> tuple[Event, ...]:
     """Make these the schedules of this source: add new ones, remove those that are gone, and keep the rest.
 
-    A new one with the same job, expression and time zone as a removed one continues it.
+    A new one that is paired with a removed one continues it.
     """
     desired = dict(with_declared_ids(source, declared))
     known = {each.schedule: each for each in state.schedules.by_id.values() if each.source is source}
     at = max(state.at, wall_ms)
-    events: list[Event] = []
-    gone: dict[tuple[str, str, str], list[Schedule]] = {}
-    for each in sorted(known.keys() - desired.keys()):
-        events += _removal(known[each], calendar, at)
-        gone.setdefault(_timing_key(known[each].job, known[each].plan), []).append(
-            _with_next_instant(known[each], calendar)
-        )
-    for schedule, (job, plan) in desired.items():
-        if schedule not in known:
-            previous = same.pop(0) if (same := gone.get(_timing_key(job, plan))) else None
-            if previous is None or previous.is_paused:
-                due = instants.get((plan.expression, plan.time_zone)) or next_instant(calendar(plan), at)
-            else:
-                due = previous.next_due
-            added = ScheduleAdded(schedule, job, source, plan, due)
-            events.append(added if previous is None else _continue_from(previous, added))
+    removed = [known[each] for each in sorted(known.keys() - desired.keys())]
+    new = {each: entry for each, entry in desired.items() if each not in known}
+    predecessors = _predecessors(removed, new)
+    successors = {old: each for each, old in predecessors.items()} if state.level >= WORK_LEVEL else {}
+    events = [event for each in removed for event in _removal(each, calendar, at, successors.get(each.schedule))]
+    for schedule, (job, plan) in new.items():
+        previous = _with_next_instant(known[predecessors[schedule]], calendar) if schedule in predecessors else None
+        if previous is None or previous.is_paused or timing(previous.plan) != timing(plan):
+            due = instants.get(timing(plan)) or next_instant(calendar(plan), at)
+        else:
+            due = previous.next_due
+        added = ScheduleAdded(schedule, job, source, plan, due)
+        events.append(added if previous is None else _continue_from(previous, added))
     return tuple(events)
 
 
-def _timing_key(job: str, plan: Plan) -> tuple[str, str, str]:
-    return job, plan.expression, plan.time_zone
+def _predecessors(
+    removed: Sequence[Schedule], new: Mapping[ScheduleId, tuple[str, Plan]]
+) -> dict[ScheduleId, ScheduleId]:
+    by_job: dict[str, tuple[dict[ScheduleId, Plan], dict[ScheduleId, Plan]]] = {}
+    for each in removed:
+        by_job.setdefault(each.job, ({}, {}))[0][each.schedule] = each.plan
+    for schedule, (job, plan) in new.items():
+        if job in by_job:
+            by_job[job][1][schedule] = plan
+    return {new_id: old_id for plans in by_job.values() for new_id, old_id in pair_schedules(*plans).items()}
 
 
 # Rolling out new arguments at noon must not lose the run that is due at noon, resume a paused schedule, or hide a
-# missed run.
+# missed run. `missed_at` must be one of its own instants, or it could not be made up for.
 def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
     tracks_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
+    has_same_times = timing(previous.plan) == timing(added.plan)
     return msgspec.structs.replace(
         added,
         last_fired=previous.last_fired,
         paused_since=previous.paused_since,
         unfinished=tuple(previous.unfinished) if tracks_runs else (),
-        missed_at=None if previous.missed_at == NEVER else previous.missed_at,
+        missed_at=previous.missed_at if has_same_times and previous.missed_at != NEVER else None,
     )
 
 

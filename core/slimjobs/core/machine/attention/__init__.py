@@ -1,15 +1,18 @@
 """Computes what needs attention: `GET /attention`, the metric of faults, and their log messages.
 
     source                  examples                                    how every node learns it
-    the state               skipped schedules, pauses, overdue jobs     from the log
+    the state               failures, skips, pauses, late work          from the log
     one node or its runner  refused hooks, an invalid configuration     member report -> leader -> `ClusterView`
     the leader              stuck runs, separate runners                `ClusterView`
-    the history             a job's last run failed                     from its own store
+    the history             a failure from before event level 6         from its own store
 
 Entries of the second and third source are *findings*. They are not in the log, so they need no disk space, and a node
 forgets them when it restarts. `node.attention` gets them from the leader, and passes them to the local query.
 
 - `findings`: what this node has found, and what the members have reported to it
-- `schedules`, `queues`, `stuck_runs`, `hooks`: the entries of one topic each
+- `failures`, `schedules`, `queues`, `stuck_runs`, `hooks`, `service`: the entries of one topic each
+- `lateness`: the rule that needs no known cause: work that is not done in time. `pace` has its thresholds, `holdups`
+  what only the leader knows of it, and `late_work` its entries
+- `remedies`: the commands that do the work which a schedule owes
 - `listing`: the list for one caller
 """

@@ -1,19 +1,25 @@
-"""The entries of schedules that are paused, or whose latest instant was skipped."""
+"""The entries of schedules that are paused, have lost their pause, or have a skipped time."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.machine.attention.lateness import skip_is_under_way
+from slimjobs.core.machine.attention.remedies import redo
+from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Author, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds, utc_seconds
 from slimjobs.projections.schedules.tables import NEVER, LedgerOutcome, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.owed import MISSED
 
 MAX_LISTED: Final = 100
 """One outage can skip thousands of schedules. Beyond this many of a kind and severity, they are only counted."""
+
+LOST_PAUSE_LISTED_MS: Final = 86_400_000
 
 _CAUSES: Final[dict[LedgerOutcome | None, str]] = {
     LedgerOutcome.NO_LEADER: " because the service was down",
@@ -23,21 +29,29 @@ _CAUSES: Final[dict[LedgerOutcome | None, str]] = {
 }
 
 
+class _Skip(NamedTuple):
+    instant: int
+    outcome: LedgerOutcome | None
+    is_fault: bool
+
+
 def count_missed(state: State) -> int:
     """The number of schedules that have a fault."""
-    return sum(_has_fault(each) for each in state.schedules.by_id.values() if each.missed_at != NEVER)
+    schedules = state.schedules.by_id.values()
+    candidates = (each for each in schedules if each.missed_at != NEVER or each.schedule in state.owed.by_id)
+    return sum(skip is not None and skip.is_fault for skip in (_skip(state, each) for each in candidates))
 
 
-def schedule_entries(schedules: Iterable[Schedule]) -> Iterator[AttentionEntry]:
-    """At most one entry for each of these schedules."""
+def schedule_entries(state: State, jobs: Iterable[str], kept_since: int) -> Iterator[AttentionEntry]:
+    """At most one entry for each schedule of these jobs."""
     counts = Counter[tuple[AttentionKind, AttentionSeverity]]()
-    for schedule in schedules:
-        if schedule.is_paused or _is_skipped(schedule):
-            kind = AttentionKind.SCHEDULE_PAUSED if schedule.is_paused else AttentionKind.SCHEDULE_SKIPPED
-            severity = AttentionSeverity.FAULT if _has_fault(schedule) else AttentionSeverity.NOTICE
+    for schedule in (each for job in jobs for each in state.schedules.of(job)):
+        if (skip := _skip(state, schedule)) is not None or schedule.is_paused:
+            kind = AttentionKind.SCHEDULE_PAUSED if skip is None else AttentionKind.SCHEDULE_SKIPPED
+            severity = AttentionSeverity.FAULT if skip is not None and skip.is_fault else AttentionSeverity.NOTICE
             counts[kind, severity] += 1
             if counts[kind, severity] <= MAX_LISTED:
-                yield _paused(schedule) if schedule.is_paused else _skipped(schedule, severity)
+                yield _paused(schedule) if skip is None else _skipped(state, schedule, skip, kept_since)
     for (kind, severity), count in counts.items():
         if count > MAX_LISTED:
             what = "are paused" if kind is AttentionKind.SCHEDULE_PAUSED else "were skipped"
@@ -46,17 +60,38 @@ def schedule_entries(schedules: Iterable[Schedule]) -> Iterator[AttentionEntry]:
             )
 
 
-# After a clock reset, an instant that was skipped can be in the future again.
-def _is_skipped(schedule: Schedule) -> bool:
+def lost_pauses(state: State, jobs: Iterable[str], now_ms: int) -> Iterator[AttentionEntry]:
+    """The jobs in which schedules that run were declared in place of a paused one, and none could take its pause."""
+    for job in jobs:
+        version = state.definition_for(job)
+        at = None if version is None else state.work.of(version.name).pause_lost_at
+        if at is not None and now_ms - at < LOST_PAUSE_LISTED_MS:
+            new = [each for each in state.schedules.of(job) if each.added_at == at and each.source is not Source.API]
+            if new and not any(each.paused_since > at for each in new):
+                yield AttentionEntry(
+                    AttentionKind.PAUSE_LOST,
+                    AttentionSeverity.NOTICE,
+                    f"a paused schedule was removed at {utc_offset_seconds(at)}, and no new one took its pause",
+                    f"if one replaces it, pause that one: slimjobs schedule list {job}",
+                    job=job,
+                    at=at,
+                )
+
+
+def _skip(state: State, schedule: Schedule) -> _Skip | None:
+    """The skip to list: a missed time that is owed, or else the schedule's latest time."""
+    if schedule.is_paused:
+        return None
+    owed = state.owed.by_id.get(schedule.schedule)
+    if owed is not None and (missed := owed.latest(MISSED)) is not None and not skip_is_under_way(state, owed, missed):
+        return _Skip(missed.instant, LedgerOutcome[missed.cause.name], is_fault=True)
     instant = schedule.skipped_at
-    return instant != NEVER and not NEVER < schedule.next_due <= instant
-
-
-# An external caller could cause the other skips at will, with a short deadline or by filling the queue.
-def _has_fault(schedule: Schedule) -> bool:
-    if schedule.is_paused or schedule.missed_at == NEVER or not _is_skipped(schedule):
-        return False
-    return schedule.author is not Author.EXTERNAL or schedule.latest_outcome is LedgerOutcome.NO_LEADER
+    if instant == NEVER or NEVER < schedule.next_due <= instant:  # after a clock reset, it can be in the future again
+        return None
+    # An external caller could cause the other skips at will, with a short deadline or by filling the queue.
+    outcome = schedule.latest_outcome
+    counts = schedule.author is not Author.EXTERNAL or outcome is LedgerOutcome.NO_LEADER
+    return _Skip(instant, outcome, is_fault=schedule.missed_at != NEVER and counts)
 
 
 def _paused(schedule: Schedule) -> AttentionEntry:
@@ -72,15 +107,21 @@ def _paused(schedule: Schedule) -> AttentionEntry:
     )
 
 
-def _skipped(schedule: Schedule, severity: AttentionSeverity) -> AttentionEntry:
-    subject, instant, outcome = schedule_id_text(schedule.schedule), schedule.skipped_at, schedule.latest_outcome
-    cause = _CAUSES.get(outcome, "")
-    remedy = f"slimjobs schedule run {schedule.job}/{subject} --for {utc_seconds(instant)}"
-    if outcome is LedgerOutcome.NO_LEADER and schedule.missed_at == NEVER:
+def _skipped(state: State, schedule: Schedule, skip: _Skip, kept_since: int) -> AttentionEntry:
+    subject, cause = schedule_id_text(schedule.schedule), _CAUSES.get(skip.outcome, "")
+    remedy = f"slimjobs schedule run {schedule.job}/{subject} --for {utc_seconds(skip.instant)}"
+    if skip.is_fault and (latest := state.owed.latest_unmet(schedule.schedule)) is not None:
+        remedy = redo(state, schedule, latest, kept_since)
+    elif skip.outcome is LedgerOutcome.NO_LEADER and schedule.missed_at == NEVER:
         cause, remedy = f"{cause} or was restored from a backup", f"unless it ran before a restore: {remedy}"
-    elif outcome is LedgerOutcome.OVERLAP:
+    elif skip.outcome is LedgerOutcome.OVERLAP:
         remedy = f"if you need it, wait for that run, then: {remedy}"
-    text = f"its run for {utc_offset_seconds(instant)} was skipped{cause}"
     return AttentionEntry(
-        AttentionKind.SCHEDULE_SKIPPED, severity, text, remedy, job=schedule.job, subject=subject, at=instant
+        AttentionKind.SCHEDULE_SKIPPED,
+        AttentionSeverity.FAULT if skip.is_fault else AttentionSeverity.NOTICE,
+        f"its run for {utc_offset_seconds(skip.instant)} was skipped{cause}",
+        remedy,
+        job=schedule.job,
+        subject=subject,
+        at=skip.instant,
     )

@@ -16,6 +16,7 @@ from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.deletion import decide_deletion
+from slimjobs.core.decide.runs.stopping import keeping_owed
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules import firing
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
@@ -164,5 +165,7 @@ class Scheduler:
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 
     def _delete(self, job: str, run: RunId, cause: str, actors: RecordActors, now: Now) -> bool:
-        decision = decide_deletion(self._journal.state, DeleteRun(job, run, internal=True))
-        return not isinstance(decision, Decision) or self._journal.record(decision.events, cause, now.wall_ms, actors)
+        state = self._journal.state
+        if not isinstance(decision := decide_deletion(state, DeleteRun(job, run, internal=True)), Decision):
+            return True
+        return self._journal.record(keeping_owed(state, decision.events), cause, now.wall_ms, actors)

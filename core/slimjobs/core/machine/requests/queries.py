@@ -104,7 +104,18 @@ class ShowStatus(CarriesRights, Query, frozen=True, tag="ShowStatus"):
     limit: int | None = None
 
 
+@added(6)
+class Holdups(msgspec.Struct, frozen=True, array_like=True):
+    """What only the leader knows of late work."""
+
+    reasons: tuple[tuple[RunId, str], ...] = ()
+    """Active runs that the orchestrator holds up, each with its message."""
+    outage: tuple[int, int] | None = None
+    """From when until when the service last had no leader (Unix ms)."""
+
+
 @added(5)
+@added(6, "holdups", optional=True)
 class ShowAttention(CarriesRights, Query, frozen=True, tag="ShowAttention"):
     """What needs attention. It brings the entries that the state lacks, which are filtered like the others."""
 
@@ -114,6 +125,8 @@ class ShowAttention(CarriesRights, Query, frozen=True, tag="ShowAttention"):
     """From the leader."""
     internal: bool
     grant: Grant | None = None
+    holdups: Holdups | None = None
+    """From the leader."""
 
 
 @added(5)
@@ -169,6 +182,7 @@ class MemberRow(msgspec.Struct, frozen=True, rename="pascal"):
     history: HistoryCondition = HistoryCondition.UNKNOWN
 
 
+@added(6, "holdups", optional=True)
 @added(5, "findings", optional=True)
 @added(3, "problems", optional=True)
 @added(2, "event_level", optional=True)
@@ -187,6 +201,7 @@ class ClusterView(msgspec.Struct, frozen=True, tag="ClusterView"):
     problems: tuple[str, ...] = ()
     findings: tuple[AttentionEntry, ...] = ()
     """See `machine.attention`."""
+    holdups: Holdups | None = None
 
 
 View = (

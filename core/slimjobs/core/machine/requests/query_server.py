@@ -7,6 +7,8 @@ from collections.abc import Collection, Iterator
 import msgspec
 
 from slimjobs.core.machine.attention.findings import Findings
+from slimjobs.core.machine.attention.holdups import HoldupTracker
+from slimjobs.core.machine.attention.listing import count_late_jobs
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.inputs import Now, QueryRequest, Token
 from slimjobs.core.machine.journal import Journal
@@ -14,7 +16,7 @@ from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.executor import CommandExecutor
 from slimjobs.core.machine.requests.pending import PendingRequest, Value, as_retry
-from slimjobs.core.machine.requests.queries import Query, ShowRun
+from slimjobs.core.machine.requests.queries import ClusterView, Query, ShowRun
 from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.requests.table import QUERIES, QueryContext
 from slimjobs.core.machine.requests.waiters import RunWaiters
@@ -27,6 +29,7 @@ from slimjobs.projections.views import RunDetail, RunStatus, Why, WhyKind
 
 _FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
 _OMITTED_DEFINITION = Definition()
+_DAY_MS = 86_400_000
 
 
 class _StatusWait(msgspec.Struct, frozen=True):
@@ -48,6 +51,7 @@ class QueryServer:
         memory: MemoryGauge,
         problems: KnownProblems,
         attention: Findings,
+        holdups: HoldupTracker,
         executor: CommandExecutor,
         responses: PendingResponses,
         settings: MachineSettings,
@@ -59,7 +63,9 @@ class QueryServer:
         self._memory = memory
         self._problems = problems
         self._attention = attention
+        self._holdups = holdups
         self._name = settings.name
+        self._retention_days = settings.retention_days
         self._executor = executor
         self._responses = responses
         self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
@@ -96,11 +102,22 @@ class QueryServer:
             now_ms=now.wall_ms,
             max_rows=self._memory.view_rows,
             node=self._name,
-            count_faults=lambda: self._attention.count_faults(now),
-            cluster=lambda: msgspec.structs.replace(self._members.view(), findings=self._attention.of_cluster(now)),
+            kept_since=0 if self._retention_days is None else now.wall_ms - round(self._retention_days * _DAY_MS),
+            count_faults=lambda: self._count_faults(now),
+            cluster=lambda: self._cluster(now),
             dry_run=lambda each: self._executor.dry_run(each, now),
         )
         return self._memory.admit_view(QUERIES[type(query)].read(query, context))
+
+    def _cluster(self, now: Now) -> ClusterView:
+        findings, holdups = self._attention.of_cluster(now), self._holdups.holdups(now.wall_ms)
+        return msgspec.structs.replace(self._members.view(), findings=findings, holdups=holdups)
+
+    def _count_faults(self, now: Now) -> int:
+        count = self._attention.count_faults(now)
+        if (holdups := self._holdups.holdups(now.wall_ms)) is None:
+            return count
+        return count + count_late_jobs(self._journal.state, holdups, self._attention.of_cluster(now), now.wall_ms)
 
     def _view(self, query: Query, dependencies_seen: Collection[str], now: Now) -> Value:
         view = self.read_locally(query, dependencies_seen, now)

@@ -26,6 +26,8 @@ class QueryContext(reads.ReadContext, frozen=True, kw_only=True):
     """Adds the views that do not follow from the state alone."""
 
     node: str
+    kept_since: int
+    """The retention keeps the runs that ended since then (Unix ms)."""
     count_faults: Callable[[], int]
     cluster: Callable[[], queries.ClusterView]
     dry_run: Callable[[queries.CheckTrigger], views.DryRun | Refusal]
@@ -106,7 +108,7 @@ _ROWS: Final = (
     QuerySpec(
         queries.ShowAttention,
         queries.AttentionList,
-        read=lambda query, ctx: show_attention(query, ctx, ctx.node),
+        read=lambda query, ctx: show_attention(query, ctx, ctx.node, ctx.kept_since),
         validate=None,
         is_local=True,
     ),

@@ -18,7 +18,7 @@ import msgspec
 from slimjobs.core.configuration.rendering import redact, render_hook, render_parameters, render_variable
 from slimjobs.core.node.event_feed.cursor import Cursor
 from slimjobs.core.node.event_feed.fields import field_name
-from slimjobs.core.node.event_feed.redaction import redacted
+from slimjobs.core.redaction import redacted
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides

@@ -58,6 +58,8 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     111: "pool holds",
     116: "group items succeeded is_open is_stopped",
     122: "job health",
+    124: "job work",
+    125: "schedule owed",
 }
 """A word for the row, or for each member of a row that is a tuple. The tables of idempotency keys are left out."""
 
@@ -76,8 +78,11 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "DroppedFollowUps": "count at parent detail",
     "Histogram": "bounds counts total",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
+    "JobWork": "ended_last started_last durations private_until resumed_at dismissed_at pause_lost_at",
     "LoggedEvent": "index at event",
     "Notification": "job outcome reason at details index pending_since output_lines requeues",
+    "Outcome": "run job at admission has_failed warning",
+    "Owed": "packed_pending packed_unmet by_hand resumed_at input_changed_at",
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "

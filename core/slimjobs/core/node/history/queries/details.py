@@ -14,6 +14,7 @@ from slimjobs.core.node.history.queries.conditions import LAST_MS, Scope, visibl
 from slimjobs.core.node.history.queries.shared_waits import with_shared_waits
 from slimjobs.core.node.history.store.schema import IS_ACTIVE
 from slimjobs.core.node.history.store.tables import LAST_SEQ, Tables, json_array
+from slimjobs.core.redaction import wait_detail
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition
@@ -76,7 +77,7 @@ def run_detail(
         events=[rendering.event_json(each, viewer) for each in events],
         attempt_list=rendering.attempts_json(row, kept, viewer),
         wait_milliseconds=-1 if left_queue_at < 0 else max(0, left_queue_at - row.enqueued_at),
-        waits=[replace(each, detail=rendering.wait_detail(each.kind, each.detail, viewer)) for each in waits],
+        waits=[replace(each, detail=wait_detail(each.kind, each.detail, viewer)) for each in waits],
         parent=run_id_text(row.parent) if viewer.is_admin and row.parent is not None else "",
         follow_ups=follow_ups_of(each.event for each in events),
         log_events=[rendering.log_event_json(each, row.job, viewer) for each in events],

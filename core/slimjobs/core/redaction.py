@@ -14,6 +14,9 @@ import re
 from typing import Final
 
 from slimjobs.eventlog.events.roles import Rights
+from slimjobs.projections.queues.restrictions import without_note
+from slimjobs.projections.runs.why import without_pool_counts
+from slimjobs.projections.views import WhyKind
 
 WITHHELD: Final = "the cause is shown to administrators only"
 
@@ -34,3 +37,18 @@ _CONFIDENTIAL: Final = re.compile(
 def redacted(message: str, viewer: Rights) -> str:
     """The message as this caller may see it."""
     return message if viewer.is_admin or _CONFIDENTIAL.search(message) is None else WITHHELD
+
+
+def wait_detail(kind: WhyKind, detail: str, viewer: Rights) -> str:
+    """A reason to wait, as this caller may see it. A retry quotes the orchestrator, and a restriction an operator."""
+    if viewer.is_admin:
+        return detail
+    match kind:
+        case WhyKind.PAUSED | WhyKind.LIMIT:
+            return detail if viewer.has_role else without_note(detail)
+        case WhyKind.POOL:
+            return without_pool_counts(detail)
+        case WhyKind.RETRY:
+            return redacted(detail, viewer)
+        case _:
+            return detail

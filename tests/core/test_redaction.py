@@ -2,7 +2,7 @@
 
 import pytest
 
-from slimjobs.core.node.event_feed.redaction import WITHHELD, redacted
+from slimjobs.core.redaction import WITHHELD, redacted
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Grant, Rights, Role
 
 OPERATOR = Rights(False, Grant(Role.OPERATE, "ops"))

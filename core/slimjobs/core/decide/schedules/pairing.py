@@ -1,0 +1,51 @@
+"""Finds the edits among the declared schedules of one job. An id follows from the plan, so an edit changes it."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Mapping
+from typing import TypeVar
+
+from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.projections.schedules.inputs import encoded_input
+
+_Old = TypeVar("_Old")
+_New = TypeVar("_New")
+_Id = TypeVar("_Id")
+
+
+def timing(plan: Plan) -> tuple[str, str]:
+    """Equal for plans that are due at the same times."""
+    return plan.expression, plan.time_zone
+
+
+def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> dict[_New, _Old]:
+    """For each added schedule that continues a removed one, that one.
+
+    The closest likeness decides: the same times and input, then the same input, then the same times. At last a single
+    removed schedule is paired with a single added one. Schedules with the same times are paired even if there are
+    several, so that the run which is due next is not lost.
+    """
+    pairs: dict[_New, _Old] = {}
+    old, new = dict(removed), dict(added)
+    likenesses: tuple[tuple[Callable[[Plan], Hashable], bool], ...] = (
+        (lambda plan: (timing(plan), encoded_input(plan.overrides)), False),
+        (lambda plan: encoded_input(plan.overrides), True),
+        (timing, False),
+        (lambda _: None, True),
+    )
+    for key, must_be_unique in likenesses:
+        candidates = _grouped(old, key)
+        for value, successors in _grouped(new, key).items() if old else ():
+            if not must_be_unique or len(successors) == len(candidates[value]) == 1:
+                for successor, predecessor in zip(successors, candidates[value], strict=False):
+                    pairs[successor] = predecessor
+                    del old[predecessor], new[successor]
+    return pairs
+
+
+def _grouped(plans: Mapping[_Id, Plan], key: Callable[[Plan], Hashable]) -> dict[Hashable, list[_Id]]:
+    groups: dict[Hashable, list[_Id]] = defaultdict(list)
+    for each, plan in plans.items():
+        groups[key(plan)].append(each)
+    return groups

@@ -1,0 +1,150 @@
+"""The entries of late work. `lateness` finds it, and this module explains it to one caller."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final
+
+from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.decide import access
+from slimjobs.core.machine.attention.lateness import Late, Lateness
+from slimjobs.core.machine.attention.remedies import redo
+from slimjobs.core.machine.attention.schedules import MAX_LISTED
+from slimjobs.core.machine.requests.queries import Holdups
+from slimjobs.core.redaction import wait_detail
+from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
+from slimjobs.eventlog.utc import utc_offset_seconds
+from slimjobs.projections.runs.why import why_queued
+from slimjobs.projections.state import State, queued_numbers, unpack_queued
+from slimjobs.projections.views import RunStatus, Why, WhyKind
+from slimjobs.projections.work.owed import Cause
+
+DEPENDENCY_MS: Final = 900_000
+"""A dependency that has not been ready for this long is a problem of its own."""
+
+_EXPLAINING: Final = AttentionKind.JOB_OVERDUE, AttentionKind.IMAGE_NOT_PULLED, AttentionKind.RUN_STUCK
+_HOLDERS: Final = WhyKind.CAP, WhyKind.KEY, WhyKind.POOL
+_CAUSES: Final = {
+    Cause.OVERLAP: "it was skipped because an earlier run was still active",
+    Cause.STOPPED: "its run was replaced or stopped before it began",
+    Cause.INTERRUPTED: "its run was replaced or stopped before it ended",
+}
+
+
+class LateWork:
+    """What one caller learns of it. `kept_since`: the history has the runs that ended since then (Unix ms)."""
+
+    def __init__(self, state: State, holdups: Holdups, viewer: Rights, now_ms: int, kept_since: int) -> None:
+        self._state = state
+        self._holdups = holdups
+        self._reasons = dict(holdups.reasons)
+        self._viewer = viewer
+        self._now_ms = now_ms
+        self._kept_since = kept_since
+
+    def by_job(self, others: Iterable[AttentionEntry]) -> Collection[Late]:
+        """The most serious late work of each job, unless one of the `others` explains it."""
+        watch = self._state.conditions.get("Jobs")
+        if self._viewer.has_role and watch is not None and watch.detail:
+            return ()  # no run can start or end, and that is listed as a problem
+        explained = {each.job for each in others if each.kind in _EXPLAINING}
+        worst: dict[str, Late] = {}
+        for late in Lateness(self._state, self._holdups, self._now_ms).find():
+            is_worse = late.job not in worst or self._rank(late) > self._rank(worst[late.job])
+            if is_worse and late.job not in explained and self._may_see(late) and not self._lacks_dependency(late):
+                worst[late.job] = late
+        return worst.values()
+
+    def entries(self, others: Iterable[AttentionEntry]) -> Iterator[AttentionEntry]:
+        """One for each of the first jobs of each severity, and the number of the others."""
+        found = sorted(self.by_job(others), key=lambda late: late.job)
+        for severity in AttentionSeverity:
+            same = [each for each in found if each.is_fault == (severity is AttentionSeverity.FAULT)]
+            yield from (self._entry(late, severity) for late in same[:MAX_LISTED])
+            if len(same) > MAX_LISTED:
+                text = f"{len(same) - MAX_LISTED} more jobs are late"
+                yield AttentionEntry(AttentionKind.WORK_LATE, severity, text, "resolve the listed ones first")
+
+    def _rank(self, late: Late) -> tuple[bool, bool, int]:
+        return late.is_fault, late.run in self._reasons, -late.since
+
+    def _may_see(self, late: Late) -> bool:
+        if late.schedule is not None and not access.may_use_job(self._state, self._viewer, Right.READ, late.job):
+            return False
+        return late.run is None or self._may_see_run(late.run)
+
+    def _may_see_run(self, run: RunId) -> bool:
+        return access.may_use_run(self._state, self._viewer, Right.SEE, run)
+
+    def _lacks_dependency(self, late: Late) -> bool:
+        state = self._state
+        if not self._viewer.has_role or late.run is None or (packed := state.queued.get(late.run)) is None:
+            return False
+        names = state.depends_on(queued_numbers(packed).definition, unpack_queued(packed).overrides)
+        known = filter(None, map(state.dependencies.get, names))
+        return any(not each.ready and self._now_ms - each.since >= DEPENDENCY_MS for each in known)
+
+    def _entry(self, late: Late, severity: AttentionSeverity) -> AttentionEntry:
+        since, chain = utc_offset_seconds(late.since), list(self._chain(late.run))
+        lead = f"its work has not moved since {since}" if late.schedule is None else f"its work for {since} is not done"
+        unmet = [] if late.schedule is None else self._state.owed.by_id[late.schedule.schedule].unmet()
+        causes = (_CAUSES[each.cause] for each in unmet if each.instant == late.since and each.cause in _CAUSES)
+        first, *later = (*causes, *map(self._describe, chain))
+        text = ". ".join((f"{lead}: {first}", *(each[0].upper() + each[1:] for each in later)))
+        if late.schedule is not None and not chain:
+            subject = schedule_id_text(late.schedule.schedule)
+            remedy = redo(self._state, late.schedule, unmet[-1], self._kept_since)
+        else:
+            subject, remedy = run_id_text(chain[0]), self._remedy(late, chain[-1])
+        return AttentionEntry(AttentionKind.WORK_LATE, severity, text, remedy, late.job, subject, late.since)
+
+    def _chain(self, run: RunId | None) -> Iterator[RunId]:
+        """The run, and each that holds up the one before, as far as the caller may see them."""
+        seen: set[RunId] = set()
+        while run is not None and run not in seen:
+            seen.add(run)
+            yield run
+            run = next(filter(self._may_see_run, self._blockers(run)), None)
+
+    def _blockers(self, run: RunId) -> Iterable[RunId]:
+        state = self._state
+        if run in state.queued:
+            ids = (each for why in self._why(run) if why.kind in _HOLDERS for each in why.ids)
+            return [holder for holder in map(parse_run_id, ids) if holder is not None and holder in state.active]
+        if (group := state.groups.get(run)) is None:
+            return ()
+        running = sorted(
+            (each for each in group.running if each in state.active), key=lambda each: state.active[each].admission
+        )
+        return running or group.queued_items(state.queued)
+
+    def _why(self, run: RunId) -> tuple[Why, ...]:
+        return why_queued(self._state, run, self._state.dependencies)
+
+    def _describe(self, run: RunId) -> str:
+        name = f"run {self._state.job_of(run)}/{run_id_text(run)}"
+        if (active := self._state.active.get(run)) is None:
+            details = (wait_detail(why.kind, why.detail, self._viewer) for why in self._why(run))
+            return " ".join((f"{name} is queued.", *details)).rstrip(".")
+        since = utc_offset_seconds(active.admitted_at)
+        if run in self._state.groups:
+            return f"{name} waits for its items"
+        text = f"{name} has {'been running' if active.status is RunStatus.RUNNING else 'waited to start'} since {since}"
+        if reason := self._reasons.get(run):
+            text += f": {wait_detail(WhyKind.RETRY, reason, self._viewer).rstrip('.')}"
+        return text
+
+    def _remedy(self, late: Late, run: RunId) -> str:
+        """The remedy while `run` holds the work up. Nothing can be made up for before that has ended."""
+        active, name = self._state.active.get(run), f"{self._state.job_of(run)}/{run_id_text(run)}"
+        if active is None or active.status is not RunStatus.RUNNING or run in self._state.groups:
+            return f"slimjobs show {name}"
+        if (
+            run == late.run
+            and late.schedule is not None
+            and late.schedule.plan.concurrency is ConcurrencyPolicy.REPLACE
+        ):
+            return f"if its runs need more time, change the policy Replace; to see this one: slimjobs show {name}"
+        return f"if it hangs: slimjobs cancel {name}"

@@ -1,0 +1,257 @@
+"""The snapshot tables of `work`, and its part of other topics' folds. These call the functions named `note_*`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.eventlog.events import runs, schedules
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import Author, ScheduleId
+from slimjobs.projections.runs.listing import attempt_warnings
+from slimjobs.projections.schedules.inputs import has_input, input_of, is_by_hand
+from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
+from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State, unpack_queued
+from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
+from slimjobs.projections.views import RunStatus
+from slimjobs.projections.work.outcomes import DURATIONS_KEPT, WORK_LEVEL, JobWork, Outcome
+from slimjobs.projections.work.owed import Cause, Owed, Pending, Unmet
+
+MAX_WARNING_LENGTH: Final = 300
+
+
+def owing(state: State, job: str) -> Iterator[tuple[Schedule, Owed]]:
+    """The schedules of a job that owe a time, in the order in which they were added."""
+    rows = state.owed.by_id
+    for each in state.schedules.by_job.get(job, ()) if rows else ():
+        if each in rows:
+            yield state.schedules.by_id[each], rows[each]
+
+
+def failed_schedules(state: State, job: str) -> Iterator[tuple[Schedule, Unmet]]:
+    """The schedules of a job with a failure that is not settled, except paused ones and those of external callers."""
+    for schedule, owed in owing(state, job):
+        if not schedule.is_paused and (failure := owed.failure) is not None:
+            yield schedule, failure
+
+
+# Schedules ----------------------------------------------------------------------------------------------------------
+
+
+def note_run_for(state: State, schedule: ScheduleId, pending: Pending) -> None:
+    """A schedule has fired, or a time is made up for. A state without runs keeps nothing."""
+    if state.level >= WORK_LEVEL and pending.run in state.queued:
+        state.owed.add_pending(schedule, pending)
+
+
+def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
+    """The skipped times are owed, unless they were paused or may have run before a restore."""
+    is_owed = event.reason is not schedules.SkipReason.PAUSED and event.detail != schedules.RESTORE_DETAIL
+    if state.level >= WORK_LEVEL and is_owed:
+        for instant in (event.first, event.last):
+            _owe(state, event.schedule, Unmet(instant, Cause[event.reason.name]))
+
+
+def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
+    """What a schedule owes goes to its successor, or ends with it. Call it while the schedule is in force."""
+    owed, schedule = state.owed.leave(event.schedule), state.schedules.by_id[event.schedule]
+    if event.successor is not None:
+        if owed is not None:
+            state.owed.enter(event.successor, owed)
+            state.owed.edited[event.successor] = schedule.plan.overrides
+    elif state.level >= WORK_LEVEL and schedule.is_paused and schedule.source is not Source.API:
+        version = state.definition_for(schedule.job)
+        if version is not None:
+            state.work.row(version.name).pause_lost_at = state.at
+
+
+def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
+    former = state.owed.edited.pop(event.schedule, None)
+    if former is not None and input_of(former) != input_of(event.plan.overrides):
+        state.owed.by_id[event.schedule].input_changed_at = state.at
+
+
+def note_resumed_schedule(state: State, schedule: ScheduleId) -> None:
+    if (owed := state.owed.by_id.get(schedule)) is not None:
+        owed.resumed_at = state.at
+
+
+def note_resumed_queues(state: State, queues: Iterable[Queue]) -> None:
+    for queue in queues if state.level >= WORK_LEVEL else ():
+        state.work.row(queue.name).resumed_at = state.at
+
+
+# An external caller could make its own schedule fail or skip at will, so only its pending runs are tracked.
+def _owe(state: State, schedule: ScheduleId, unmet: Unmet) -> None:
+    if state.schedules.by_id[schedule].author is not Author.EXTERNAL:
+        state.owed.put_unmet(schedule, unmet)
+
+
+def _dismissed(state: State, event: schedules.JobDismissed) -> None:
+    names = {event.job}
+    if event.job == DEFAULT_DEFINITION:
+        names |= state.schedules.by_job.keys() - state.current.keys()
+    for schedule in (each for name in names for each in state.schedules.of(name)):
+        state.schedules.settle_skip(schedule)
+        if schedule.author is not Author.EXTERNAL:
+            state.owed.leave(schedule.schedule)
+    name = event.job if event.job in state.queues else DEFAULT_DEFINITION
+    if name in state.queues:
+        work, health = state.work.row(name), state.health.of(name)
+        work.dismissed_at, work.pause_lost_at = state.at, None
+        for outcome in filter(None, (work.ended_last, work.started_last)):
+            if event.job in (name, outcome.job):
+                work.settle(outcome.run)
+        failing = tuple(each for each in health.failing if event.job not in (name, each))
+        state.health.put(name, replace(health, failing=failing))
+
+
+# Runs ---------------------------------------------------------------------------------------------------------------
+
+
+def note_enqueued(state: State, event: runs.RunEnqueued, default_args: tuple[str, ...]) -> None:
+    """Links a run that was triggered by hand, or a retry, to the schedules whose unmet times it may settle."""
+    if event.scheduled_at is None:
+        for schedule, owed in owing(state, event.job) if is_by_hand(event) or event.requeues else ():
+            if owed.packed_unmet and has_input(schedule.plan.overrides, event, default_args):
+                owed.by_hand = event.run
+    elif event.retry_of is not None and not event.requeues:
+        repeated = _schedule_of_retry(state, event, default_args)
+        if repeated is not None:
+            state.owed.add_pending(repeated, Pending(event.scheduled_at, False, event.run))
+
+
+# The run that is repeated may have left the state long ago, and it may itself have been a retry.
+def _schedule_of_retry(state: State, event: runs.RunEnqueued, default_args: tuple[str, ...]) -> ScheduleId | None:
+    same_work = None
+    for schedule, owed in owing(state, event.job):
+        times = {each.instant: each.run for each in owed.unmet()}
+        times |= {row.first: row.run for row in schedule.rows() if row.run is not None and row.first not in times}
+        if event.retry_of in times.values():
+            return schedule.schedule
+        if event.scheduled_at in times and has_input(schedule.plan.overrides, event, default_args):
+            same_work = same_work or schedule.schedule
+    return same_work
+
+
+def note_end(state: State, run: Run) -> None:
+    """A run has succeeded, failed or was cancelled. Call it while it has its input, and its schedule tracks it."""
+    if state.level < WORK_LEVEL:
+        return
+    if run.reason != runs.CANCELLED:
+        _add_outcome(state, run)
+    if run.status is RunStatus.SUCCEEDED:
+        _settle(state, run)
+    elif isinstance(failed := run.events[-1].event, runs.RunFailed):
+        _note_failure(state, failed)
+
+
+def _add_outcome(state: State, run: Run) -> None:
+    version, has_failed = state.versions[run.definition], run.status is not RunStatus.SUCCEEDED
+    work, warning = state.work.row(version.name), next(iter(attempt_warnings(each.event for each in run.events)), "")
+    work.add(Outcome(run.run, run.job, state.at, run.admission, has_failed, warning[:MAX_WARNING_LENGTH]))
+    if not has_failed:
+        work.durations = (*work.durations, state.at - run.admitted_at)[-DURATIONS_KEPT:]
+    if version.is_private:
+        work.private_until = state.at
+
+
+def settle_overlaps(state: State, run: RunId) -> None:
+    """Settles the times that a run has blocked under `Forbid`, now that it has succeeded."""
+    if state.level >= WORK_LEVEL and (blocked := state.schedules.waiting_for(run)) is not None:
+        state.owed.drop_unmet(blocked.schedule, lambda each: each.cause is Cause.OVERLAP)
+        if blocked.latest_outcome is LedgerOutcome.OVERLAP:
+            state.schedules.settle_skip(blocked)
+
+
+def _settle(state: State, run: Run) -> None:
+    settle_overlaps(state, run.run)
+    if (taken := state.owed.take_pending(run.run)) is not None:
+        state.owed.settle(taken[0], taken[1].instant)
+    if run.scheduled_at is None and (candidates := [each for each, _ in owing(state, run.job)]):
+        enqueued, args = state.with_input(run).events[0].event, state.versions[run.definition].definition.args
+        for schedule in candidates:
+            if isinstance(enqueued, runs.RunEnqueued) and has_input(schedule.plan.overrides, enqueued, args):
+                state.owed.settle(schedule.schedule, run.enqueued_at)
+
+
+def _note_failure(state: State, event: runs.RunFailed) -> None:
+    heir = event.requeued_as or _unscheduled(state, event.replaced_by)
+    if heir is None and event.reason == runs.CANCELLED:
+        # A group is still pending here only if its items were cancelled one by one, and the log does not say by whom.
+        if event.stays_owed or event.replaced_by is not None or event.run in state.groups:
+            note_abandoned(state, event.run)
+        else:
+            _excuse_pending(state, event.run)
+    elif (taken := state.owed.take_pending(event.run)) is not None:
+        schedule, pending = taken
+        if heir is not None:
+            state.owed.add_pending(schedule, pending._replace(run=heir))
+        else:
+            _owe(state, schedule, Unmet(pending.instant, Cause.FAILED, pending.run, state.at))
+
+
+def _unscheduled(state: State, run: RunId | None) -> RunId | None:
+    """A run that has replaced another, if it can take over that one's time: it is unfinished, and has none itself."""
+    if run is not None and run in state.queued:
+        return run if unpack_queued(state.queued[run]).scheduled_at is None else None
+    return run if run is not None and run in state.active and state.active[run].scheduled_at is None else None
+
+
+def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
+    """A run is cancelled or deleted. Call it before the run changes."""
+    if event.stays_owed:
+        note_abandoned(state, event.run)
+    elif event.run not in state.finished:
+        _excuse_pending(state, event.run)
+    elif state.owed.by_id and (run := state.active_or_finished(event.run)) is not None:
+        for schedule, owed in list(owing(state, run.job)):
+            if any(each.run == run.run for each in owed.unmet()):
+                state.owed.drop_unmet(schedule.schedule, lambda each: each.run == event.run)
+                state.work.of(state.versions[run.definition].name).settle(run.run)
+
+
+def note_abandoned(state: State, run: RunId) -> None:
+    """A run is ended, but its time stays owed. If the time was unmet before, it keeps its cause."""
+    if (taken := state.owed.take_pending(run)) is None:
+        return
+    schedule, pending = taken
+    rows = state.owed.by_id[schedule].unmet() if schedule in state.owed.by_id else []
+    if (known := next((each for each in rows if each.instant == pending.instant), None)) is not None:
+        _owe(state, schedule, known if known.run else Unmet(pending.instant, known.cause, pending.run, state.at))
+    elif pending.is_due:
+        was_running = run in state.active and state.active[run].status is RunStatus.RUNNING
+        _owe(
+            state,
+            schedule,
+            Unmet(pending.instant, Cause.INTERRUPTED if was_running else Cause.STOPPED, pending.run, state.at),
+        )
+
+
+def _excuse_pending(state: State, run: RunId) -> None:
+    if (taken := state.owed.take_pending(run)) is not None:
+        state.owed.drop_unmet(taken[0], lambda each: each.instant == taken[1].instant)
+
+
+def _reset_clock(state: State, at: int) -> None:
+    state.owed.rebase(at)
+    for work in state.work.values():
+        work.rebase(at)
+
+
+TOPIC: Final = Topic(
+    folds={schedules.JobDismissed: _dismissed},
+    tables=(
+        mapping_table(124, tuple[str, JobWork], lambda state: state.work),
+        SnapshotTable(
+            125,
+            tuple[ScheduleId, Owed],
+            save=lambda state: ((each, state.owed.by_id[each]) for each in sorted(state.owed.by_id)),
+            restore=lambda state, row: state.owed.enter(*row),
+        ),
+    ),
+    reset_clock=_reset_clock,
+)

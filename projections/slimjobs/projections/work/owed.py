@@ -1,0 +1,229 @@
+"""The due times that each schedule still owes.
+
+    due --fired--> pending --success--> settled, together with all earlier times
+     |              |   ^
+     |      failure,|   | a retry or
+     |      replaced|   | a make-up
+     |              v   |
+     +--skipped-->  unmet
+
+A pending time has an unfinished run. An unmet one has none, so only a later success settles it. There may be 10,000
+schedules, so both lists are packed, and a schedule that owes nothing has no row.
+"""
+
+from __future__ import annotations
+
+import enum
+import struct
+from bisect import bisect_right
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.runs.packed_table import PackedTable
+from slimjobs.projections.work.outcomes import WORK_LEVEL
+
+UNMET_KEPT: Final = 4
+"""The oldest, the latest, the latest failure and the latest missed time. A success settles those between them too."""
+
+_INSTANT: Final = struct.Struct("<q")
+_PENDING: Final = struct.Struct("<q?10s")
+_UNMET: Final = struct.Struct("<qB10sq")
+_NO_RUN: Final = bytes(RUN_ID_BYTES)
+
+
+class Cause(enum.IntEnum):
+    """Why a time is unmet. Snapshots have the numbers, so they must never change."""
+
+    FAILED = 0
+    NO_LEADER = 1
+    DEADLINE = 2
+    REFUSED = 3
+    OVERLAP = 4  # skipped under `Forbid`
+    STOPPED = 5  # replaced, or ended by an external caller, before its program ran
+    INTERRUPTED = 6  # the same while its program ran
+
+
+MISSED: Final = frozenset({Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED})
+
+
+class Pending(NamedTuple):
+    """A time (Unix ms) with an unfinished run."""
+
+    instant: int
+    is_due: bool
+    """False for a retry or a make-up. It can settle its time, but does not make the schedule owe it."""
+    run: RunId
+
+
+class Unmet(NamedTuple):
+    """A time (Unix ms) whose work was not done."""
+
+    instant: int
+    cause: Cause
+    run: RunId | None = None
+    """Its last run; None if it never had one."""
+    ended_at: int = 0
+
+
+@added(WORK_LEVEL)
+class Owed(msgspec.Struct, array_like=True, gc=False):
+    """What one schedule owes. Both lists are sorted by time."""
+
+    packed_pending: bytes = b""
+    packed_unmet: bytes = b""
+    by_hand: RunId | None = None
+    """The last run with the schedule's input that was triggered while a time was unmet."""
+    resumed_at: int | None = None
+    """When the schedule's pause last ended (Unix ms)."""
+    input_changed_at: int | None = None
+    """When an edit last changed its input. The retry of an earlier time would repeat outdated work."""
+
+    @property
+    def oldest(self) -> int:
+        """The first of its times."""
+        return min(int(_INSTANT.unpack_from(each)[0]) for each in (self.packed_pending, self.packed_unmet) if each)
+
+    def is_outdated(self, unmet: Unmet) -> bool:
+        """Whether the schedule's input was edited after this time."""
+        return self.input_changed_at is not None and unmet.instant <= self.input_changed_at
+
+    def has(self, *causes: Cause) -> bool:
+        """Whether a time is unmet for one of these causes. It is much faster than `unmet`."""
+        return any(each in causes for each in self.packed_unmet[_INSTANT.size :: _UNMET.size])
+
+    def pending(self) -> Iterator[Pending]:
+        return map(Pending._make, _PENDING.iter_unpack(self.packed_pending))
+
+    def latest_pending(self) -> Pending | None:
+        packed = self.packed_pending
+        return Pending._make(_PENDING.unpack(packed[-_PENDING.size :])) if packed else None
+
+    def unmet(self) -> list[Unmet]:
+        return [
+            Unmet(instant, Cause(cause), None if run == _NO_RUN else run, ended_at)
+            for instant, cause, run, ended_at in _UNMET.iter_unpack(self.packed_unmet)
+        ]
+
+    def latest(self, causes: frozenset[Cause]) -> Unmet | None:
+        """The latest time that is unmet for one of these causes."""
+        return next(each for each in reversed(self.unmet()) if each.cause in causes) if self.has(*causes) else None
+
+    @property
+    def failure(self) -> Unmet | None:
+        return self.latest(frozenset({Cause.FAILED}))
+
+
+class OwedTable:
+    """The rows by schedule, and an index of their pending runs.
+
+    `edited`: the former input of each successor that the current record has yet to add. It is empty between records.
+    """
+
+    def __init__(self) -> None:
+        self.by_id: dict[ScheduleId, Owed] = {}
+        self.edited: dict[ScheduleId, Overrides] = {}
+        self._schedule_of = PackedTable()
+
+    def schedule_of(self, run: RunId) -> ScheduleId | None:
+        """The schedule for which this run is pending."""
+        return ScheduleId(self._schedule_of[run]) if run in self._schedule_of else None
+
+    def latest_unmet(self, schedule: ScheduleId) -> Unmet | None:
+        owed = self.by_id.get(schedule)
+        return owed.unmet()[-1] if owed is not None and owed.packed_unmet else None
+
+    def enter(self, schedule: ScheduleId, owed: Owed) -> None:
+        """Adds the row of a schedule that has none."""
+        self.by_id[schedule] = owed
+        for each in owed.pending():
+            self._schedule_of.append(each.run, schedule)
+
+    def leave(self, schedule: ScheduleId) -> Owed | None:
+        """Removes the row of a schedule, and returns it."""
+        owed = self.by_id.pop(schedule, None)
+        for each in () if owed is None else owed.pending():
+            self._schedule_of.take(each.run)
+        return owed
+
+    def add_pending(self, schedule: ScheduleId, pending: Pending) -> None:
+        """Adds a run, unless it is pending already."""
+        if pending.run not in self._schedule_of:
+            owed = self.by_id.setdefault(schedule, Owed())
+            packed, at = owed.packed_pending, _offset_after(owed.packed_pending, pending.instant)
+            owed.packed_pending = b"".join((packed[:at], _PENDING.pack(*pending), packed[at:]))
+            self._schedule_of.append(pending.run, schedule)
+
+    def take_pending(self, run: RunId) -> tuple[ScheduleId, Pending] | None:
+        """Removes a run that has ended. Returns its schedule and its time, if it was pending."""
+        if (schedule := self.schedule_of(run)) is None:
+            return None
+        self._schedule_of.take(run)
+        owed, run_offset = self.by_id[schedule], _PENDING.size - RUN_ID_BYTES
+        packed = owed.packed_pending
+        found = packed.index(run)
+        while found % _PENDING.size != run_offset:
+            found = packed.index(run, found + 1)
+        start = found - run_offset
+        owed.packed_pending = packed[:start] + packed[start + _PENDING.size :]
+        self._drop_if_empty(schedule)
+        return schedule, Pending._make(_PENDING.unpack_from(packed, start))
+
+    def put_unmet(self, schedule: ScheduleId, unmet: Unmet) -> None:
+        """Adds a time, or replaces what is known of it."""
+        owed = self.by_id.setdefault(schedule, Owed())
+        rows = sorted([*(each for each in owed.unmet() if each.instant != unmet.instant), unmet])
+        if len(rows) > UNMET_KEPT:
+            latest = {Cause.DEADLINE if each.cause in MISSED else each.cause: each for each in rows}
+            kept = latest.get(Cause.FAILED), latest.get(Cause.DEADLINE)
+            rows.remove(next(each for each in reversed(rows[1:-1]) if each not in kept))
+        owed.packed_unmet = _pack_unmet(rows)
+
+    def drop_unmet(self, schedule: ScheduleId, is_settled: Callable[[Unmet], bool]) -> None:
+        """Removes the unmet times that the function selects."""
+        if (owed := self.by_id.get(schedule)) is not None:
+            owed.packed_unmet = _pack_unmet([each for each in owed.unmet() if not is_settled(each)])
+            self._drop_if_empty(schedule)
+
+    def settle(self, schedule: ScheduleId, through: int) -> None:
+        """Removes this time and all earlier ones."""
+        if (owed := self.by_id.get(schedule)) is not None:
+            end = _offset_after(owed.packed_pending, through)
+            for _, _, run in _PENDING.iter_unpack(owed.packed_pending[:end]):
+                self._schedule_of.take(run)
+            owed.packed_pending = owed.packed_pending[end:]
+            self.drop_unmet(schedule, lambda each: each.instant <= through)
+
+    def rebase(self, at: int) -> None:
+        """Follows a clock reset. Later times will be due again, so they are not owed yet."""
+        for schedule in list(self.by_id):
+            owed = self.leave(schedule)
+            assert owed is not None
+            owed.packed_pending = owed.packed_pending[: _offset_after(owed.packed_pending, at)]
+            rows = [each._replace(ended_at=min(each.ended_at, at)) for each in owed.unmet() if each.instant <= at]
+            owed.packed_unmet = _pack_unmet(rows)
+            owed.resumed_at, owed.input_changed_at = (
+                each and min(each, at) for each in (owed.resumed_at, owed.input_changed_at)
+            )
+            self.enter(schedule, owed)
+            self._drop_if_empty(schedule)
+
+    def _drop_if_empty(self, schedule: ScheduleId) -> None:
+        owed = self.by_id[schedule]
+        if not (owed.packed_pending or owed.packed_unmet):
+            del self.by_id[schedule]
+
+
+def _pack_unmet(rows: list[Unmet]) -> bytes:
+    return b"".join(_UNMET.pack(*each._replace(run=each.run or RunId(_NO_RUN))) for each in rows)
+
+
+def _offset_after(packed: bytes, instant: int) -> int:
+    """Where the pending times after this one begin."""
+    starts = range(0, len(packed), _PENDING.size)
+    return _PENDING.size * bisect_right(starts, instant, key=lambda start: _PENDING.unpack_from(packed, start)[0])

@@ -235,7 +235,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
 @group.add(
     "GET /runs/{id}/comparison",
     "compareRun",
-    "Compare a run with its job's last success before it",
+    "Compare a run with the last success of its schedule or job before it",
     ResponseSpec(
         200,
         "The fields that differ, and the run's durations and usage beside the usual ones.",

@@ -89,7 +89,7 @@ class HistoryQueries(HistoryLookups, Protocol):
     """All queries of a node's history. An archive answers only the lookups."""
 
     def comparison(self, run: RunId) -> views.HistoryResult[ComparisonJson | None]:
-        """A run beside its job's last success before it. Raises `HistoryUnavailable` without the memory for both."""
+        """A run beside the last success before it. Raises `HistoryUnavailable` without the memory for both."""
 
     def last_try(self, run: RunId) -> StoredRun | None:
         """The `row` of the last automatic try of a run, which may be the run itself."""

@@ -9,14 +9,24 @@ import pytest
 from msgspec.structs import astuple, replace
 
 from slimjobs.client import Client, RequestRefused
+from slimjobs.core.decide.schedules.management import decide_declared
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.history.api import HistoryUnavailable
 from slimjobs.core.node.history.queries.conditions import Scope
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.eventlog.events.cluster import LevelRaised
-from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Parameter, ParameterValue, Visibility
+from slimjobs.eventlog.events.definitions import (
+    EnvironmentVariable,
+    Overrides,
+    Parameter,
+    ParameterValue,
+    Source,
+    Visibility,
+)
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import RunEnqueued, run_id_text
+from slimjobs.eventlog.events.schedules import Plan, ScheduleFired
 from slimjobs.testing import Simulation
 from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
 from tests.core.node.history.support.logs import LoggedDirectory
@@ -42,10 +52,11 @@ def configure(log, **changes):
     return log.builder.now
 
 
-def ended(log, code=0, *, job="fib", seconds=1, digest="", owner="", **overrides):
+def ended(log, code=0, *, job="fib", seconds=1, digest="", owner="", retry_of=None, schedule=None, **overrides):
     builder, run = log.builder, run_of(len(log.builder.log))
     number = builder.state.definition_for(job).number
-    builder.append((RunEnqueued(run, job, number, Overrides(**overrides), owner=owner),))
+    fired = () if schedule is None else (ScheduleFired(schedule, builder.now, run, builder.now + 1),)
+    builder.append((RunEnqueued(run, job, number, Overrides(**overrides), owner=owner, retry_of=retry_of), *fired))
     builder.wait(seconds)
     attempt = ObservedAttempt(1, 1, 2, code, image_digest=digest, peak_memory_bytes=seconds << 20)
     builder.observe(run, Phase.FAILED if code else Phase.SUCCEEDED, attempt)
@@ -70,6 +81,58 @@ def test_only_earlier_successes_of_the_job_count(log):
     assert astuple(found.cpu_seconds) == (None, None, None)
     assert compared(log, runs[0]).last_success is None
     assert compared(log, log.builder.enqueue("fib")).run_milliseconds.run is None
+
+
+def declare(log, **hours):
+    """Declare a daily schedule for each argument. Returns the keywords of `ended` for a run of each."""
+    builder = log.builder
+    plans = [Plan(f"0 {hour} * * *", "UTC", Overrides(args=(argument,))) for argument, hour in hours.items()]
+    builder.append(decide_declared(builder.state, Source.CONFIGURATION, {"fib": plans}, TimetableCache(), builder.now))
+    ids = {each.plan: each.schedule for each in builder.state.schedules.by_id.values()}
+    return [{"schedule": ids[plan], "args": plan.overrides.args} for plan in plans]
+
+
+def test_scheduled_run_and_its_retries_are_compared_within_their_schedule(log):
+    orders, users = declare(log, orders=2, users=3)
+    success = ended(log, seconds=7, **orders)
+    ended(log, **users)
+    failed = ended(log, 1, **orders)
+    retry = ended(log, 1, retry_of=failed, args=("orders",))
+    for run in (failed, retry):
+        found = compared(log, run)
+        assert (found.last_success.id, found.differences, found.not_compared) == (run_id_text(success), [], [])
+        assert (found.successes, found.run_milliseconds.usual) == (1, 7000)
+    repaired = ended(log, retry_of=retry, args=("orders",))
+    latest = ended(log, retry_of=ended(log, 1, **users), args=("users",))
+    found = compared(log, ended(log, 1, **orders))
+    assert (found.last_success.id, found.successes) == (run_id_text(repaired), 2)
+    assert compared(log, ended(log, 1)).last_success.id == run_id_text(latest)
+
+
+def test_edited_schedule_is_compared_with_its_earlier_forms(log):
+    orders, users = declare(log, orders=2, users=3)
+    success = ended(log, **orders)
+    ended(log, **users)
+    declare(log, orders=4, people=3)
+    typo, _ = declare(log, odrers=4, people=3)
+    found = compared(log, ended(log, 1, **typo))
+    assert (found.last_success.id, found.not_compared) == (run_id_text(success), [])
+    assert list(map(astuple, found.differences)) == [("Args", ["orders"], ["odrers"], None)]
+    success = ended(log, **typo)
+    reverted, _ = declare(log, orders=2, people=3)
+    found = compared(log, ended(log, 1, **reverted))
+    assert (reverted, found.last_success.id, found.successes) == (orders, run_id_text(success), 2)
+
+
+def test_schedule_without_a_success_is_compared_with_its_job(log):
+    by_hand = ended(log)
+    orders, users = declare(log, orders=2, users=3)
+    found = compared(log, ended(log, 1, **orders))
+    assert (found.last_success.id, found.not_compared) == (run_id_text(by_hand), [])
+    other = ended(log, **users)
+    found = compared(log, ended(log, 1, **orders))
+    assert found.last_success.id == run_id_text(other)
+    assert ["another schedule" in note for note in found.not_compared] == [True]
 
 
 def test_each_key_has_the_time_of_its_own_change(log):

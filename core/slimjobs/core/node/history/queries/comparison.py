@@ -1,4 +1,4 @@
-"""The query that compares a run with the last success of its job that was triggered before it.
+"""The query that compares a run with the last success triggered before it: of its schedule, or else of its job.
 
 Both runs are redacted before they are compared, so the result does not reveal whether a hidden value has changed.
 """
@@ -15,13 +15,15 @@ from slimjobs.core.configuration.rendering import render_definition
 from slimjobs.core.json.leaves import changed_leaves, leaves
 from slimjobs.core.json.memory_cost import OBJECT_BYTES, cost, shape_of_json, shape_of_msgpack
 from slimjobs.core.node.history.api import HistoryUnavailable
-from slimjobs.core.node.history.queries.conditions import Conditions, Scope, of_runs, visible
+from slimjobs.core.node.history.queries.conditions import Scope, of_runs, visible
+from slimjobs.core.node.history.queries.schedule_successes import ScheduleSuccesses, latest_seqs, schedule_of
 from slimjobs.core.node.history.rendering import AmountJson, ComparisonJson, DifferenceJson, OutcomeJson, describe_gaps
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.rows import NO_TRIGGER, OUTCOME_UNKNOWN, StoredChange, StoredRun, StoredTrigger
 from slimjobs.projections.history.views import ChangeTopic, HistoryGap, HistoryStatus, RunFilter
 from slimjobs.projections.runs.effective import effective
@@ -46,18 +48,36 @@ class ComparisonQuery:
 
     def compare(self, run: StoredRun, gaps: Sequence[HistoryGap]) -> ComparisonJson:
         """Compare a run that the caller may see. `gaps` are the periods that the history lacks."""
-        where = of_runs(self._tables, self._scope, RunFilter(job=run.job, statuses=(HistoryStatus.SUCCEEDED,)), run.seq)
-        seqs = self._latest("runs INDEXED BY runs_by_job", where, USUAL_RUNS)
+        schedule = schedule_of(self._tables, run.seq)
+        of_schedule = [] if schedule is None else self._successes_of_schedule(run, schedule)
+        seqs = of_schedule or self._successes_of_job(run)
         earlier = [_amounts(each) for each in self._each(StoredRun, "runs", seqs)]
         amounts = {name: _amount_json(own, [each[name] for each in earlier]) for name, own in _amounts(run).items()}
         success = self._read(StoredRun, "runs", seqs[0]) if seqs else None
         differences, notes = self._differences(success, run) if success else ([], [])
+        if schedule and success and not of_schedule and schedule_of(self._tables, success.seq):
+            notes.append("The history has no earlier success of this run's schedule. This one is of another schedule.")
         if not self._scope.viewer.is_admin:
             notes.append("Hidden values and runs were not compared. Only administrators see all of them.")
         since = success.enqueued_at if success else 0
         if missing := [gap for gap in gaps if gap.to_ms > since and gap.from_ms <= run.enqueued_at]:
             notes.append(f"The history lacks {describe_gaps(missing)}, so it may lack the last success.")
         return ComparisonJson(_outcome_json(success) if success else None, differences, notes, len(seqs), **amounts)
+
+    def _successes_of_job(self, run: StoredRun) -> list[int]:
+        where = of_runs(self._tables, self._scope, RunFilter(job=run.job, statuses=(HistoryStatus.SUCCEEDED,)), run.seq)
+        return latest_seqs(self._tables, "runs INDEXED BY runs_by_job", where, USUAL_RUNS)
+
+    def _successes_of_schedule(self, run: StoredRun, schedule: ScheduleId) -> list[int]:
+        used = self._used
+
+        def read_changes(seqs: Sequence[int]) -> Iterator[StoredChange]:
+            self._used = used  # the changes of the previous edit are no longer held
+            return filter(None, (self._read(StoredChange, "changes", seq) for seq in seqs))
+
+        found = ScheduleSuccesses(self._tables, self._scope, run, read_changes).latest(schedule, USUAL_RUNS)
+        self._used = used
+        return found
 
     def _differences(self, success: StoredRun, run: StoredRun) -> tuple[list[DifferenceJson], list[str]]:
         """The fields that differ, and sentences about what could not be compared."""
@@ -88,7 +108,7 @@ class ComparisonQuery:
         where = visible(self._scope)
         where.add("kind = ? AND job = ?", ChangeTopic.DEFINITION.value, run.queue or run.job)
         where.add("seq BETWEEN ? AND ?", success.seq, run.seq)
-        for change in self._each(StoredChange, "changes", self._latest("changes", where, MAX_CHANGES)):
+        for change in self._each(StoredChange, "changes", latest_seqs(self._tables, "changes", where, MAX_CHANGES)):
             if change.partial or len(times) == len(values):
                 break
             for field, _, new in changed_leaves(*map(self._declared_fields, (change.before, change.after))):
@@ -121,11 +141,6 @@ class ComparisonQuery:
         return fields
 
     # Reading within the reservation ---------------------------------------------------------------------------------
-
-    def _latest(self, table: str, where: Conditions, limit: int) -> list[int]:
-        select = f"SELECT seq FROM {table} WHERE {where.sql} ORDER BY seq DESC LIMIT {limit}"
-        rows = self._tables.tuples(tuple[int], "seq", select, where.parameters)
-        return sorted((seq for (seq,) in rows), reverse=True)
 
     def _each(self, kind: type[_T], table: str, seqs: Sequence[int]) -> Iterator[_T]:
         """These rows, one at a time. The next row reuses the memory that was reserved for the previous one."""

@@ -178,13 +178,17 @@ def test_service_makes_the_changes_that_were_announced(file):
         earlier = client.request("GET", "/changes").body
         assert run(JOBS, "--url", node.url) == (0, "no differences\n" + NOT_STORED)
         assert "takes over the pause" in run(JOBS.replace("DAY: secret-1", "DAY: 2"), "--url", node.url)[1]
+        split = changed.replace("DAY: secret-1", "DAY: 2") + "    - {Schedule: 0 5 29 2 *, Parameters: {DAY: 3}}\n"
+        assert "a new schedule with other times will not be" in run(split, "--url", node.url)[1]
+        beside = changed + "    - {Schedule: 0 3 29 2 *, Parameters: {DAY: 3}}\n"  # the input counts before the times
+        assert "the new schedule '0 4 29 2 *' takes over" in run(beside, "--url", node.url)[1]
         code, output = run(changed, "--url", node.url)
         assert (code, output.count('TimeZone: "Asia/Tokyo"')) == (1, 2)
         assert re.findall("note: (.*)", output) == [
             "its jobs have runs: 1 queued, 0 active",
             "it is paused, but the jobs that leave it can start",
             "it stays as long as these removed jobs or CronJobs need it: import",
-            "it is paused, but a new schedule with other times will not be",
+            "it is paused, and the new schedule '0 4 29 2 *' takes over the pause",
             "its runs stay, with the old definition: 1 queued, 0 active",
             "its pause holds only its remaining runs; a job with another name will not be paused",
             "the added schedule import/ID stays: it will start Default, or be skipped",
@@ -194,6 +198,7 @@ def test_service_makes_the_changes_that_were_announced(file):
 
         file.write_text(changed)
         node.until(lambda: run(changed, "--url", node.url)[0] == 0, "the service has the configuration")
+        assert [each["Paused"] for each in client.request("GET", "/job-schedules/export").body] == [True]
         client.delete_runs(job="import")
         node.until(
             lambda: not any(each.slots for each in client.pools() if each.name == "db"), "the old pool is removed"

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import json
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 import msgspec
@@ -19,16 +20,22 @@ from slimjobs.core.audit.configuration_diff import (
 from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, RECURRING_FIELDS
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
+from slimjobs.core.decide.schedules.pairing import pair_schedules, timing
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, without_optional
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights, Role
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
+from slimjobs.projections.work.outcomes import WORK_LEVEL
 
 _PAUSE_KEPT: Final = "it is paused, and the new schedule with the same times takes over the pause"
 _PAUSE_LOST: Final = "it is paused, but a new schedule with other times will not be"
+_PAUSE_MOVED: Final = "it is paused, and the new schedule '{}' takes over the pause"
+_PAUSE_UNPAIRED: Final = "it is paused, but no new schedule takes over the pause"
 _SCHEDULE_FIELDS: Final = {
     "Schedule": "Expression",
     "TimeZone": "TimeZone",
@@ -49,6 +56,7 @@ class ServiceDiff:
         time_zone = client.request("GET", "/schedule-preview?schedule=%40daily&count=1").body["TimeZone"]
         level = caller.get("EventLevel", FIRST_LEVEL)  # a node without this field stores no optional key
         stored = msgspec.structs.replace(configuration, definitions=without_optional(configuration.definitions, level))
+        self._pairs_other_times = level >= WORK_LEVEL  # below it, the leader may be of an older release
         self._proposed = stored_declarations(stored, time_zone, self._viewer)
         status = client.request("GET", "/jobs/status?rows=0").body
         self._jobs: dict[str, Row] = {each["Name"]: each for each in status["Definitions"] if not each["Removed"]}
@@ -90,7 +98,7 @@ class ServiceDiff:
             if job["Source"] == Source.ANNOTATION and not is_replaced:
                 subject = Subject("Definition", name, name)
                 proposed[subject] = current[subject]
-        successors = {_timing(each, proposed) for each in proposed.keys() - current.keys()}
+        pauses = dict(self._pause_notes(current, proposed))
         for each in compare_declarations(current, proposed):
             subject = Subject(each.kind, each.job, each.name)
             match each.action, each.kind:
@@ -98,8 +106,8 @@ class ServiceDiff:
                     each.consequences += self._after_job(each.name)
                 case "Removed", "Pool":
                     each.consequences += self._after_pool(each.name)
-                case "Removed", "Schedule" if self._schedules[subject]["Paused"]:
-                    each.consequences.append(_PAUSE_KEPT if _timing(subject, current) in successors else _PAUSE_LOST)
+                case "Removed", "Schedule" if subject in pauses:
+                    each.consequences.append(pauses[subject])
             yield each
 
     def not_compared(self) -> Iterator[str]:
@@ -132,6 +140,25 @@ class ServiceDiff:
                 declared[subject] = {field: schedule.get(key) for key, field in _SCHEDULE_FIELDS.items()}
         return declared
 
+    def _pause_notes(self, current: Declarations, proposed: Declarations) -> Iterator[tuple[Subject, str]]:
+        """What becomes of the pause of each paused schedule that would be removed."""
+        # The order decides between equal candidates. The leader sorts the removed ones by id.
+        gone = [each for each in current if each.kind == "Schedule" and each not in proposed]
+        gone.sort(key=lambda each: parse_run_id(each.name) or b"")
+        new = [each for each in proposed if each.kind == "Schedule" and each not in current]
+        for job in {each.job for each in gone if self._schedules[each]["Paused"]}:
+            removed = {each: _plan(current[each]) for each in gone if each.job == job}
+            added = {each: _plan(proposed[each]) for each in new if each.job == job}
+            pair = pair_schedules if self._pairs_other_times else _pair_by_times
+            successors = {old: added[each] for each, old in pair(removed, added).items()}
+            for each in (each for each in removed if self._schedules[each]["Paused"]):
+                if (successor := successors.get(each)) is None:
+                    yield each, _PAUSE_UNPAIRED if successors else _PAUSE_LOST
+                elif timing(successor) == timing(removed[each]):
+                    yield each, _PAUSE_KEPT
+                else:
+                    yield each, _PAUSE_MOVED.format(successor.expression)
+
     def _after_job(self, name: str) -> Iterator[str]:
         job = self._jobs[name]
         if job["Queued"] or job["Occupied"]:
@@ -158,9 +185,20 @@ class ServiceDiff:
             yield f"it stays as long as these removed jobs or CronJobs need it: {', '.join(staying)}"
 
 
-def _timing(subject: Subject, declared: Declarations) -> tuple[object, ...]:
-    """A new schedule continues a removed one for which this is equal."""
-    return subject.job, declared[subject].get("Expression"), declared[subject].get("TimeZone")
+def _plan(fields: Row) -> Plan:
+    """A stand-in that is paired like the schedule. The service shows the input as JSON, so that is its argument."""
+    shown = [fields.get("Args"), *(fields.get(key) or None for key in ("Image", "Environments", "Parameters"))]
+    return Plan(fields["Expression"], fields["TimeZone"], Overrides(args=(json.dumps(shown),)))
+
+
+def _pair_by_times(removed: Mapping[Subject, Plan], added: Mapping[Subject, Plan]) -> dict[Subject, Subject]:
+    """The rule of the releases before event level 6."""
+    pairs, left = {}, list(removed)
+    for each, plan in added.items():
+        if (old := next((old for old in left if timing(removed[old]) == timing(plan)), None)) is not None:
+            pairs[each] = old
+            left.remove(old)
+    return pairs
 
 
 def _viewer(caller: Row) -> Rights:

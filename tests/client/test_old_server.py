@@ -47,6 +47,7 @@ def test_newer_features_are_refused_and_run_nothing(client):
         lambda: client.delete_runs(job="greet"),
         lambda: client.pause_queue("greet"),
         lambda: client.limit_queue("greet", 1),
+        lambda: client.dismiss("greet"),
     ):
         with pytest.raises(ServerTooOld):
             call()

@@ -29,7 +29,7 @@ ALLOWED = {
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
         cancelRun deliverHook""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
-        addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput""",
+        addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput dismissJob""",
     "backup": "readRecords readSnapshot reportArchive backUpCluster",
     "": """forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool
         listSchedulesOfOwner""",

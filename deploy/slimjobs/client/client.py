@@ -354,6 +354,14 @@ class Client:
         with self._route("the list of what needs attention"):
             return [AttentionItem(each) for each in self.request("GET", "/attention").body]
 
+    def dismiss(self, job: str) -> None:
+        """Settle a job's failures, and the times that its schedules owe, so that `attention` no longer lists them.
+
+        No run is stopped or changed. A run that hangs, and `JobOverdue`, stay listed.
+        """
+        with self._route("dismiss a job's faults"):
+            self.request("POST", f"/queues/{_job_segment(job)}/dismiss")
+
     def events(
         self,
         *,

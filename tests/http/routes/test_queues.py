@@ -106,6 +106,22 @@ async def test_misspelt_name_is_404(client):
     assert (await status_of(client, "default"))["Pause"] is None
 
 
+async def test_dismissal_is_among_the_changes(client, outsider):
+    for job in ("OPEN", "hidden"):
+        assert (await client.post(f"/queues/{job}/dismiss")).status == 204
+    changes = (await client.get("/changes?kind=Queue")).json
+    assert [(each["Job"], each["Action"], each["Caller"]["Address"]) for each in changes] == [
+        (job, "Dismissed", "127.0.0.1") for job in ("hidden", "open")
+    ]
+    for target in ("/changes", "/events"):
+        assert b"hidden" not in (await outsider.get(target)).body
+    assert (await client.post("/queues/open/dismiss", {"Reason": NOTE})).status == 400
+    misspelt = await client.post("/queues/opne/dismiss")
+    assert (misspelt.status, "did you mean 'open'?" in misspelt.json["detail"]) == (404, True)
+    for job in ("open", "hidden", "absent"):
+        assert (await outsider.post(f"/queues/{job}/dismiss")).status == 403
+
+
 async def test_external_caller_changes_no_queue(outsider):
     for job in ("open", "hidden", "absent"):
         for method, action in (("POST", "pause"), ("POST", "resume"), ("PUT", "limit"), ("DELETE", "limit")):

@@ -325,6 +325,16 @@ class PausePool(Privileged, Command, frozen=True, tag="PausePool"):
     repeated: bool = False
 
 
+@added(6, name="dismissing a job's faults")
+class DismissJob(CarriesRights, Command, frozen=True, tag="DismissJob"):
+    """Settle the failures of a job, and the times that its schedules owe."""
+
+    job: str
+    internal: bool
+    repeated: bool = False
+    grant: Grant | None = None
+
+
 @added(2, name="reporting the progress of an archive")
 class UpdateArchive(Privileged, Command, frozen=True, tag="UpdateArchive"):
     """Record the progress of an archive, or forget it, as this event does. Repeating it is harmless."""
@@ -333,6 +343,7 @@ class UpdateArchive(Privileged, Command, frozen=True, tag="UpdateArchive"):
 
 
 @added(4, "skipped", optional=True)
+@added(6, "owed_instant", "owed_run", optional=True)
 class RunsAccepted(Result, frozen=True, tag="Accepted"):
     """The runs are in the log, in the order of the request. `replayed`: by an earlier request with the same key."""
 
@@ -340,6 +351,10 @@ class RunsAccepted(Result, frozen=True, tag="Accepted"):
     replayed: bool = False
     skipped: tuple[int, ...] = ()
     """If it is replayed, what the key has remembered (see `KeyUsed`)."""
+    owed_instant: int | None = None
+    """For a run of a schedule by hand: the latest instant that it owes, if a make-up or retry could run that."""
+    owed_run: RunId | None = None
+    """The run of that instant; None if it never fired."""
 
 
 class Deleted(Result, frozen=True, tag="Deleted"):
@@ -385,6 +400,11 @@ class QueueRestricted(Result, frozen=True, tag="QueueRestricted"):
 
     pause: Restriction | None
     limit: Restriction | None
+
+
+@added(6)
+class Dismissed(Result, frozen=True, tag="Dismissed"):
+    """The job's failures and owed times are settled."""
 
 
 class Restored(Result, frozen=True, tag="Restored"):

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import msgspec
 
-from slimjobs.core.decide import archives, clock, commands, definitions, validation
+from slimjobs.core.decide import archives, clock, commands, definitions, dismissal, validation
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, restrictions, trigger
@@ -100,7 +100,9 @@ def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) ->
     if command.instant is not None:
         return make_up.decide_make_up(ctx.state, command, ctx.limits, ctx.leader.calendar, decide_run, ctx.wall_ms)
     run = management.trigger_of(ctx.state, command, ctx.wall_ms)
-    return decide_run(run) if isinstance(run, commands.Trigger) else run
+    if not isinstance(run, commands.Trigger):
+        return run
+    return make_up.with_owed_instant(ctx.state, command, ctx.leader.calendar, decide_run(run))
 
 
 def _decide_restore(command: commands.RestoreBackup, ctx: DecisionContext) -> Decision | Refusal:
@@ -170,6 +172,14 @@ _ROWS: Final = (
         commands.QueueRestricted,
         decide=lambda command, ctx: restrictions.decide_pool_pause(ctx.state, command, ctx.wall_ms),
         validate=lambda command: restrictions.validate_restriction(command.change),
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.DismissJob,
+        commands.Dismissed,
+        decide=lambda command, ctx: dismissal.decide_dismissal(ctx.state, command, ctx.wall_ms),
+        validate=dismissal.validate_dismissal,
         is_repeatable=True,
         is_new_work=False,
     ),

@@ -1,4 +1,4 @@
-"""The routes that pause a queue, or limit it to fewer slots than its cap. They are for internal callers only."""
+"""The routes that pause a queue, limit its slots, or dismiss its job's faults. They are for internal callers only."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Annotated, Final
 import msgspec
 
 from slimjobs.core.configuration.readers import MAX_INTEGER, Field, IntegerReader, checked_string, read_instant
-from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
+from slimjobs.core.decide.commands import Dismissed, DismissJob, QueueRestricted, RestrictQueue
 from slimjobs.core.decide.errors import NotPossible, UnknownQueue
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.core.node.service import Reply
@@ -18,7 +18,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.rendering import QueueLimitJson, QueuePauseJson, limit_json, pause_json
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.bodies import BadBody, Body, problems_of_unexpected_body
-from slimjobs.http.routes.declaration import WRITE, RouteGroup, json_spec
+from slimjobs.http.routes.declaration import WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.examples import AT
 from slimjobs.http.routes.parameters import JOB, RouteArguments
 
@@ -131,6 +131,29 @@ async def limit_queue(api: ApiContext, context: RequestContext, arguments: Route
 )
 async def remove_limit(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _restrict(api, context, queues.QueueLimitChanged(arguments[JOB]))
+
+
+dismissal_group: Final = RouteGroup(
+    "queues", right=Right.OPERATE, external_error="Only internal callers may dismiss a job's faults."
+)
+
+
+@dismissal_group.add(
+    "POST /queues/{name}/dismiss",
+    "dismissJob",
+    "Dismiss the failures of a job, and the times that its schedules owe",
+    ResponseSpec(204, "They no longer need attention."),
+    refusals=REFUSALS,
+    parameters=(JOB,),
+    description="No run is stopped or changed. A run that hangs, and `JobOverdue`, stay in `GET /attention`.",
+)
+async def dismiss_job(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    if problems := problems_of_unexpected_body(arguments.request.body):
+        raise BadBody(problems)
+    reply = await api.command(DismissJob(arguments[JOB], **context.rights.as_fields()), context)
+    if isinstance(reply.value, Dismissed):
+        return HttpResponse(204, b"", index=reply.index)
+    return api.failure(reply, context, "The job's faults may or may not have been dismissed. Look at /attention.")
 
 
 async def _restrict(api: ApiContext, context: RequestContext, change: queues.RestrictionEvent) -> HttpResponse:

@@ -15,8 +15,9 @@ from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules, ShowBackup
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.long_json import json_array_response
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
@@ -307,8 +308,23 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
         context,
     )
     if isinstance(reply.value, commands.RunsAccepted):
-        return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
+        warnings = _owed_warnings(job, text, reply.value)
+        return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index, warnings)
     return not_created(api, context, reply, f"/job/{job}", run)
+
+
+def _owed_warnings(job: str, schedule: str, accepted: commands.RunsAccepted) -> tuple[str, ...]:
+    if accepted.owed_instant is None:
+        return ()
+    time = utc_seconds(accepted.owed_instant)
+    make_up = f"schedule run {job}/{schedule} --for {time}"
+    if accepted.owed_run is not None:
+        make_up = f"retry {job}/{run_id_text(accepted.owed_run)}"
+    return (
+        f"the schedule owes a run for {time}. This run settles that if it succeeds, but does not get that time as "
+        f"SLIMFAAS_SCHEDULED_AT, and a later make-up would run it again. If the job needs the time, use "
+        f"'slimjobs {make_up}' instead",
+    )
 
 
 def _schedule_id(text: str) -> ScheduleId | None:

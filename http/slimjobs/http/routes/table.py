@@ -56,11 +56,11 @@ ROUTES: Final = tuple(
         dashboard,
     )
     for route in module.group.routes
-) + tuple(output.history_group.routes + run_actions.bulk_group.routes)
+) + tuple(output.history_group.routes + queues.dismissal_group.routes + run_actions.bulk_group.routes)
 
 TAGS: Final[Mapping[str, str]] = {
     "runs": "Each trigger of a job creates a run.",
-    "queues": "Pools, and the pauses and limits of queues. Changing a queue needs `operate`, and a pool `admin`.",
+    "queues": "Pauses, limits, dismissals and pools. Changing a queue needs `operate`, and a pool `admin`.",
     "schedules": "Schedules trigger jobs automatically.",
     "history": "Past and present runs and changes, for as long as the log is kept.",
     "events": "Everything that happened, in log order.",

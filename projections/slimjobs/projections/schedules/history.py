@@ -47,6 +47,7 @@ RULES: Final[Rules] = {
     schedules.ScheduleResumed: partial(_change, action="Resumed"),
     schedules.ScheduleFired: _fire,
     schedules.ScheduleMadeUp: _fire,
+    schedules.JobDismissed: operation(ChangeTopic.QUEUE, "Dismissed", name_field="job"),
     schedules.BackupRestored: operation(ChangeTopic.CLUSTER, "Restored"),
     schedules.ScheduleRetimed: None,
     schedules.ScheduleSkipped: None,

@@ -65,6 +65,22 @@ def decide_make_up(
     return Decision(decision.result, events)
 
 
+def with_owed_instant(
+    state: State, command: RunSchedule, calendar: Calendar, decision: Decision | Refusal
+) -> Decision | Refusal:
+    """Adds to the result of a run without an instant the latest one that needs a make-up or a retry."""
+    unmet = state.owed.latest_unmet(command.schedule)
+    if unmet is None or not command.rights.has_role or not (isinstance(decision, Decision) and decision.events):
+        return decision
+    # After an edit, a retry may have outdated input, and a make-up may be refused. Then this run is the only remedy.
+    plan = state.schedules.by_id[command.schedule].plan
+    if unmet.run is not None and state.owed.by_id[command.schedule].is_outdated(unmet):
+        return decision
+    if unmet.run is None and calendar(plan).next_after(unmet.instant - 1) != unmet.instant:
+        return decision
+    return replace(decision, result=replace(decision.result, owed_instant=unmet.instant, owed_run=unmet.run))
+
+
 def _with_date(trigger: Trigger, date: str) -> Trigger:
     return replace(trigger, runs=tuple(replace(each, scheduled_date=date) for each in trigger.runs))
 

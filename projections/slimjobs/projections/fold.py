@@ -27,6 +27,9 @@ from slimjobs.projections.work import folds as work
 
 TOPICS: Final = tuple(each.TOPIC for each in (cluster, definitions, queues, runs, schedules, notifications, work))
 
+QUIET_MS: Final = 3_600_000
+"""The shortest time without a record that is kept as `State.last_quiet`."""
+
 
 class BrokenLog(Exception):
     """An event cannot follow the events before it, so this log was not written by these rules."""
@@ -45,6 +48,8 @@ def apply(state: State, index: Index, payload: bytes, record: Record) -> None:
 # A leader applies a record while building it, and encodes it only at the end, so it calls the three steps itself.
 def begin_record(state: State, index: Index, at: int) -> None:
     """Starts a record with this index and time."""
+    if at - state.at >= QUIET_MS:
+        state.last_quiet = state.at, at
     state.index = index
     state.at = at
     if at >= state.keys.next_expiry:

@@ -139,6 +139,8 @@ class World:
                     self.wake_at = monotonic_ns
                 case outputs.LogMessage(text):
                     self.messages.append(text)
+                case requests.ApplyRetention():
+                    pass  # this disk keeps the whole log
                 case requests.Reserve():
                     self.disk.take(output)
                 case outputs.Send() | outputs.Stop():

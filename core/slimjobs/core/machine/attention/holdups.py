@@ -31,8 +31,13 @@ class HoldupTracker:
         self._served_at = now_ms
 
     def on_elected(self, now_ms: int) -> None:
-        """Note the time without a leader. After a restart, it is assumed to have begun with the last record."""
-        self._outage = max(self._served_at, self._journal.state.at), now_ms
+        """Note the time without a leader. The log does not record outages, so a gap in it is taken for one.
+
+        A gap that has only just ended counts too. A second restart would otherwise end the time to catch up.
+        """
+        state = self._journal.state
+        began, ended = state.last_quiet
+        self._outage = began if began and now_ms - ended < NOTICE_MS else max(self._served_at, state.at), now_ms
 
     def holdups(self, now_ms: int) -> Holdups | None:
         """None unless this node leads. The reasons are those of the oldest run of each job that has one."""

@@ -94,17 +94,24 @@ class Lateness:
                 since, job = self._stalled_since(waiting), unpack_queued(state.queued[waiting]).job
                 yield from self._judge(queue, Late(job, since, True, waiting, None), self._allowance_to_wait(queue))
 
-    def _judge(self, queue: Queue, late: Late, allowance: int, resumed_at: int | None = None) -> Iterator[Late]:
+    def _judge(self, queue: Queue, late: Late, allowance: int) -> Iterator[Late]:
         """The work, if it has passed the first threshold. It stays a fault only if it has passed the second too."""
         if self._now_ms - late.since < max(NOTICE_MS, allowance):
             return
         queues, fault_at = self._pace.with_items(queue), late.since + max(FAULT_MS, allowance)
-        ends = [resumed_at, *(self._state.work.of(each.name).resumed_at for each in queues)]
+        ends = [self._schedule_resumed_at(late), *(self._state.work.of(each.name).resumed_at for each in queues)]
         if self._outage is not None and self._outage[0] < fault_at and self._outage[1] <= self._now_ms:
             ends.append(self._outage[1])  # a fault from before the outage goes on
         catch_up_ms = max(NOTICE_MS, *map(self._pace.usual_ms, queues))
         fault_at = max([fault_at, *(end + catch_up_ms for end in ends if end is not None and end > late.since)])
         yield late._replace(is_fault=late.is_fault and self._now_ms >= fault_at)
+
+    def _schedule_resumed_at(self, late: Late) -> int | None:
+        owed = self._state.owed
+        if late.schedule is not None:
+            return owed.by_id[late.schedule.schedule].resumed_at
+        schedule = None if late.run is None else owed.schedule_of(late.run)
+        return None if schedule is None else owed.by_id[schedule].resumed_at
 
     def _is_restricted(self, queue: Queue) -> bool:
         queues = self._pace.with_items(queue)
@@ -134,11 +141,11 @@ class Lateness:
             unmet = [each for each in unmet if each not in blocked]  # its success will settle them
             if any(each.run in state.queued for each in due) or (blocked and first.run in state.queued):
                 late = Late(schedule.job, first.instant, True, first.run, schedule)
-                yield from self._judge(queue, late, self._allowance_of_time(queue, late), owed.resumed_at)
+                yield from self._judge(queue, late, self._allowance_of_time(queue, late))
         if unmet:
             is_fault = not self._may_restart_worker(queue, schedule, unmet[-1])
             late = Late(schedule.job, unmet[0].instant, is_fault, first and first.run, schedule)
-            yield from self._judge(queue, late, self._allowance_of_time(queue, late), owed.resumed_at)
+            yield from self._judge(queue, late, self._allowance_of_time(queue, late))
 
     def _allowance_of_time(self, queue: Queue, late: Late) -> int:
         state = self._state

@@ -109,7 +109,7 @@ class Pace:
 
 def _declared_ms(definition: Definition) -> int:
     deadlines = definition.active_deadline_seconds, definition.start_deadline_seconds
-    seconds = max(sum(filter(None, deadlines)), definition.image_pull_deadline_seconds)
     policy = definition.requeue
     delays = 0 if policy is None else sum(delay_range(policy, each)[1] for each in range(policy.times))
-    return max(1000 * seconds + delays, 1000 * (definition.expect_success_seconds or 0))
+    others = max(definition.image_pull_deadline_seconds, definition.expect_success_seconds or 0)
+    return max(1000 * sum(filter(None, deadlines)) + delays, 1000 * others)

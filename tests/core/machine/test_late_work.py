@@ -1,0 +1,336 @@
+"""Work that is not done is a notice after an hour and a fault after a day, and healthy work is neither."""
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.decide import commands
+from slimjobs.core.machine import inputs
+from slimjobs.core.machine.attention.schedules import MAX_LISTED
+from slimjobs.core.ports import Changed
+from slimjobs.eventlog.events.definitions import Overrides, Requeue, Visibility
+from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, Scene, plan
+
+NIGHTLY, WEEKLY = plan("0 3 * * *"), plan("0 3 * * WED")
+LATE = [("WorkLate", "dump")]
+POOLED = replace(JOB, pool="db")
+
+
+def reader_of(*jobs):
+    return Rights(False, Grant(Role.READ, "reader", jobs))
+
+
+def after_a_success(schedule=NIGHTLY, job=JOB, takes=0):
+    """At 03:00, when the schedule has just fired. A run by hand has succeeded before."""
+    scene = Scene((), {"dump": job})
+    run = scene.trigger()
+    scene.wait(takes)
+    scene.succeed(run)
+    scene.wait(-takes % (7 * DAY))
+    scene.declare((schedule,))
+    scene.wait(3 * HOUR)
+    return scene
+
+
+def late(scene):
+    return [each for each in scene.entries() if each.kind == "WorkLate"]
+
+
+def assert_fault_after(scene, seconds, expected=LATE):
+    scene.wait(seconds - 1)
+    assert (scene.faults(), scene.metric()) == ([], 0)
+    scene.wait(1)
+    assert (scene.faults(), scene.metric()) == (expected, len(expected))
+
+
+@pytest.mark.parametrize("policy", ConcurrencyPolicy)
+def test_hung_run_is_a_notice_after_an_hour_and_a_fault_after_a_day(policy):
+    scene = after_a_success(replace(NIGHTLY, concurrency=policy))
+    scene.wait(HOUR - 1)
+    assert scene.entries() == ()
+    scene.wait(1)
+    assert scene.notices() == LATE
+    assert_fault_after(scene, 23 * HOUR)
+    scene.wait(27 * DAY)
+    assert scene.faults() == scene.faults(reader_of("dump")) == scene.faults(EXTERNAL) == LATE
+    assert scene.faults(reader_of("other")) == []
+    while scene.active():
+        scene.succeed()
+    assert scene.entries() == ()
+
+
+def test_times_that_a_cancelled_run_has_blocked_stay_owed():
+    scene = after_a_success(replace(NIGHTLY, concurrency=ConcurrencyPolicy.FORBID))
+    scene.wait(3 * DAY + HOUR)
+    (run,), (entry,) = scene.active(), late(scene)
+    assert entry.text.endswith(f": run dump/{run_id_text(run)} has been running since 2023-11-15T03:00:00+00:00")
+    assert entry.remedy == f"if it hangs: slimjobs cancel dump/{run_id_text(run)}"
+    scene.send(commands.CancelRun(run, True))
+    (entry,) = late(scene)
+    make_up = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-18T03:00:00Z"
+    assert (entry.is_fault, entry.remedy) == (True, make_up)
+
+
+def test_hung_run_that_holds_a_pool_makes_the_waiting_job_late():
+    scene = Scene({"report": (NIGHTLY,)}, {"dump": POOLED, "report": POOLED}, pools=[("db", 1)])
+    holder = run_id_text(scene.trigger())
+    scene.wait(27 * HOUR)
+    assert scene.faults() == [*LATE, ("WorkLate", "report")]
+    assert f"pool 'db' are held. Run dump/{holder} has been running" in scene.entries()[1].text
+    (entry,) = scene.entries(reader_of("report"))
+    assert entry.text.endswith("is queued. The pool 'db' has no free slot")
+    assert holder not in entry.remedy
+
+
+def observe(scene, **changes):
+    (job,) = scene.world.orchestrator.objects.values()
+    scene.world.turn(inputs.JobObserved(scene.world.watch_number, Changed(replace(job, **changes))))
+
+
+def test_run_that_cannot_start_is_a_fault_with_its_reason():
+    scene = Scene()
+    scene.starts_programs = False
+    scene.trigger()
+    observe(scene, detail='secret "db" not found')
+    assert_fault_after(scene, DAY)
+    assert scene.entries()[0].text.endswith(
+        'has waited to start since 2023-11-15T00:00:00+00:00: secret "db" not found'
+    )
+    (for_reader,) = scene.entries(reader_of())
+    assert (for_reader.is_fault, '"db"' in for_reader.text) == (True, False)
+
+
+def test_sidecar_that_never_ends_is_no_permanent_worker():
+    scene = Scene()
+    scene.trigger()
+    observe(scene, detail="its own container has ended")
+    assert_fault_after(scene, DAY)
+
+
+def test_private_run_is_hidden_from_external_callers():
+    scene = after_a_success(job=replace(JOB, visibility=Visibility.PRIVATE))
+    scene.wait(2 * DAY)
+    assert (scene.faults(), scene.entries(EXTERNAL)) == (LATE, ())
+
+
+def test_fault_that_explains_it_takes_its_place():
+    scene = after_a_success(job=replace(JOB, expect_success_seconds=DAY))
+    scene.wait(3 * DAY)
+    assert ([each.kind for each in scene.entries()], scene.metric()) == (["JobOverdue"], 0)
+
+
+def test_nothing_is_late_below_the_event_level():
+    scene = Scene((NIGHTLY,), event_level=5)
+    scene.wait(3 * DAY)
+    assert (scene.entries(), scene.state.owed.by_id) == ((), {})
+
+
+def test_many_late_jobs_are_counted():
+    names = [f"job-{number}" for number in range(MAX_LISTED + 2)]
+    scene = Scene(jobs=dict.fromkeys(names, JOB))
+    scene.starts_programs = False
+    scene.send(commands.Trigger(tuple(commands.RunRequest(scene.new_id(), name) for name in names), internal=True))
+    scene.wait(DAY)
+    summary, *named = scene.entries()
+    assert (summary.text, len(named), scene.metric()) == ("2 more jobs are late", MAX_LISTED, MAX_LISTED + 2)
+
+
+# Healthy work -------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("job", "takes", "threshold"),
+    [
+        (JOB, 10 * HOUR, 30 * HOUR),
+        (replace(JOB, active_deadline_seconds=2 * DAY), 0, 2 * DAY),
+        (replace(JOB, start_deadline_seconds=2 * DAY), 0, 2 * DAY),
+        (replace(JOB, requeue=Requeue(times=2, delay_seconds=DAY)), 0, 2 * DAY),
+    ],
+)
+def test_both_thresholds_rise_for_a_slow_job(job, takes, threshold):
+    scene = after_a_success(WEEKLY, job, takes)
+    scene.wait(threshold - 1)
+    assert scene.entries() == ()
+    scene.wait(1)
+    assert scene.faults() == LATE
+
+
+def test_only_the_last_five_successes_count():
+    scene = after_a_success(takes=10 * HOUR)
+    for _ in range(5):
+        scene.succeed()
+        scene.wait(DAY)
+    assert_fault_after(scene, DAY)
+
+
+def test_schedule_may_wait_for_a_slow_job_in_its_pool_and_then_catch_up():
+    scene = Scene(jobs={"dump": POOLED, "slow": POOLED}, pools=[("db", 1)])
+    first = scene.trigger(job="slow")
+    scene.wait(40 * HOUR)
+    scene.succeed(first)
+    scene.declare((plan("0 * * * *"),))
+    second = scene.trigger(job="slow")
+    scene.wait(40 * HOUR)
+    assert scene.entries() == ()
+    scene.succeed(second)
+    while scene.active():
+        scene.wait(10 * MINUTE)
+        assert scene.faults() == []
+        scene.succeed()
+
+
+def test_long_queue_is_fine_while_it_makes_progress():
+    scene = Scene()
+    for _ in range(100):
+        scene.trigger()
+    for _ in range(90):
+        scene.wait(50 * MINUTE)
+        assert scene.entries() == ()
+        scene.succeed()
+    assert_fault_after(scene, DAY)
+
+
+def test_cancellations_are_no_progress():
+    scene = Scene()
+    for _ in range(5):
+        scene.trigger()
+    scene.wait(20 * HOUR)
+    scene.send(commands.CancelRun(scene.active()[0], False))
+    assert_fault_after(scene, 4 * HOUR)
+
+
+def test_delayed_run_is_not_late():
+    scene = Scene()
+    scene.trigger(overrides=Overrides(not_before=scene.world.now.wall_ms + 5 * DAY * 1000))
+    scene.wait(4 * DAY)
+    assert scene.entries() == ()
+
+
+def test_group_is_fine_while_its_items_make_progress():
+    jobs = {"dump": replace(JOB, group_of=("part",)), "part": JOB}
+    scene = Scene(jobs=jobs)
+    scene.trigger(items=(commands.ItemRequest(),) * 60)
+    scene.trigger(items=(commands.ItemRequest(),))
+    for _ in range(50):
+        scene.wait(50 * MINUTE)
+        assert scene.entries() == ()
+        scene.succeed(job="part")
+    assert_fault_after(scene, DAY, [*LATE, ("WorkLate", "part")])
+
+
+def test_schedule_that_falls_ever_further_behind_is_a_fault():
+    scene = Scene((plan("0 * * * *"),))
+    scene.wait(HOUR)
+    for _ in range(22):  # each run takes two hours, so the next starts an hour later than the one before
+        scene.wait(2 * HOUR)
+        assert scene.faults() == []
+        scene.succeed()
+    assert_fault_after(scene, 2 * HOUR)
+
+
+@pytest.mark.parametrize("policy", [None, ConcurrencyPolicy.FORBID, ConcurrencyPolicy.REPLACE])
+def test_permanent_worker_is_only_a_notice(policy):
+    scene = Scene((replace(NIGHTLY, concurrency=policy),) if policy else ())
+    if policy is None:
+        scene.succeed(scene.trigger())
+        scene.trigger()
+    for _ in range(4):
+        scene.wait(3 * HOUR)  # just when the schedule fires
+        assert scene.faults() == []
+        scene.wait(45 * HOUR)
+    assert (scene.faults(), [each.is_fault for each in late(scene)]) == ([], [False])
+
+
+@pytest.mark.parametrize("key", [None, "customer"])
+def test_worker_is_a_fault_once_a_run_waits_for_its_slot(key):
+    job = replace(JOB, number_parallel_job=9, number_parallel_per_key=1) if key else JOB
+    scene = Scene(jobs={"dump": job})
+    scene.trigger(overrides=Overrides(concurrency_key=key))
+    scene.wait(2 * DAY)
+    assert scene.faults() == []
+    scene.trigger(overrides=Overrides(concurrency_key=key))
+    assert scene.faults() == LATE
+
+
+def test_worker_beside_a_busy_slot_stays_a_notice():
+    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+    scene.trigger()
+    scene.wait(2 * DAY)
+    scene.trigger()
+    scene.trigger()
+    assert (scene.faults(), scene.notices()) == ([], LATE)
+
+
+def test_replaced_runs_that_never_start_are_no_worker():
+    scene = Scene((plan("0 * * * *", concurrency=ConcurrencyPolicy.REPLACE),))
+    scene.starts_programs = False
+    assert_fault_after(scene, 25 * HOUR)
+
+
+def test_paused_schedule_is_never_late():
+    scene = after_a_success()
+    scene.wait(3 * DAY)
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    assert scene.faults() == []
+    scene.wait(DAY)
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=False, internal=True))
+    assert_fault_after(scene, HOUR)
+
+
+@pytest.mark.parametrize(
+    ("pause", "resume", "kind"),
+    [
+        (commands.RestrictQueue(QueuePaused("dump")), commands.RestrictQueue(QueueResumed("dump")), "QueuePaused"),
+        (commands.PausePool(PoolPaused("all")), commands.PausePool(PoolResumed("all")), "PoolPaused"),
+    ],
+)
+def test_work_has_an_hour_to_catch_up_after_a_pause(pause, resume, kind):
+    scene = Scene((NIGHTLY,))
+    scene.send(pause)
+    scene.wait(5 * DAY)
+    assert [each.kind for each in scene.entries()] == [kind]
+    scene.send(resume)
+    assert_fault_after(scene, HOUR)
+
+
+def test_work_has_an_hour_to_catch_up_after_an_outage():
+    scene = after_a_success(WEEKLY)
+    scene.outage(3 * DAY)
+    assert_fault_after(scene, HOUR)
+
+
+def test_second_restart_does_not_end_the_time_to_catch_up():
+    scene = after_a_success(WEEKLY)
+    scene.outage(3 * DAY)
+    scene.trigger()
+    scene.wait(5 * MINUTE)
+    scene.outage(5)
+    assert_fault_after(scene, HOUR)
+
+
+def test_restart_does_not_end_a_fault():
+    scene = after_a_success()
+    scene.wait(3 * DAY)
+    scene.outage(MINUTE)
+    assert scene.faults() == LATE
+
+
+# Warnings -----------------------------------------------------------------------------------------------------------
+
+
+def test_warning_of_the_latest_run_is_a_notice_whose_text_only_administrators_get():
+    scene = Scene()
+    run = scene.trigger()
+    (job,) = scene.world.orchestrator.objects.values()
+    attempt = replace(job.attempts[0], ended_at_ms=scene.world.now.wall_ms, exit_code=0, warning="It left /srv/x.")
+    observe(scene, attempts=(attempt,))
+    scene.succeed(run)
+    (entry,), (for_reader,) = scene.entries(), scene.entries(reader_of())
+    assert (entry.kind, entry.is_fault) == ("RunWarned", False)
+    assert (entry.text, for_reader.text) == ("its last run has a warning: It left /srv/x", "its last run has a warning")
+    assert scene.entries(EXTERNAL) == ()
+    scene.succeed(scene.trigger())
+    assert scene.entries() == ()

@@ -1,0 +1,363 @@
+"""A schedule owes each due time until it is settled, and a failure or skip is listed until then."""
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.decide import commands
+from slimjobs.core.machine.attention.failures import failure_entry
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Requeue, Subscription, Visibility
+from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
+from slimjobs.projections.notifications.tables import unpack_notification
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
+
+ORDERS, USERS = plan("0 2 * * *", "orders"), plan("0 3 * * *", "users")
+FAILED, SKIPPED, LATE = [("RunFailed", "dump")], [("ScheduleSkipped", "dump")], [("WorkLate", "dump")]
+FIRST_ORDERS = MIDNIGHT_MS + 2 * HOUR * 1000
+
+
+def orders_failed(job=JOB, **settings):
+    """At 04:00, after `orders` has failed and `users` has succeeded."""
+    scene = Scene((ORDERS, USERS), {"dump": job}, **settings)
+    scene.wait(2 * HOUR)
+    scene.failed = scene.fail()
+    scene.wait(HOUR)
+    scene.succeed()
+    scene.wait(HOUR)
+    return scene
+
+
+def retry(scene, run, *args):
+    return scene.trigger(*args, retry_of=run, scheduled_at=FIRST_ORDERS)
+
+
+def next_orders(scene):
+    scene.wait(22 * HOUR)
+    return scene.active()[0]
+
+
+def test_success_of_another_schedule_does_not_end_a_failure():
+    scene = orders_failed()
+    scene.outage(0)
+    (entry,) = scene.entries()
+    assert (entry.kind, entry.is_fault, entry.subject) == ("RunFailed", True, run_id_text(scene.failed))
+    assert entry.text == "its schedule '0 2 * * *' failed at 2023-11-15T02:00:00+00:00"
+    assert entry.remedy == f"slimjobs retry dump/{run_id_text(scene.failed)}"
+    assert scene.faults(Rights(False, Grant(Role.READ, "reader", ("dump",)))) == scene.faults(EXTERNAL) == FAILED
+    assert scene.faults(Rights(False, Grant(Role.READ, "reader", ("other",)))) == []
+
+
+@pytest.mark.parametrize(
+    ("start", "expected"),
+    [
+        (next_orders, []),
+        (lambda scene: retry(scene, scene.failed, "orders"), []),
+        (lambda scene: retry(scene, scene.fail(retry(scene, scene.failed, "orders")), "orders"), []),
+        (lambda scene: scene.trigger("orders"), []),
+        (lambda scene: scene.trigger("users"), FAILED),
+        (lambda scene: scene.trigger(), FAILED),
+        (lambda scene: scene.trigger("orders", path="/other"), FAILED),
+    ],
+)
+def test_only_a_success_with_the_failed_work_settles_it(start, expected):
+    scene = orders_failed()
+    run = start(scene)
+    assert scene.faults() == FAILED
+    scene.succeed(run)
+    assert scene.faults() == expected
+
+
+def test_make_up_of_an_earlier_time_does_not_settle_a_later_one():
+    scene = orders_failed()
+    scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), True, instant=FIRST_ORDERS - DAY * 1000))
+    scene.succeed()
+    assert scene.faults() == FAILED
+
+
+def test_schedules_with_the_same_input_settle_only_their_own_times():
+    scene = Scene((plan("0 2 * * *"), plan("0 3 * * *")))
+    scene.wait(2 * HOUR)
+    scene.fail()
+    scene.wait(HOUR)
+    scene.succeed()
+    assert scene.faults() == FAILED
+
+
+def test_run_by_hand_that_began_before_the_due_time_does_not_settle_it():
+    scene = Scene((ORDERS,), {"dump": replace(JOB, number_parallel_job=3)})
+    early = scene.trigger("orders")
+    scene.wait(2 * HOUR)
+    scene.fail(scene.active()[1])
+    scene.succeed(early)
+    scene.succeed(scene.trigger("users"))
+    assert scene.faults() == FAILED
+
+
+def test_requeued_time_stays_with_its_schedule():
+    scene = Scene((ORDERS, USERS), {"dump": replace(JOB, requeue=Requeue(times=1, delay_seconds=600))})
+    scene.wait(2 * HOUR)
+    scene.fail()
+    scene.wait(20 * MINUTE)
+    last_try = scene.fail()
+    scene.wait(HOUR)
+    scene.succeed()
+    assert [each.subject for each in scene.entries()] == [run_id_text(last_try)]
+
+
+def test_recovered_waits_for_the_other_failed_schedule():
+    on = NotifyOutcome.FIRST_FAILURE, NotifyOutcome.RECOVERED
+    scene = orders_failed(replace(JOB, notify=(Subscription("ops", on),)))
+
+    def sent():
+        return [unpack_notification(packed).outcome for _, _, packed in scene.state.notifications.pending_rows()]
+
+    assert sent() == [NotifyOutcome.FIRST_FAILURE]
+    scene.succeed(scene.trigger("orders"))
+    assert sent() == list(on)
+
+
+def test_paused_schedule_holds_back_no_recovery_and_owes_again_when_resumed():
+    scene = orders_failed()
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    scene.succeed(scene.trigger("users"))
+    assert (scene.faults(), scene.state.health.of("dump").failing) == ([], ())
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=False, internal=True))
+    assert scene.faults() == FAILED
+
+
+def test_schedule_of_an_external_caller_causes_no_new_fault():
+    scene = Scene()
+    scene.send(commands.AddSchedule(b"schedule-1", "dump", plan("0 * * * *", "bad"), internal=False))
+    scene.wait(HOUR)
+    scene.fail()
+    scene.succeed(scene.trigger())
+    assert scene.faults() == []
+    scene.wait(3 * DAY)  # its next run hangs, and the later ones wait
+    assert (scene.faults(), scene.notices()) == ([], LATE)
+
+
+def test_scheduled_failure_outlasts_the_retention_and_an_unscheduled_one_does_not():
+    scene = Scene((plan("0 2 15 11 *"),), {"dump": JOB, "other": JOB}, retention_days=30)
+    scene.wait(2 * HOUR)
+    scene.fail()
+    scene.fail(scene.trigger(job="other"))
+    scene.wait(30 * DAY - 1)
+    assert scene.faults() == [*FAILED, ("RunFailed", "other")]
+    scene.wait(2)
+    (entry,) = scene.entries()
+    assert (entry.job, entry.remedy) == ("dump", f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())}")
+
+
+def test_failure_after_a_clock_reset_is_the_latest():
+    scene = Scene()
+    scene.wait(365 * DAY)
+    scene.succeed(scene.trigger())
+    scene.world.now = replace(scene.world.now, wall_ms=MIDNIGHT_MS)
+    scene.send(commands.ResetClock())
+    scene.fail(scene.trigger())
+    assert scene.faults() == FAILED
+
+
+def test_clock_reset_forgets_the_times_that_will_be_due_again():
+    scene = Scene((ORDERS,))
+    scene.outage(365 * DAY)
+    assert scene.faults() == SKIPPED
+    scene.world.now = replace(scene.world.now, wall_ms=MIDNIGHT_MS + 1000)
+    scene.send(commands.ResetClock())
+    assert (scene.entries(), scene.state.owed.by_id) == ((), {})
+
+
+def test_late_success_of_an_old_run_does_not_hide_a_newer_failure():
+    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+    old = scene.trigger()
+    scene.fail(scene.trigger())
+    scene.succeed(old)
+    assert scene.faults() == FAILED
+
+
+def test_history_judges_a_job_until_its_first_outcome():
+    scene, from_history = Scene(), (failure_entry("dump", "a" * 16, MIDNIGHT_MS),)
+    scene.send(commands.CancelRun(scene.trigger(), True))
+    assert scene.entries(from_history=from_history) == from_history
+    scene.succeed(scene.trigger())
+    assert scene.entries(from_history=from_history) == ()
+
+
+def test_failure_of_a_private_run_stays_hidden_when_its_job_becomes_public():
+    scene = orders_failed(replace(JOB, visibility=Visibility.PRIVATE))
+    scene.fail(scene.trigger())
+    scene.jobs = {"dump": JOB}
+    scene.declare(scene.schedules)
+    assert (scene.faults(), scene.faults(EXTERNAL)) == (FAILED, [])
+
+
+# Skips, cancellations and dismissals --------------------------------------------------------------------------------
+
+
+def skipped():
+    scene = Scene((ORDERS,))
+    scene.outage(3 * HOUR)
+    assert scene.faults() == SKIPPED
+    return scene
+
+
+@pytest.mark.parametrize("end", [commands.CancelRun, lambda run, internal: commands.DeleteRun("dump", run, internal)])
+def test_skip_is_hidden_only_while_a_run_by_hand_is_under_way(end):
+    scene = skipped()
+    run = scene.trigger("orders", internal=False)
+    assert (scene.faults(), scene.metric()) == ([], 0)
+    scene.send(end(run, False))
+    assert (scene.faults(), scene.metric()) == (SKIPPED, 1)
+
+
+def test_skip_comes_back_if_the_next_run_fails():
+    scene = skipped()
+    scene.wait(DAY)
+    assert scene.faults() == []
+    scene.fail()
+    assert scene.faults() == FAILED + SKIPPED
+    scene.wait(DAY)
+    scene.succeed()
+    assert scene.entries() == ()
+
+
+def test_make_up_that_an_external_caller_cancels_must_be_retried():
+    scene = skipped()
+    (run,) = scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), True, instant=FIRST_ORDERS)).runs
+    scene.send(commands.CancelRun(run, False))
+    assert [each.remedy for each in scene.entries()] == [f"slimjobs retry dump/{run_id_text(run)}"]
+    scene.succeed(retry(scene, run, "orders"))
+    assert scene.entries() == ()
+
+
+@pytest.mark.parametrize("is_queued", [False, True])
+@pytest.mark.parametrize("end", [commands.CancelRun, lambda run, internal: commands.DeleteRun("dump", run, internal)])
+@pytest.mark.parametrize(("internal", "expected"), [(True, []), (False, LATE)])
+def test_only_a_caller_with_a_role_excuses_a_time(internal, expected, end, is_queued):
+    scene = Scene((plan("0 2 15 * *", "orders"),))
+    ahead = scene.trigger() if is_queued else None
+    scene.wait(2 * HOUR)
+    (run,) = scene.state.queued if is_queued else scene.active()
+    scene.send(end(run, internal))
+    if is_queued:
+        scene.succeed(ahead)
+    scene.wait(DAY)
+    assert scene.faults() == expected
+    assert [each.remedy for each in scene.entries()] == [f"slimjobs retry dump/{run_id_text(run)}"] * len(expected)
+
+
+@pytest.mark.parametrize(("internal", "expected"), [(True, []), (False, FAILED)])
+def test_only_a_caller_with_a_role_excuses_a_failure_by_deleting_it(internal, expected):
+    scene = Scene((ORDERS,))
+    scene.wait(2 * HOUR)
+    scene.send(commands.DeleteRun("dump", scene.fail(), internal))
+    assert scene.faults() == expected
+
+
+def test_success_settles_the_times_that_it_has_blocked():
+    scene = Scene((plan("0 * * * *", concurrency=ConcurrencyPolicy.FORBID),))
+    scene.wait(10 * HOUR)
+    scene.succeed()
+    assert (scene.entries(), scene.state.owed.by_id) == ((), {})
+
+
+def test_dismissal_settles_failures_and_skips_but_not_later_ones():
+    scene = orders_failed()
+    scene.outage(DAY)
+    scene.fail(scene.trigger())
+    assert scene.faults() == FAILED + SKIPPED * 2
+    scene.send(commands.DismissJob("dump", True))
+    assert (scene.entries(from_history=(failure_entry("dump", "a" * 16, MIDNIGHT_MS),)), scene.metric()) == ((), 0)
+    scene.fail(next_orders(scene))
+    assert scene.faults() == FAILED
+
+
+def test_overdue_job_is_advised_the_work_that_it_owes():
+    scene = Scene((ORDERS,), {"dump": replace(JOB, expect_success_seconds=HOUR)})
+
+    def remedy():
+        return next(each.remedy for each in scene.entries() if each.kind == "JobOverdue")
+
+    by_hand = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())}"
+    scene.wait(HOUR)
+    assert remedy() == by_hand
+    scene.outage(2 * DAY)
+    assert remedy() == f"{by_hand} --for 2023-11-16T02:00:00Z"
+    scene.wait(HOUR)
+    run = scene.fail()
+    assert remedy() == f"slimjobs retry dump/{run_id_text(run)}"
+
+
+# Edits --------------------------------------------------------------------------------------------------------------
+
+
+def paused(scene):
+    return [each.plan for each in scene.state.schedules.of("dump") if each.is_paused]
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ((ORDERS,), (plan("15 2 * * *", "orders"),)),
+        ((ORDERS,), (plan("15 2 * * *", "invoices"),)),
+        ((ORDERS, USERS), (plan("0 3 * * *", "orders"), plan("0 4 * * *", "users"))),
+        ((ORDERS, USERS), (plan("0 2 * * *", "invoices"), plan("0 3 * * *", "accounts"))),
+        ((ORDERS, USERS), (plan("0 5 * * *", "invoices"), USERS)),
+    ],
+)
+def test_edit_keeps_the_pause(before, after):
+    scene = Scene(before)
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    scene.declare(after)
+    assert (paused(scene), scene.notices()) == ([after[0]], [("SchedulePaused", "dump")])
+
+
+def test_pause_that_no_schedule_can_take_is_a_notice_for_a_day():
+    scene = Scene((ORDERS,))
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    scene.declare((plan("0 0 1 1 *", "a"), plan("0 0 2 1 *", "b")))
+    scene.wait(DAY - 1)
+    assert (paused(scene), scene.notices()) == ([], [("PauseLost", "dump")])
+    scene.wait(1)
+    assert scene.notices() == []
+
+
+def test_edit_keeps_the_unfinished_run_under_forbid():
+    forbid = plan("5 * * * *", concurrency=ConcurrencyPolicy.FORBID)
+    scene = Scene((forbid,), {"dump": replace(JOB, number_parallel_job=4)})
+    scene.wait(10 * MINUTE)
+    scene.declare((replace(forbid, expression="35 * * * *"),))
+    scene.wait(30 * MINUTE)
+    assert len(scene.active()) == 1
+    scene.succeed()
+    assert (scene.entries(), scene.state.owed.by_id) == ((), {})
+
+
+@pytest.mark.parametrize(
+    ("edited", "command"), [(plan("15 2 * * *", "orders"), "retry"), (plan("0 2 * * *", "orders2"), "schedule run")]
+)
+def test_edit_keeps_a_failure_and_advises_no_outdated_input(edited, command):
+    scene = orders_failed()
+    scene.declare((edited, USERS))
+    (entry,) = scene.entries()
+    assert (entry.kind, entry.remedy.rpartition(" ")[0]) == ("RunFailed", f"slimjobs {command}")
+
+
+def test_skipped_time_that_an_edit_has_removed_is_run_without_it():
+    scene = skipped()
+    scene.declare((plan("15 2 * * *", "orders"),))
+    (entry,) = scene.entries()
+    assert entry.remedy == f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())}"
+    scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), True))
+    scene.succeed()
+    assert scene.entries() == ()
+
+
+def test_schedule_that_fails_for_months_keeps_a_few_times():
+    scene = Scene((ORDERS,))
+    for _ in range(100):
+        scene.wait(DAY)
+        scene.fail()
+    instants = [each.instant for each in scene.state.owed.by_id[scene.schedule()].unmet()]
+    assert (len(instants), instants[0], instants[-1]) == (4, FIRST_ORDERS, FIRST_ORDERS + 99 * DAY * 1000)

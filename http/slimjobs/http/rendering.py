@@ -245,6 +245,7 @@ class ClusterJson(msgspec.Struct, frozen=True, rename="pascal"):
 def cluster_json(view: ClusterView) -> ClusterJson:
     """The cluster as JSON."""
     fields = msgspec.structs.asdict(view)
+    del fields["holdups"]  # only `GET /attention` uses them
     found = (each for each in fields.pop("findings") if each.kind == AttentionKind.SEPARATE_RUNNERS)
     return ClusterJson(**fields, warnings=[f"{each.text}; {each.remedy}" for each in found] or msgspec.UNSET)
 

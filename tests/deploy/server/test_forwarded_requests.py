@@ -44,6 +44,12 @@ async def test_bodies_of_the_nodes_own_callers_count():
     assert memory.refuses_requests
 
 
+async def test_request_that_could_never_fit_is_no_shortage():
+    memory = budget(4 * MIB)
+    assert refused_request(batch(*["ab"] * 1000), memory) is not None
+    assert not memory.refuses_requests
+
+
 async def test_short_requests_bulk_deletions_and_other_messages_always_pass():
     chance = random.Random(1)
     for body in (

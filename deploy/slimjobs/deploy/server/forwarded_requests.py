@@ -31,5 +31,6 @@ def refused_request(body: bytes, memory: MemoryBudget) -> UndecodedRequest | Non
         return None
     if request.payload.tag in _NEVER_REFUSED:
         return None
-    memory.record_refusal()
+    if memory.forwarded.could_fit(size):
+        memory.record_refusal()
     return request

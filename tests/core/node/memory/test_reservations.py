@@ -42,8 +42,9 @@ async def test_work_waits_for_the_memory_of_any_share(autojump_clock, nursery):
 
 
 async def test_what_can_never_fit_is_refused_at_once(autojump_clock):
-    assert not await budget(10 * MIB).reservation(Share.ROLE).reserve(13 * MIB)
-    assert trio.current_time() == 0
+    memory = budget(10 * MIB)
+    assert not await memory.reservation(Share.ROLE).reserve(13 * MIB)
+    assert (trio.current_time(), memory.refuses_requests) == (0, False)
 
 
 async def test_each_share_keeps_its_minimum():

@@ -161,12 +161,21 @@ class Reservation:
             return True
         if self.share is Share.EFFECT:
             return await self._all.wait(self, size, math.inf)
-        may_fit_later = size <= MINIMUM_BYTES[self.share] + max(self._all.memory.free() + self._all.total, 0)
-        if may_fit_later and await self._all.wait(self, size, WAIT_SECONDS):
-            return True
+        if self.could_fit(size):
+            if await self._all.wait(self, size, WAIT_SECONDS):
+                return True
+            self._all.memory.record_refusal()
         self.was_refused = True
-        self._all.memory.record_refusal()
         return False
+
+    def could_fit(self, size: int) -> bool:
+        """Whether this size would fit once all other work has ended.
+
+        If not, its refusal shows no shortage: anybody can send a body that is too large for an idle node.
+        """
+        if self._all is None:
+            return True
+        return size <= MINIMUM_BYTES[self.share] + max(self._all.memory.free() + self._all.total, 0)
 
     async def reserve_for_read(self) -> bool:
         """Reserve `READ_BYTES`. Work that has memory already must not wait, and reads within what it has."""

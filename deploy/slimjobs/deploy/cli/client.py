@@ -6,6 +6,7 @@ import os
 import socket
 import ssl
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -44,6 +45,13 @@ def connect(url: str) -> client.Client:
         if error.subject == "url" and url and url == os.environ.get(URL_VARIABLE):
             raise client.InvalidArgument(URL_VARIABLE, error.reason) from None
         raise
+
+
+def warn_if_external(service: client.Client) -> None:
+    """After a search that found nothing, say if it could not see private jobs."""
+    with suppress(client.ClientError):  # 0.1.0 lacks the route, and a proxy may forbid it
+        if not service.request("GET", "/whoami").body["Internal"]:
+            _print_warning(f"only public jobs were searched; for the others, set {TOKEN_VARIABLE}")
 
 
 def print_warnings(response: JsonObject) -> None:

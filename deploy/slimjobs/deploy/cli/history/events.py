@@ -6,7 +6,7 @@ import click
 
 from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.arguments.options import TimeParameter, client_options
-from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.client import connect, warn_if_external
 from slimjobs.deploy.cli.printing.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -50,10 +50,13 @@ def print_events(
             f"slimjobs: incomplete: events before index {index} are missing; 'slimjobs log cat' may have older ones"
         )
 
-    for event in connect(url).events(
+    client = connect(url)
+    for event in client.events(
         follow=follow, start=first, job=job, types=types or None, run=run, since=since, until=until, on_gap=on_gap
     ):
         print_line(format_event(event.raw, as_json=as_json))
         is_empty = False
+    if is_empty:
+        warn_if_external(client)
     if has_gap and (since is not None or (until is not None and is_empty)):
         raise CommandError(ExitCode.FAILED, "the events of this node do not cover the requested period")

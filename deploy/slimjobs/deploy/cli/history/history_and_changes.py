@@ -166,11 +166,12 @@ def _print_listing(
     if as_csv and as_json:
         raise click.UsageError("Give only one of --csv and --json.")
     capped = limit is None and since is None and not as_csv and not as_json
-    has_more = False
+    has_more = has_rows = False
 
     def counted(rows: Iterable[Row]) -> Iterator[Row]:
-        nonlocal has_more
+        nonlocal has_more, has_rows
         for count, row in enumerate(rows, 1):
+            has_rows = True
             if has_more := capped and count > DEFAULT_ROWS:
                 return
             if not (as_json and sys.stdout.isatty()):  # it would overwrite the unfinished line
@@ -179,9 +180,11 @@ def _print_listing(
 
     with open_source(url, directory) as source, progress("bytes" if as_csv else listing) as report:
         if as_csv:
-            _print_csv(source.csv(listing, where, limit, all_columns=all_columns), report)
+            has_rows = _print_csv(source.csv(listing, where, limit, all_columns=all_columns), report)
         else:
             print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
+    if not has_rows:
+        source.warn_if_external()
     source.check_search(where)
     begins = f"the history {source.describe_extent()}"
     if source.partial:
@@ -206,15 +209,17 @@ def _touches_gap(source: HistorySource, since: int | None, until: int | None, ac
     )
 
 
-def _print_csv(blocks: Iterable[bytes], report: Callable[[int, int | None], None]) -> None:
-    """Write CSV unchanged to a file or pipe, and with control characters escaped to a terminal."""
-    decoder, size = codecs.getincrementaldecoder("utf-8")("replace"), 0
+def _print_csv(blocks: Iterable[bytes], report: Callable[[int, int | None], None]) -> bool:
+    """Write CSV unchanged to a file or pipe, and with control characters escaped to a terminal. False without rows."""
+    decoder, size, lines = codecs.getincrementaldecoder("utf-8")("replace"), 0, 0
     for block in blocks:
+        lines += block.count(b"\n")
         if sys.stdout.isatty():
             click.echo("\n".join(map(printable, decoder.decode(block).replace("\r", "").split("\n"))), nl=False)
         else:
             write_output([block])
             report(size := size + len(block), None)
+    return lines > 1
 
 
 def _print_blocks(blocks: Iterable[list[str]], nothing: str) -> None:

@@ -7,7 +7,7 @@ import click
 from slimjobs.client.transport import quote_segment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.arguments.options import client_options
-from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.client import connect, warn_if_external
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.reports.lists import print_runs, print_status
 from slimjobs.deploy.cli.sources.service_status import job_names
@@ -23,20 +23,26 @@ def list_command(name: str | None, status: str | None, url: str, as_json: bool) 
     if name is None and status is not None:
         raise click.UsageError(f"--status needs a job name: slimjobs list NAME --status {status}")
     if name is None:
-        with connect(url).transport.read_json("/jobs/status") as reader:
-            print_status(reader, as_json)
+        client = connect(url)
+        with client.transport.read_json("/jobs/status") as reader:
+            if not print_status(reader, as_json):
+                warn_if_external(client)
     else:
         list_runs(url, name, status, as_json)
 
 
 def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
     """List all runs of a job, page by page."""
-    transport = connect(url).transport
-    rows = transport.pages(f"/job/{quote_segment(name)}" + (f"?status={quote_segment(status)}" if status else ""))
+    client = connect(url)
+    rows = client.transport.pages(
+        f"/job/{quote_segment(name)}" + (f"?status={quote_segment(status)}" if status else "")
+    )
     if as_json:
-        print_array(rows)
+        if not print_array(rows):
+            warn_if_external(client)
     elif not print_runs(name, rows, "" if status is None else f" with the status {status}"):
-        defined = job_names(connect(url))
+        warn_if_external(client)
+        defined = job_names(client)
         if name.lower() in defined:
             print_stderr(
                 f"slimjobs: ended runs leave the list after a while; `slimjobs history {name}` still shows them"

@@ -35,9 +35,11 @@ _WITHOUT_REMEDY: Final = (
 def status(url: str, as_json: bool) -> None:
     """Show what needs attention, and exit with 1 if there is a fault.
 
-    Faults include jobs whose last run failed, overdue jobs, skipped schedules, runs that do not end, pauses and limits
-    of queues, and problems of the service, such as an invalid configuration. Notices, such as a paused schedule, do not
+    Faults include failed runs, work that is a day late for any cause, skipped schedules, pauses and limits of queues,
+    and problems of the service, such as an invalid configuration. Notices, such as work that is an hour late, do not
     change the exit code. In a pipe and with --json, they go to stderr.
+
+    Also exits with 1 if a refused token hides the private jobs.
     """
     client = connect(url)
     entries = _read_entries(client)
@@ -61,7 +63,7 @@ def status(url: str, as_json: bool) -> None:
             print_line(line)
         else:
             print_stderr(f"slimjobs: {printable(line)}")
-    _warn_if_external(client)
+    _check_caller(client)
     if lines:
         raise CommandError(ExitCode.FAILED)
 
@@ -81,10 +83,15 @@ def _count_runs(client: Client) -> tuple[int, int]:
     return running, queued
 
 
-def _warn_if_external(client: Client) -> None:
+# A monitor whose token was revoked would otherwise report for ever that all is well.
+def _check_caller(client: Client) -> None:
     with suppress(RequestRefused, ServerTooOld):  # 0.1.0 lacks the route
-        if not client.request("GET", "/whoami").body["Internal"]:
-            print_stderr("slimjobs: this covers public jobs only; for the others, set SLIMJOBS_TOKEN")
+        caller = client.request("GET", "/whoami").body
+        if caller["Internal"]:
+            return
+        if caller.get("TokenRefused"):
+            raise CommandError(ExitCode.FAILED, "this covers public jobs only, because the token was refused")
+        print_stderr("slimjobs: this covers public jobs only; for the others, set SLIMJOBS_TOKEN")
 
 
 def _text(entry: AttentionItem) -> str:

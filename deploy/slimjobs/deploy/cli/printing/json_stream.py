@@ -14,9 +14,10 @@ def print_chunks(chunks: Iterable[str]) -> None:
     sys.stdout.flush()
 
 
-def print_array(values: Iterable[object]) -> None:
-    """Print the values as `json.dumps` prints a list. If they end in an error, the array stays unclosed."""
+def print_array(values: Iterable[object]) -> bool:
+    """Print the values as `json.dumps` prints a list; False if there are none. After an error, it stays unclosed."""
     number = 0
     for number, value in enumerate(values, 1):
         sys.stdout.write(("[" if number == 1 else ", ") + json.dumps(value))
     print_chunks(["]" if number else "[]"])
+    return number > 0

@@ -51,11 +51,11 @@ def _columns(row: Row) -> tuple[str, ...]:
     )
 
 
-def print_status(reader: JsonReader, as_json: bool) -> None:
-    """Print every definition of the status that the reader has, a line each."""
+def print_status(reader: JsonReader, as_json: bool) -> bool:
+    """Print every definition of the status that the reader has, a line each. False if it has said "no jobs"."""
     if as_json:
         print_chunks(reader.chunks(STATUS_DEPTH))
-        return
+        return True
     problems: list[str] = []
     rows = (
         (
@@ -71,6 +71,7 @@ def print_status(reader: JsonReader, as_json: bool) -> None:
         for each in read_jobs(reader, problems)
     )
     header = ("NAME", "QUEUED", "SLOTS HELD", "VISIBILITY", "LAST ENDED", "NOTE")
-    print_table(header, rows, empty_message="no jobs", optional_last=True)
+    has_jobs = print_table(header, rows, empty_message="no jobs", optional_last=True)
     for problem in problems:
         print_stderr(printable(problem))
+    return has_jobs

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from slimjobs.client import NotFound
 from slimjobs.deploy.cli.arguments.options import ArchiveLocation, LogLocation
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.sources.history_source import HistorySource
@@ -18,7 +19,12 @@ from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 def open_source(url: str, directory: LogLocation | None) -> Iterator[HistorySource]:
     """The history in the directory or archive if one is given, else that of the service."""
     if directory is None:
-        yield RemoteHistory(connect(url))
+        remote = RemoteHistory(connect(url))
+        try:
+            yield remote
+        except NotFound:  # a private run gets the same response as an unknown one
+            remote.warn_if_external()
+            raise
         return
     if isinstance(directory, ArchiveLocation):
         from slimjobs.deploy.cli.sources.archive import open_archived_history

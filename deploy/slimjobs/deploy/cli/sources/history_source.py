@@ -67,6 +67,9 @@ class HistorySource(ABC):
     def check_search(self, where: HistoryFilter) -> None:
         """After a list of runs, name the fields that could not be searched. An archive may raise that as an error."""
 
+    def warn_if_external(self) -> None:  # noqa: B027
+        """After a search that found nothing, say if it could not see private jobs. A directory hides none."""
+
     def run_without_waits(self, run_id: str) -> Row | None:
         """Like `run`, but `Waits` is not valid. To explain a wait, an archive must read all of that period."""
         return self.run(run_id)
@@ -98,6 +101,7 @@ class HistorySource(ABC):
             return run
         if run is not None:
             raise CommandError(ExitCode.FAILED, f"there is no run {name}; did you mean {run['Job']}/{run_id}?")
+        self.warn_if_external()
         begins = f"; it {self.describe_extent()}" if self.begins_at else ""
         raise CommandError(ExitCode.FAILED, f"the history at {self.location} has no run {name}{begins}")
 

@@ -10,7 +10,7 @@ from email.message import Message
 from slimjobs.client import Client, RequestRefused
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
-from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.client import Row, warn_if_external
 from slimjobs.deploy.cli.sources.history_source import PAGE_ROWS, HistorySource, Listing, OutputNotFound
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -21,6 +21,7 @@ class RemoteHistory(HistorySource):
 
     def __init__(self, client: Client) -> None:
         self._client, self.location = client, client.url
+        self._has_checked_caller = False
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
         path = with_query(f"/{listing}", {**where.parameters(), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
@@ -74,6 +75,11 @@ class RemoteHistory(HistorySource):
         if not caller["Internal"] or caller.get("Role") not in (None, "admin"):
             fields = "parameters, or arguments from pod templates"
             print_stderr(f"slimjobs: could not search {fields}: only administrators see their values")
+
+    def warn_if_external(self) -> None:
+        if not self._has_checked_caller:  # a command may look for one run in several places
+            self._has_checked_caller = True
+            warn_if_external(self._client)
 
     def _read_headers(self, headers: Message) -> None:
         # The next page may come from another node, or after retention has dropped more.

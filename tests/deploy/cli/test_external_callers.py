@@ -1,0 +1,80 @@
+"""A caller without a role must not take an empty result for good news."""
+
+import secrets
+
+import pytest
+
+from tests.deploy.cli.support.commands import in_process
+from tests.support.nodes import node
+
+pytestmark = pytest.mark.slow
+
+READER = secrets.token_hex(32)
+DEFINITIONS = {
+    "open": {"Command": ["true"], "Visibility": "Public"},
+    "secret": {"Command": ["true"], "Visibility": "Private"},
+}
+NOTE = "slimjobs: only public jobs were searched; for the others, set SLIMJOBS_TOKEN\n"
+UNKNOWN_ID = "a" * 16
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("external")
+    (folder / "tokens").write_text(f"reader:{READER} read\n")
+    settings = {"SlimFaas__AccessTokenFile": str(folder / "tokens"), "SlimFaas__TrustedNetworks": "none"}
+    with node(folder / "data", DEFINITIONS, **settings) as running:
+        yield running.ready()
+
+
+@pytest.fixture
+def command(served, monkeypatch, capfd, tmp_path):
+    monkeypatch.delenv("SLIMJOBS_TOKEN", raising=False)
+    monkeypatch.chdir(tmp_path)
+    return in_process(served.url, monkeypatch, capfd)
+
+
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [
+        ("history", 0),
+        ("history --failed", 0),
+        ("history --json", 0),
+        ("history --csv", 0),
+        ("changes --kind Queue", 0),
+        ("list open", 0),
+        ("list open --json", 0),
+        ("schedule list", 0),
+        ("schedule list open --json", 0),
+        ("events --type RunFailed", 0),
+        ("show open", 1),
+        ("logs open", 1),
+        ("result open", 1),
+        (f"show open/{UNKNOWN_ID}", 1),
+        (f"logs open/{UNKNOWN_ID}", 1),
+        (f"explain {UNKNOWN_ID}", 1),
+    ],
+)
+def test_empty_result_says_that_only_public_jobs_were_searched(command, monkeypatch, line, code):
+    external = command(line, code)
+    assert external.err.count(NOTE) == 1
+    monkeypatch.setenv("SLIMJOBS_TOKEN", READER)
+    with_role = command(line, code)
+    assert (with_role.out, NOTE in with_role.err) == (external.out, False)
+
+
+def test_result_with_rows_has_no_note(command):
+    assert command("changes").err == command("changes --csv").err == command("list").err == ""
+
+
+def test_pools_are_refused_instead_of_empty(command):
+    assert "set SLIMJOBS_TOKEN" in command("pool list", code=1).err
+
+
+def test_status_fails_if_its_token_is_refused(command, monkeypatch):
+    without = command("status")
+    monkeypatch.setenv("SLIMJOBS_TOKEN", secrets.token_hex(32))
+    refused = command("status", code=1)
+    assert (refused.out, "the token was refused" in refused.err) == (without.out, True)
+    monkeypatch.setenv("SLIMJOBS_TOKEN", READER)
+    assert command("status").err == ""

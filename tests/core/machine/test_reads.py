@@ -6,7 +6,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from slimjobs.core.machine.problems.problem import Problem
+from slimjobs.core.attention import AttentionEntry
+from slimjobs.core.machine.problems.problem import problem
 from slimjobs.core.machine.requests.queries import ListRuns, ListSchedules, ShowRun, ShowStatus
 from slimjobs.core.machine.requests.reads import ReadContext, show_status
 from slimjobs.core.machine.requests.table import QUERIES
@@ -33,9 +34,9 @@ def test_private_name_is_hidden_in_shared_queue() -> None:
 def test_problems_are_computed_only_on_demand() -> None:
     log, calls = LogBuilder(), list[State]()
 
-    def problems(state: State) -> Sequence[Problem]:
+    def problems(state: State) -> Sequence[AttentionEntry]:
         calls.append(state)
-        return (Problem("the disk is full"),)
+        return (problem("the disk is full"),)
 
     log.configure({"fib": FIB})
     run = log.enqueue("fib")

@@ -5,9 +5,9 @@ import pytest
 from slimjobs.core.decide.commands import AddSchedule, Configure, DeclaredDefinition, PauseSchedule, RemoveSchedule
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.problems.problem import LISTED_PER_KIND
 from slimjobs.core.machine.problems.stalled_work import (
     DEPENDENCY_WAIT_MS,
-    LISTED_PER_KIND,
     REFUSAL_LISTED_MS,
     StalledWork,
 )

@@ -4,26 +4,26 @@ import pytest
 import trio
 from structlog.testing import capture_logs
 
-from slimjobs.core.machine.problems.problem import Problem
+from slimjobs.core.machine.problems.problem import problem
 from slimjobs.core.node.problem_log import INTERVAL_SECONDS, log_problems_forever, new_problems
 
 
 def test_changed_count_is_no_new_problem():
-    assert new_problems([Problem("1 key is used", key=("keys",))], [Problem("2 keys are used", key=("keys",))]) == []
+    assert new_problems([problem("1 key is used", subject="keys")], [problem("2 keys are used", subject="keys")]) == []
 
 
-@pytest.mark.parametrize("key", [(), ("broken",)])
-def test_similar_additional_problem_is_new(key):
-    first, second = Problem("job-1 is broken", key=key), Problem("job-2 is broken", key=key)
+@pytest.mark.parametrize("subject", ["", "broken"])
+def test_similar_additional_problem_is_new(subject):
+    first, second = problem("job-1 is broken", subject=subject), problem("job-2 is broken", subject=subject)
     assert new_problems([first], [first, second]) == [second]
 
 
 def test_problem_of_a_name_that_differs_in_a_digit_is_new():
-    assert new_problems([Problem("job-1 is broken")], [Problem("job-2 is broken")]) == [Problem("job-2 is broken")]
+    assert new_problems([problem("job-1 is broken")], [problem("job-2 is broken")]) == [problem("job-2 is broken")]
 
 
 async def test_problem_is_logged_once_per_occurrence(autojump_clock):
     polls = [(), ("a",), ("a", "b"), ("b",), (), ("a",)]
     with capture_logs() as logs, trio.move_on_after(INTERVAL_SECONDS * (len(polls) + 0.5)):
-        await log_problems_forever((list(map(Problem, texts)) for texts in polls).__next__)
+        await log_problems_forever((list(map(problem, texts)) for texts in polls).__next__)
     assert [each.get("problem", each["event"]) for each in logs] == ["a", "b", "all problems are resolved", "a"]

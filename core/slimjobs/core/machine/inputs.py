@@ -9,7 +9,6 @@ import msgspec
 from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.machine.cluster.messages import PeerMessage
-from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.ports import DiscoveryEvent, Observation, Outcome
 from slimjobs.core.supervisor.output_reads import OutputRead
@@ -164,7 +163,7 @@ class HistoryReport(msgspec.Struct, frozen=True):
     """The condition of this node's history store, its problems, and whether it could free space for the log."""
 
     condition: HistoryCondition = HistoryCondition.UNKNOWN
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[AttentionEntry, ...] = ()
     has_rows_to_drop: bool = False
 
 

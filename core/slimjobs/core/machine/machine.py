@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide.archives import archived_through
 from slimjobs.core.machine.cluster.compaction import SpaceDemand
 from slimjobs.core.machine.cluster.messages import ForwardedRequest, ForwardedResponse
@@ -19,7 +20,7 @@ from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.components import Components
 from slimjobs.core.machine.inputs import CommandRequest, DeliveryRefused, Input, MemoryMeasured, Now, QueryRequest
 from slimjobs.core.machine.outputs import Output, WakeAt
-from slimjobs.core.machine.problems.problem import Problem, fault_as_problem
+from slimjobs.core.machine.problems.problem import fault_as_problem, released_problems
 from slimjobs.core.machine.raft_driver import RaftDriver
 from slimjobs.core.machine.routing import InputRouter
 from slimjobs.core.machine.settings import MachineSettings
@@ -140,6 +141,10 @@ class Machine:
             )
         self._dispatcher.expire_requests(now, lambda: self.not_ready)
         parts.forwarder.expire_requests(now)
+        if self.is_leader or (self._raft.leader and self._raft.role is Role.FOLLOWER):
+            parts.holdups.on_served(now.wall_ms)
+        self._problems.observe(self.state)
+        parts.attention.unreachable_members.observe(now)
         parts.reports.send_report(
             parts.checkpoints.last,
             parts.disk.is_full,
@@ -235,14 +240,14 @@ class Machine:
         """This node's problems at this time, as in the status."""
         return tuple(each.text for each in self._problems_at(now))
 
-    def problems_and_faults(self, now: Now) -> tuple[Problem, ...]:
+    def problems_and_faults(self, now: Now) -> tuple[AttentionEntry, ...]:
         """The `problems`, and the faults that are neither among them nor in the log."""
         return *self._problems_at(now), *map(fault_as_problem, self._parts.attention.faults(now))
 
-    def _problems_at(self, now: Now) -> tuple[Problem, ...]:
+    def _problems_at(self, now: Now) -> tuple[AttentionEntry, ...]:
         self._problems.wall_ms = now.wall_ms
         self._members.other_clusters.expire(now.wall_ms)
-        return self._problems.describe(self.state)
+        return tuple(released_problems(self._problems.describe(self.state)))
 
     @property
     def raft_status(self) -> RaftStatus:

@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import QueueFull, Refusal, Unavailable, UnavailableKind
 from slimjobs.core.json.memory_cost import DECODED_COPIES, ENCODED_COPIES, shape_of_msgpack
@@ -18,6 +19,7 @@ from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.problems.problem import ProblemKind, problem
 from slimjobs.core.machine.requests.queries import View
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued
@@ -151,13 +153,16 @@ class MemoryGauge:
         self._view_bytes += size
         return view
 
-    def problems(self) -> Iterator[str]:
+    def problems(self) -> Iterator[AttentionEntry]:
         """Describe what is refused for lack of memory."""
         if short := self._short_nodes():
             names = ", ".join(short)
-            yield f"Memory is short on {names}: new runs, idempotency keys and schedules are refused. {REMEDY}"
+            text = f"Memory is short on {names}: new runs, idempotency keys and schedules are refused. {REMEDY}"
+            yield problem(text, ProblemKind.MEMORY_SHORT)
         if self._measured is not None and self._measured.refuses_requests:
-            yield f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {REMEDY}"
+            yield problem(
+                f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {REMEDY}"
+            )
 
 
 def _record_bytes(decision: Decision) -> Iterator[int]:

@@ -16,7 +16,6 @@ from slimjobs.core.machine import inputs as machine_inputs
 from slimjobs.core.machine import outputs
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.machine.requests.queries import ListRuns, Query
 from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
@@ -141,7 +140,7 @@ class MachineService(ABC):
         """Replace the problems that the status lists for this part of the node."""
         self._post(machine_inputs.ProblemsReported(source, problems))
 
-    def problems_and_faults(self) -> tuple[Problem, ...]:
+    def problems_and_faults(self) -> tuple[AttentionEntry, ...]:
         """What the node's log warns of."""
         return self._machine.problems_and_faults(self._clock.now())
 

@@ -9,16 +9,16 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.machine.problems.problem import Problem
+from slimjobs.core.attention import AttentionEntry
 
 INTERVAL_SECONDS: Final = 5.0
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.problems")
 
 
-async def log_problems_forever(problems: Callable[[], Sequence[Problem]]) -> None:
+async def log_problems_forever(problems: Callable[[], Sequence[AttentionEntry]]) -> None:
     """Poll the problems and log the changes."""
-    known: Sequence[Problem] = ()
+    known: Sequence[AttentionEntry] = ()
     while True:
         await trio.sleep(INTERVAL_SECONDS)
         current = problems()
@@ -29,14 +29,14 @@ async def log_problems_forever(problems: Callable[[], Sequence[Problem]]) -> Non
         known = current
 
 
-def new_problems(known: Sequence[Problem], current: Sequence[Problem]) -> list[Problem]:
-    """The problems that are new. One that replaces a problem with the same key is not."""
+def new_problems(known: Sequence[AttentionEntry], current: Sequence[AttentionEntry]) -> list[AttentionEntry]:
+    """The problems that are new. One that replaces a problem with the same subject is not."""
     before = set(known)
-    replaced = Counter(problem.key for problem in before - set(current) if problem.key)
+    replaced = Counter(problem.subject for problem in before - set(current) if problem.subject)
     new = []
     for problem in current:
         if problem not in before:
-            replaced[problem.key] -= 1
-            if replaced[problem.key] < 0:
+            replaced[problem.subject] -= 1
+            if replaced[problem.subject] < 0:
                 new.append(problem)
     return new

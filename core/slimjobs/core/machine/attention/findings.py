@@ -12,6 +12,7 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.machine.attention.hooks import HookRefusals
 from slimjobs.core.machine.attention.schedules import count_missed
 from slimjobs.core.machine.attention.stuck_runs import StuckRuns
+from slimjobs.core.machine.attention.unreachable_members import UnreachableMembers
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.inputs import AttentionReported, ConfigurationAccepted, Now
@@ -44,6 +45,7 @@ class Findings:
     ) -> None:
         self.stuck_runs = stuck_runs
         self.hooks = hooks
+        self.unreachable_members = UnreachableMembers(members)
         self._name = name
         self._raft = raft
         self._journal = journal
@@ -75,7 +77,7 @@ class Findings:
             if self._members.is_connected(node) and (name := self._members.name_of(node)):
                 by_node[name], runners[name] = received.findings, received.report.runner
         stuck = _bounded(self.stuck_runs.entries(self._journal.state, now.wall_ms), MAX_STUCK_JOBS)
-        return *_separate_runners(runners), *stuck, *_merged(by_node)
+        return *_separate_runners(runners), *self.unreachable_members.entries(now), *stuck, *_merged(by_node)
 
     def faults(self, now: Now) -> list[AttentionEntry]:
         """The faults among `of_cluster`, except `Problems`, which have their own metric and log messages."""

@@ -2,61 +2,100 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from typing import Final
+from collections.abc import Iterable
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
+from slimjobs.core.machine.problems.problem import ProblemKind, released_problems
 from slimjobs.core.machine.requests.reads import ReadContext, may_see_run
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.projections.state import State
 
 _ASK_ADMINISTRATOR: Final = "ask an administrator to run 'slimjobs status'"
 
+_ONLY_FOR_ADMINISTRATORS: Final = (AttentionKind.PROBLEM, AttentionKind.HARMLESS_PROBLEM, AttentionKind.JOB_OVERDUE)
+"""Problems that stop no work or are another node's, and those for which a role gets the job's own entry."""
+
+
+class _RoleText(NamedTuple):
+    """What a role reads in place of a problem's text. `{name}` is its subject, which needs the right `read`."""
+
+    text: str
+    right: Right = Right.SEE
+
+
+_ROLE_TEXTS: Final[dict[str, _RoleText]] = {
+    ProblemKind.NO_QUORUM: _RoleText("The service lacks a leader or enough nodes, so no run is accepted or started"),
+    ProblemKind.CONFIGURATION: _RoleText("The service has not accepted its latest configuration"),
+    ProblemKind.DISK_FULL: _RoleText("A disk of the service is full, so new work may be refused"),
+    ProblemKind.MEMORY_SHORT: _RoleText("The service is short of memory, so new runs and schedules are refused"),
+    ProblemKind.LOG_AHEAD: _RoleText("The service's time is ahead of its clock, so no schedule is due"),
+    ProblemKind.RESTORE_PENDING: _RoleText("The schedules in the service's backup are not restored yet"),
+    ProblemKind.QUEUES_FULL: _RoleText("The service's queue is full or nearly full, so triggers may be refused"),
+    ProblemKind.JOBS_UNREADABLE: _RoleText("The service cannot reach its orchestrator, so runs may not start or end"),
+    ProblemKind.CRON_JOBS_UNREADABLE: _RoleText("The service cannot read CronJobs, so their changes have no effect"),
+    ProblemKind.DEPENDENCIES_UNREADABLE: _RoleText("The service cannot read dependencies, so runs that have one wait"),
+    ProblemKind.WRITES_FAILING: _RoleText("Writes to the orchestrator are failing, so runs may not start or end"),
+    ProblemKind.QUEUE_FULL: _RoleText("its queue is at its MaxQueuedJobs, so triggers are refused"),
+    ProblemKind.DEPENDENCY: _RoleText("its runs wait for a dependency{name} that does not become ready"),
+    ProblemKind.SCHEDULE_INVALID: _RoleText("one of its schedules{name} cannot fire", Right.READ),
+    ProblemKind.TIME_ZONE: _RoleText("a node does not know the time zone of one of its schedules", Right.READ),
+    ProblemKind.FOLLOW_UP_DROPPED: _RoleText("a follow-up run of it could not be enqueued", Right.READ),
+    ProblemKind.GROUPS_DEADLOCKED: _RoleText("one of its groups and others wait for each other's slots", Right.READ),
+    ProblemKind.CRON_JOB: _RoleText("its CronJob has an error or a warning, so it may not run as declared"),
+    ProblemKind.RECEIVER_UNUSABLE: _RoleText("notifications cannot start it", Right.READ),
+}
+"""These texts are fixed, so that none can name a path, a node or another job."""
+
 
 def service_entries(
     ctx: ReadContext, findings: Iterable[AttentionEntry], viewer: Rights, node: str
 ) -> list[AttentionEntry]:
     """`node` is the name of this node."""
-    own = list(_own_problems(ctx) if viewer.is_admin else _unreachable_orchestrator(ctx.state, viewer))
-    own_texts = {each.text for each in own}
-    others = (each for each in findings if each.text not in own_texts)
-    return [*own, *dict.fromkeys(_visible_findings(ctx.state, others, viewer, node))]
+    state = ctx.state
+    if viewer.is_admin:
+        return _for_administrator(state, ctx.problems(state), findings, node)
+    problems = ctx.problems(state) if viewer.has_role else ()
+    shown = (_for_others(state, each, viewer) for each in (*problems, *findings))
+    return list(dict.fromkeys(each for each in shown if each is not None))
 
 
-def _own_problems(ctx: ReadContext) -> Iterator[AttentionEntry]:
-    for problem in ctx.problems(ctx.state):
-        if problem.kind is not AttentionKind.JOB_OVERDUE:  # the job has an entry of its own
-            yield AttentionEntry(problem.kind, AttentionSeverity.FAULT, problem.text, "")
+def _for_administrator(
+    state: State, problems: Iterable[AttentionEntry], findings: Iterable[AttentionEntry], node: str
+) -> list[AttentionEntry]:
+    # An overdue job has an entry of its own.
+    own = [replace(each, subject="") for each in released_problems(problems) if each.kind != AttentionKind.JOB_OVERDUE]
+    own_texts, others = {each.text for each in own}, []
+    for entry in (each for each in findings if each.text not in own_texts):
+        if entry.kind != AttentionKind.PROBLEM:
+            others.append(entry if len(state.members) > 1 else replace(entry, nodes=()))
+        elif node not in entry.nodes:  # its own problems are newer than its report
+            others.append(replace(entry, severity=AttentionSeverity.NOTICE))  # no release fails for another node's
+    return [*own, *dict.fromkeys(others)]
 
 
-def _unreachable_orchestrator(state: State, viewer: Rights) -> Iterator[AttentionEntry]:
-    """This problem stops every job, so roles learn of it too. Its cause may name paths and addresses."""
-    if viewer.has_role and (condition := state.conditions.get("Jobs")) is not None and condition.detail:
-        text = "The service cannot reach its orchestrator, so runs may not start or end"
-        yield AttentionEntry(AttentionKind.PROBLEM, AttentionSeverity.FAULT, text, _ASK_ADMINISTRATOR)
-
-
-def _visible_findings(
-    state: State, findings: Iterable[AttentionEntry], viewer: Rights, node: str
-) -> Iterator[AttentionEntry]:
-    for entry in findings:
-        if entry.kind == AttentionKind.PROBLEM:
-            if viewer.is_admin and node not in entry.nodes:  # its own problems are newer than its report
-                yield replace(entry, severity=AttentionSeverity.NOTICE)  # no release's `status` fails for another node
-        elif viewer.is_admin:
-            yield entry if len(state.members) > 1 else replace(entry, nodes=())
-        elif entry.job:
-            if _may_see(state, entry, viewer):
-                yield replace(entry, nodes=())
-        elif entry.is_fault and viewer.has_role:  # its text may name nodes and paths, but it affects every job
-            text = f"The service has a fault of the kind {entry.kind}"
-            yield AttentionEntry(entry.kind, entry.severity, text, _ASK_ADMINISTRATOR)
+def _for_others(state: State, entry: AttentionEntry, viewer: Rights) -> AttentionEntry | None:
+    """The entry as a role or an external caller gets it; None if it is hidden."""
+    if entry.kind in _ONLY_FOR_ADMINISTRATORS or not _may_see(state, entry, viewer):
+        return None
+    if (shown := _ROLE_TEXTS.get(entry.kind)) is not None:
+        name = f" ({entry.subject})" if access.may_use_job(state, viewer, Right.READ, entry.job) else ""
+        text = shown.text.format(name=name)
+        return AttentionEntry(AttentionKind.PROBLEM, entry.severity, text, _ASK_ADMINISTRATOR, entry.job)
+    if entry.job:
+        return replace(entry, nodes=())
+    text = f"The service has a fault of the kind {entry.kind}"  # its own text may name nodes and paths
+    return AttentionEntry(entry.kind, entry.severity, text, _ASK_ADMINISTRATOR)
 
 
 def _may_see(state: State, entry: AttentionEntry, viewer: Rights) -> bool:
+    """An entry is seen with the run or job that it concerns. Without one it concerns every job, and so every role."""
+    if not entry.job:
+        return viewer.has_role and (entry.is_fault or entry.kind in _ROLE_TEXTS)
     if entry.kind == AttentionKind.RUN_STUCK:
         return may_see_run(state, viewer, entry.subject)
-    return viewer.has_role and access.may_use_job(state, viewer, Right.READ, entry.job)
+    right = _ROLE_TEXTS[entry.kind].right if entry.kind in _ROLE_TEXTS else Right.READ
+    return viewer.has_role and access.may_use_job(state, viewer, right, entry.job)

@@ -21,6 +21,7 @@ from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import NotPossible, Refusal
 from slimjobs.core.machine.cluster.other_clusters import OtherClusters
 from slimjobs.core.machine.cluster.reports import CheckpointHash, MemberReports
+from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import ClusterView, MemberRole, MemberRow
 from slimjobs.core.machine.settings import MachineSettings
@@ -377,6 +378,14 @@ class Members:
         if "" in unreachable:  # after a restart, the names in the log are not applied until there is a leader
             unreachable = unconnected
         return f"no leader is known; not reachable: {', '.join(unreachable)}" if unreachable else "no leader is known"
+
+    # A frozen process keeps its connections, so a leader also requires a recent report.
+    def unreachable(self, now: Now) -> set[str]:
+        """The other expected nodes that this node does not reach."""
+        reached = {self._settings.name, *self._connected}
+        if self._connected and self._raft.role is Role.LEADER:
+            reached = {self._settings.name, *map(self.name_of, self._reports.recent(now))} & reached
+        return self._expected.keys() - reached
 
     def problems(self) -> Iterator[str]:
         """The expected peers that belong to another cluster."""

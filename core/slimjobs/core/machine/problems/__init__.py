@@ -1,7 +1,8 @@
-"""The problems that a node lists in its status: conditions that need an operator, each as a text.
+"""The entries from which the released field `Problems` is derived. Their texts are for administrators.
 
-The list is computed on request, from the state and from what the node's parts last reported. So a problem disappears
-with its cause, and nodes may list different ones. `known` collects them; the other modules each find one kind.
+They are computed on request, from the state and from what the node's parts last reported. So a problem disappears with
+its cause, and nodes may list different ones. `problem` explains their fields, `known` collects them, and the other
+modules each find one kind.
 
-This is the released field `Problems`. A new kind of fault or notice belongs in `machine.attention`.
+A new kind of fault or notice belongs in `machine.attention`.
 """

@@ -5,23 +5,33 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterator
 from itertools import filterfalse
+from typing import Final
 
+from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
 from slimjobs.core.machine.inputs import Now, ProblemSource, ProblemsReported, TokensLoaded, WebhooksLoaded
 from slimjobs.core.machine.problems.archives import archive_problems
-from slimjobs.core.machine.problems.problem import Problem, cron_job_problem
+from slimjobs.core.machine.problems.problem import ProblemKind, problem, problem_of_jobs, released_problems
 from slimjobs.core.machine.problems.revoked_owners import revoked_owner_problems
-from slimjobs.core.machine.problems.stalled_work import StalledWork, follow_up_problems, overdue_problems
+from slimjobs.core.machine.problems.stalled_work import StalledWork, overdue_problems
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
 from slimjobs.core.machine.problems.webhooks import delivery_problems, unusable_webhooks
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.state_cache import StateCache
+from slimjobs.core.ports import is_marked_harmless
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
+from slimjobs.eventlog.events.schedules import Author
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.notifications.folds import webhooks_in_use
 from slimjobs.projections.state import EFFECTS, State
+
+_UNREADABLE: Final = {
+    "Jobs": ProblemKind.JOBS_UNREADABLE,
+    "Services": ProblemKind.DEPENDENCIES_UNREADABLE,
+    "CronJobs": ProblemKind.CRON_JOBS_UNREADABLE,
+}
 
 
 class KnownProblems:
@@ -35,7 +45,7 @@ class KnownProblems:
         settings: MachineSettings,
         unavailable_reason: Callable[[], str],
         member_problems: Callable[[], Iterator[str]],
-        memory_problems: Callable[[], Iterator[str]],
+        memory_problems: Callable[[], Iterator[AttentionEntry]],
     ) -> None:
         self._limits = settings.limits
         self._shared_runner = settings.shared_runner
@@ -46,8 +56,8 @@ class KnownProblems:
         self._member_problems = member_problems
         self._memory_problems = memory_problems
         self._reported: dict[ProblemSource, tuple[str, ...]] = {}
-        self.of_history: tuple[Problem, ...] = ()
-        self.of_disks: tuple[str, ...] = ()
+        self.of_history: tuple[AttentionEntry, ...] = ()
+        self.of_disks: tuple[AttentionEntry, ...] = ()
         self._token_names: frozenset[str] | None = None
         self._unknown_authors = UnknownAuthors()
         self._time_zones = StateCache(lambda state: state.schedules.time_zones())
@@ -74,79 +84,102 @@ class KnownProblems:
         self._is_log_ahead = time_ahead(state, now.wall_ms) is not None
         return self._is_log_ahead and not was_ahead
 
-    def describe(self, state: State) -> tuple[Problem, ...]:
-        """All problems of this node, and those that are in the log."""
+    def observe(self, state: State) -> None:
+        """Note which dependencies runs wait for, so that the wait counts although nobody asks for the problems."""
         self._stalled.observe(state, self.wall_ms)
-        of_cron_jobs = (cron_job_problem(name, each) for name, texts in sorted(state.refused.items()) for each in texts)
+
+    def describe(self, state: State) -> tuple[AttentionEntry, ...]:
+        """All problems of this node, and those that are in the log."""
+        self.observe(state)
+        of_cron_jobs = (
+            _cron_job_problem(name, each) for name, texts in sorted(state.refused.items()) for each in texts
+        )
         return (
-            *map(Problem, self._of_parts()),
+            *self._of_parts(),
             *overdue_problems(state),
             *self._of_service(state),
             *of_cron_jobs,
-            *_orchestrator_failures(state),
+            *self._orchestrator_failures(state),
         )
 
     def of_node(self, state: State) -> Iterator[str]:
         """The problems of this node's own files, disk and memory, which other nodes cannot find in the state."""
-        yield from self._of_parts()
-        yield from (each.text for each in self._of_stores())
-        yield from self._unknown_time_zones(state)
+        entries = (*self._of_parts(), *self._of_stores(), *self._unknown_time_zones(state))
+        yield from (each.text for each in released_problems(entries))
         yield from unusable_webhooks(self._webhooks_in_use(state), self.webhooks)
 
-    def _of_parts(self) -> Iterator[str]:
+    def _of_parts(self) -> Iterator[AttentionEntry]:
         if reason := self._unavailable_reason():
-            yield f"No run is accepted or started: {reason}"
-        yield from self._member_problems()
-        yield from self._reported.get("configuration", ())
-        yield from self._reported.get("access tokens", ())
-        yield from self._reported.get("proxy", ())
+            yield problem(f"No run is accepted or started: {reason}", ProblemKind.NO_QUORUM)
+        yield from map(problem, self._member_problems())
+        yield from (problem(text, ProblemKind.CONFIGURATION) for text in self._reported.get("configuration", ()))
+        yield from map(problem, self._reported.get("access tokens", ()))
+        yield from map(problem, self._reported.get("proxy", ()))
         yield from self.of_disks
         yield from self._memory_problems()
 
-    def _of_stores(self) -> Iterator[Problem]:
-        yield from map(Problem, self._reported.get("backups", ()))
+    def _of_stores(self) -> Iterator[AttentionEntry]:
+        yield from map(problem, self._reported.get("backups", ()))
         yield from self.of_history
 
-    def _unknown_time_zones(self, state: State) -> Iterator[str]:
+    def _unknown_time_zones(self, state: State) -> Iterator[AttentionEntry]:
         for zone in sorted(filterfalse(is_time_zone, self._time_zones(state))):
-            yield f"This node does not know the time zone '{zone}': its schedules do not fire while this node leads"
+            jobs: dict[str, bool] = {}
+            for each in state.schedules.by_id.values():
+                if each.plan.time_zone == zone and not each.is_paused:
+                    jobs[each.job] = jobs.get(each.job, True) and each.author is Author.EXTERNAL
+            text = f"This node does not know the time zone '{zone}': its schedules do not fire while this node leads"
+            yield from problem_of_jobs(text, ProblemKind.TIME_ZONE, jobs)
 
-    def _of_service(self, state: State) -> Iterator[Problem]:
+    def _of_service(self, state: State) -> Iterator[AttentionEntry]:
         yield from self._stalled.problems(state)
-        yield from follow_up_problems(state, self.wall_ms)
         yield from self._of_stores()
         if (ahead := time_ahead(state, self.wall_ms)) is not None:
-            yield Problem(
+            yield problem(
                 f"The log's time is ahead of this node's clock: {utc_offset_seconds(ahead)}. Until then no schedule "
                 "is due and nothing expires. If the clocks of the nodes are right now, run "
                 "'slimjobs cluster reset-clock'",
-                key=("log ahead",),
+                ProblemKind.LOG_AHEAD,
+                subject="log ahead",
             )
-        yield from map(Problem, key_problems(state, self._limits, self.wall_ms))
-        yield from map(Problem, self._unknown_time_zones(state))
+        yield from map(problem, key_problems(state, self._limits, self.wall_ms))
+        yield from self._unknown_time_zones(state)
         if (expected := state.schedules.expected) is not None:
-            yield Problem(f"The schedules in the backup of {expected.node} are not restored yet")
-        yield from map(Problem, self._unknown_authors.problems(state))
+            yield problem(
+                f"The schedules in the backup of {expected.node} are not restored yet", ProblemKind.RESTORE_PENDING
+            )
+        yield from map(problem, self._unknown_authors.problems(state))
         if self._token_names is not None:
-            yield from map(Problem, revoked_owner_problems(state, self._token_names))
+            yield from map(problem, revoked_owner_problems(state, self._token_names))
         yield from archive_problems(state)
-        yield from map(Problem, unusable_webhooks(self._webhooks_in_use(state), self.webhooks))
+        yield from map(problem, unusable_webhooks(self._webhooks_in_use(state), self.webhooks))
         yield from delivery_problems(state, self.wall_ms)
         if self.webhooks is not None and self.webhooks.jobs and state.configured:
             from slimjobs.core.machine.problems.receivers import receiver_problems  # most nodes never need it
 
-            yield from map(Problem, receiver_problems(state, self.webhooks.jobs, self._image_required, self.wall_ms))
+            yield from receiver_problems(state, self.webhooks.jobs, self._image_required, self.wall_ms)
         for row in state.foreign_clusters or self.of_foreign_jobs:
-            yield Problem(_describe_foreign_jobs(row, self._shared_runner), key=("foreign jobs", row.cluster))
+            yield problem(_describe_foreign_jobs(row, self._shared_runner), subject=f"foreign jobs {row.cluster}")
+
+    def _orchestrator_failures(self, state: State) -> Iterator[AttentionEntry]:
+        for resource, condition in sorted(state.conditions.items()):
+            if not condition.detail:
+                continue
+            cause = f"since {utc_offset_seconds(condition.since)}: {condition.detail}"
+            if resource == EFFECTS:  # a stranger's overrides can make a write fail, as by exceeding a quota
+                by_stranger = self._stalled.strangers(state).exist_for(
+                    queue.name for queue in state.queues.values() if queue.holders
+                )
+                text = f"A write to the orchestrator has been failing {cause}"
+                yield problem(text, ProblemKind.WRITES_FAILING, by_stranger=by_stranger)
+            else:
+                yield problem(f"{resource} cannot be read {cause}", _UNREADABLE.get(resource, AttentionKind.PROBLEM))
 
 
-def _orchestrator_failures(state: State) -> Iterator[Problem]:
-    for resource, condition in sorted(state.conditions.items()):
-        if condition.detail:
-            failure = (
-                "A write to the orchestrator has been failing" if resource == EFFECTS else f"{resource} cannot be read"
-            )
-            yield Problem(f"{failure} since {utc_offset_seconds(condition.since)}: {condition.detail}")
+# The state does not tell a CronJob's errors from its warnings, so each one that needs action may stop its work.
+def _cron_job_problem(name: str, stored: str) -> AttentionEntry:
+    kind = AttentionKind.HARMLESS_PROBLEM if is_marked_harmless(stored) else ProblemKind.CRON_JOB
+    return problem(f"CronJob '{name}': {stored}", kind, job=name)
 
 
 def _describe_foreign_jobs(row: ForeignCluster, shared_runner: str) -> str:

@@ -1,39 +1,92 @@
-"""An entry of `Problems`, with its kind and identity."""
+"""Builds the entries of problems, and derives `Problems` from them.
+
+A problem is an `AttentionEntry` that only its node reads. `attention.service` builds each viewer's entry from it.
+
+    text       the released text, with its advice. It may name paths, nodes and any job
+    kind       a `ProblemKind` if it stops work. Otherwise an `AttentionKind`, and only administrators see it
+    job        the job whose work it stops, or empty for all jobs. A problem of several jobs has an entry for each
+    severity   how a role sees it. For an administrator, every problem is a fault
+    subject    identifies a problem whose text has a changing count or time, so that it is logged once
+"""
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Mapping
+from enum import StrEnum, auto
+from itertools import groupby, islice
+from typing import Final
 
-from slimjobs.core.attention import AttentionEntry, AttentionKind
-from slimjobs.core.ports import is_marked_harmless
+from msgspec.structs import replace
 
+from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 
-class Problem(NamedTuple):
-    """Something that an administrator should know."""
-
-    text: str
-    kind: AttentionKind = AttentionKind.PROBLEM
-    key: tuple[str, ...] = ()
-    """Identifies a problem whose text has a changing count or time, so that it is logged once. Others need none."""
-
-    @property
-    def is_harmless(self) -> bool:
-        """It is listed, but the metric of problems does not count it, so it raises no alert."""
-        return self.kind is AttentionKind.HARMLESS_PROBLEM
+LISTED_PER_KIND: Final = 20
+"""Callers can create thousands of schedules and names of dependencies, so each kind of problem is capped."""
 
 
-def more_problems(count: int, summary: str) -> Problem:
-    """The last entry of a capped list, such as "3 more queues are full"."""
-    return Problem(f"{count} more {summary}", key=("more", summary))
+class ProblemKind(StrEnum):
+    """The problems that stop work. Callers get them all as the kind `Problem`."""
+
+    NO_QUORUM = auto()
+    CONFIGURATION = auto()
+    DISK_FULL = auto()
+    MEMORY_SHORT = auto()
+    LOG_AHEAD = auto()
+    RESTORE_PENDING = auto()
+    QUEUES_FULL = auto()
+    JOBS_UNREADABLE = auto()
+    CRON_JOBS_UNREADABLE = auto()
+    DEPENDENCIES_UNREADABLE = auto()
+    WRITES_FAILING = auto()
+    QUEUE_FULL = auto()
+    DEPENDENCY = auto()
+    SCHEDULE_INVALID = auto()
+    TIME_ZONE = auto()
+    FOLLOW_UP_DROPPED = auto()
+    GROUPS_DEADLOCKED = auto()
+    CRON_JOB = auto()
+    RECEIVER_UNUSABLE = auto()
 
 
-def fault_as_problem(fault: AttentionEntry) -> Problem:
+def problem(
+    text: str, kind: str = AttentionKind.PROBLEM, *, job: str = "", subject: str = "", by_stranger: bool = False
+) -> AttentionEntry:
+    """`by_stranger`: an external caller's own schedule may be the cause, so a role gets only a notice."""
+    severity = AttentionSeverity.NOTICE if by_stranger else AttentionSeverity.FAULT
+    return AttentionEntry(kind, severity, text, "", job, subject)
+
+
+def problem_of_jobs(text: str, kind: ProblemKind, jobs: Mapping[str, bool], subject: str = "") -> list[AttentionEntry]:
+    """`jobs` has `by_stranger` for each job whose work is stopped. Without any, only administrators see the problem."""
+    entries = [problem(text, kind, job=job, subject=subject, by_stranger=jobs[job]) for job in jobs]
+    return entries or [problem(text, subject=subject)]
+
+
+def capped(entries: Iterable[AttentionEntry], summary: str) -> Iterator[AttentionEntry]:
+    """The first problems, and the others as one, such as "3 more queues are full"."""
+    problems = (list(same) for _, same in groupby(entries, lambda each: each.text))
+    for same in islice(problems, LISTED_PER_KIND):
+        yield from same
+    count, first_of_job = 0, dict[object, AttentionEntry]()
+    for same in problems:
+        count += 1
+        for each in same:
+            first_of_job.setdefault((each.kind, each.job, each.severity), each)
+    for each in first_of_job.values():  # a role must learn of its job, also if that is not among the first
+        yield replace(each, text=f"{count} more {summary}", subject=each.subject or summary)
+
+
+def released_problems(entries: Iterable[AttentionEntry]) -> Iterator[AttentionEntry]:
+    """One entry for each of the `Problems`, with its public kind. Exact repetitions stay, as in every release."""
+    previous = None
+    for entry in entries:
+        if previous is None or entry.text != previous.text or entry == previous:
+            kind = AttentionKind.PROBLEM if isinstance(entry.kind, ProblemKind) else entry.kind
+            yield problem(entry.text, kind, subject=entry.subject and f"{entry.kind} {entry.subject}")
+        previous = entry
+
+
+def fault_as_problem(fault: AttentionEntry) -> AttentionEntry:
     """A fault as the node's log shows it."""
     job = f"{fault.job}: " if fault.job else ""
-    return Problem(f"{job}{fault.text}; {fault.remedy}", key=(fault.kind, fault.job, fault.subject))
-
-
-def cron_job_problem(name: str, stored: str) -> Problem:
-    """A problem of a CronJob."""
-    kind = AttentionKind.HARMLESS_PROBLEM if is_marked_harmless(stored) else AttentionKind.PROBLEM
-    return Problem(f"CronJob '{name}': {stored}", kind)
+    return problem(f"{job}{fault.text}; {fault.remedy}", subject=f"{fault.kind} {fault.job} {fault.subject}")

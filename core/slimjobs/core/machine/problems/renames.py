@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Final
 
+from slimjobs.core.attention import AttentionEntry
+from slimjobs.core.machine.problems.problem import ProblemKind, problem
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued
@@ -40,7 +42,7 @@ def lost_restrictions(state: State, now_ms: int) -> Iterator[str]:
             )
 
 
-def deadlocked_groups(state: State) -> list[str]:
+def deadlocked_groups(state: State) -> list[AttentionEntry]:
     """The groups that cannot end, since an item of each needs a slot that only these groups can free.
 
     That takes queues with both groups and ordinary runs, as after a group and its job have swapped names.
@@ -53,8 +55,12 @@ def deadlocked_groups(state: State) -> list[str]:
     while len(stuck) > 1 and (free := {run for run in stuck if not _waits_for(state, run, stuck)}):
         stuck -= free
     return [
-        f"The group {state.job_of(run)}/{run_id_text(run)} and others wait for each other's slots, since names of "
-        "jobs were swapped. Cancel one of them, or raise the limits of their jobs"
+        problem(
+            f"The group {state.job_of(run)}/{run_id_text(run)} and others wait for each other's slots, since names of "
+            "jobs were swapped. Cancel one of them, or raise the limits of their jobs",
+            ProblemKind.GROUPS_DEADLOCKED,
+            job=state.job_of(run) or "",
+        )
         for run in (sorted(stuck) if len(stuck) > 1 else ())
     ]
 

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
-from itertools import islice
 from typing import Final
 
-from slimjobs.core.attention import AttentionKind
+from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.trigger import validate_runs
-from slimjobs.core.machine.problems.problem import Problem, more_problems
+from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, ProblemKind, capped, problem, problem_of_jobs
 from slimjobs.core.machine.problems.renames import deadlocked_groups, lost_restrictions, void_pauses
+from slimjobs.core.machine.problems.strangers import StrangersSchedules
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.definitions import Source
@@ -23,10 +24,7 @@ from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.queues.restrictions import is_halted, needed_now
 from slimjobs.projections.runs.follow_ups import DROPS_LISTED_MS
 from slimjobs.projections.schedules.tables import NEVER, Schedule
-from slimjobs.projections.state import State
-
-LISTED_PER_KIND: Final = 20
-"""Callers can create thousands of schedules and names of dependencies, so each kind of problem is capped."""
+from slimjobs.projections.state import Queue, State
 
 QUEUED_BYTES_PERCENT: Final = 80
 """Whether a trigger fits depends on its size, so this limit is listed before it is reached."""
@@ -44,68 +42,105 @@ class StalledWork:
     def __init__(self, settings: MachineSettings) -> None:
         self._settings = settings
         self._now_ms = 0
+        self._awaited: list[str] = []
         self._awaited_since: dict[str, int] = {}
         self._cache_key: object = None
         self._invalid: set[ScheduleId] = set()
         self._unready = StateCache(_unready_dependencies)
         self._full_queues = StateCache(_full_queues)
+        self._waiting_jobs = StateCache(_waiting_jobs)
+        self.strangers = StateCache(StrangersSchedules)
         self._void_pauses = StateCache(void_pauses)
         self._deadlocked_groups = StateCache(deadlocked_groups)
         self._failed_schedules = StateCache(self._find_failed_schedules)
 
     def observe(self, state: State, now_ms: int) -> None:
         """Note the time, and since when runs wait for each dependency."""
-        self._now_ms = now_ms
+        before_ms, self._now_ms = self._now_ms, now_ms
         awaited = self._unready(state)
-        self._awaited_since = {name: min(self._awaited_since.get(name, now_ms), now_ms) for name in awaited}
+        if awaited is not self._awaited or now_ms < before_ms:  # every full pass calls this
+            self._awaited = awaited
+            self._awaited_since = {name: min(self._awaited_since.get(name, now_ms), now_ms) for name in awaited}
 
-    def problems(self, state: State) -> Iterator[Problem]:
+    def problems(self, state: State) -> Iterator[AttentionEntry]:
         """The problems besides `overdue_problems`, one sentence each."""
         yield from self._schedule_problems(state)
-        yield from _capped(self._queue_problems(state), "queues are full")
-        yield from _capped(self._dependency_problems(state), "dependencies are not ready")
-        yield from _capped(map(Problem, self._void_pauses(state)), "removed jobs or pools are paused")
-        yield from map(Problem, lost_restrictions(state, self._now_ms))
-        yield from _capped(map(Problem, self._deadlocked_groups(state)), "groups wait for each other")
+        yield from capped(self._queue_problems(state), "queues are full")
+        yield from capped(self._dependency_problems(state), "dependencies are not ready")
+        yield from capped(map(problem, self._void_pauses(state)), "removed jobs or pools are paused")
+        yield from map(problem, lost_restrictions(state, self._now_ms))
+        yield from capped(self._deadlocked_groups(state), "groups wait for each other")
+        yield from self._follow_up_problems(state)
 
-    def _queue_problems(self, state: State) -> Iterator[Problem]:
+    def _queue_problems(self, state: State) -> Iterator[AttentionEntry]:
         limits = self._settings.limits
         if state.queued and len(state.queued) >= limits.of(may_use_reserve=False).queued_jobs:
-            yield Problem(
+            yield problem(
                 f"{len(state.queued)} runs are queued: external triggers and schedules from the API are refused, and "
                 f"all triggers at {limits.queued_jobs} (SlimFaas__MaxQueuedJobs)",
-                key=("queued runs",),
+                ProblemKind.QUEUES_FULL,
+                subject="runs",
+                # A stranger's schedule cannot use the reserve, so it cannot fill the queue up to the limit.
+                by_stranger=len(state.queued) < limits.queued_jobs and self._may_strangers_wait(state),
             )
         if 100 * state.queued_bytes >= QUEUED_BYTES_PERCENT * limits.queued_bytes:
-            yield Problem(
+            yield problem(
                 f"The overrides and paths of queued runs take {state.queued_bytes} of {limits.queued_bytes} bytes "
                 "(SlimFaas__MaxQueuedBytes); triggers that do not fit are refused",
-                key=("queued bytes",),
+                ProblemKind.QUEUES_FULL,
+                subject="bytes",
+                by_stranger=self._may_strangers_wait(state),
             )
-        yield from map(Problem, self._full_queues(state))
+        for queue in self._full_queues(state):
+            yield problem(
+                f"The queue of '{queue.name}' is at its MaxQueuedJobs of {queue.max_queued}; triggers are refused",
+                ProblemKind.QUEUE_FULL,
+                job=queue.name,
+                by_stranger=self.strangers(state).exist_for([queue.name]),
+            )
 
-    def _dependency_problems(self, state: State) -> Iterator[Problem]:
+    def _may_strangers_wait(self, state: State) -> bool:
+        return self.strangers(state).exist_for(queue.name for queue in state.waiting_queues())
+
+    def _dependency_problems(self, state: State) -> Iterator[AttentionEntry]:
         for name, since in self._awaited_since.items():
             dependency = state.dependencies.get(name)
             if dependency is not None and not dependency.ready and self._now_ms - since >= DEPENDENCY_WAIT_MS:
                 minutes = DEPENDENCY_WAIT_MS // 60_000
-                yield Problem(
-                    f"Runs have waited over {minutes} minutes for the dependency '{name}': {dependency.reason}",
-                    key=("dependency", name),
+                text = f"Runs have waited over {minutes} minutes for the dependency '{name}': {dependency.reason}"
+                strangers = self.strangers(state)
+                jobs = {job: strangers.alone_need(job, name) for job in self._waiting_jobs(state).get(name, ())}
+                yield from problem_of_jobs(text, ProblemKind.DEPENDENCY, jobs, subject=name)
+
+    def _follow_up_problems(self, state: State) -> Iterator[AttentionEntry]:
+        for target, dropped in state.dropped_follow_ups.items():
+            if self._now_ms - dropped.at < DROPS_LISTED_MS:
+                runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
+                last = f"last after run {run_id_text(dropped.parent)}"
+                yield problem(
+                    f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}",
+                    ProblemKind.FOLLOW_UP_DROPPED,
+                    job=target,
+                    subject=target,
+                    by_stranger=self.strangers(state).exist_for(_with_parents(state, target)),
                 )
 
-    def _schedule_problems(self, state: State) -> Iterator[Problem]:
+    # A schedule that was only refused has the entry `ScheduleSkipped`, so a role needs no second one.
+    def _schedule_problems(self, state: State) -> Iterator[AttentionEntry]:
         by_id, since = state.schedules.by_id, max(self._now_ms, state.at) - REFUSAL_LISTED_MS
         failed = (by_id[each] for each in self._failed_schedules(state))
         stalled = [each for each in failed if each.schedule in self._invalid or each.refused_at > since]
         for schedule in stalled[:LISTED_PER_KIND]:
             name = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
             if reason := self._validate_schedule(state, schedule):
-                yield Problem(f"{name} cannot fire: {reason}")
+                yield _invalid_schedule(f"{name} cannot fire: {reason}", schedule)
             else:
-                yield Problem(f"{name} was refused when it was last due; 'slimjobs schedule audit' shows why")
-        if len(stalled) > LISTED_PER_KIND:
-            yield more_problems(len(stalled) - LISTED_PER_KIND, "schedules do not fire")
+                yield problem(f"{name} was refused when it was last due; 'slimjobs schedule audit' shows why")
+        if others := stalled[LISTED_PER_KIND:]:  # not `capped`, since validating thousands of schedules is slow
+            text = f"{len(others)} more schedules do not fire"
+            yield problem(text, subject="more schedules")
+            invalid = {(each.job, each.author): each for each in others if each.schedule in self._invalid}
+            yield from (_invalid_schedule(text, each) for each in invalid.values())
 
     def _find_failed_schedules(self, state: State) -> list[ScheduleId]:
         """The schedules that are invalid or whose latest instant was refused, except paused ones."""
@@ -146,27 +181,36 @@ def _unready_dependencies(state: State) -> list[str]:
     return [name for name in needed_now(state) if name in state.dependencies and not state.dependencies[name].ready]
 
 
-def _full_queues(state: State) -> list[str]:
+def _waiting_jobs(state: State) -> dict[str, list[str]]:
+    """By dependency, the jobs whose due runs need it, except paused ones."""
+    jobs: dict[str, list[str]] = defaultdict(list)
+    for queue in state.waiting_queues():
+        for name in () if is_halted(state, queue) else {name for names in queue.lanes for name in names}:
+            jobs[name].append(queue.name)
+    return jobs
+
+
+def _full_queues(state: State) -> list[Queue]:
     return [
-        f"The queue of '{queue.name}' is at its MaxQueuedJobs of {queue.max_queued}; triggers are refused"
-        for queue in state.waiting_queues()
-        if queue.max_queued is not None and queue.order.length >= queue.max_queued
+        each for each in state.waiting_queues() if each.max_queued is not None and each.order.length >= each.max_queued
     ]
 
 
-def follow_up_problems(state: State, now_ms: int) -> Iterator[Problem]:
-    """A problem for each target whose follow-ups were dropped recently."""
-    for target, dropped in state.dropped_follow_ups.items():
-        if now_ms - dropped.at < DROPS_LISTED_MS:
-            runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
-            last = f"last after run {run_id_text(dropped.parent)}"
-            yield Problem(
-                f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}",
-                key=("dropped follow-ups", target),
-            )
+def _with_parents(state: State, job: str) -> Iterator[str]:
+    """A job, and the jobs that have it as a follow-up."""
+    yield job
+    for name, number in state.current.items():
+        definition = state.versions[number].definition
+        if job in (*definition.on_success, *definition.on_failure):
+            yield name
 
 
-def overdue_problems(state: State) -> Iterator[Problem]:
+def _invalid_schedule(text: str, schedule: Schedule) -> AttentionEntry:
+    subject, is_external = schedule_id_text(schedule.schedule), schedule.author is Author.EXTERNAL
+    return problem(text, ProblemKind.SCHEDULE_INVALID, job=schedule.job, subject=subject, by_stranger=is_external)
+
+
+def overdue_problems(state: State) -> Iterator[AttentionEntry]:
     """The first overdue jobs, and the number of the others."""
     for name in sorted(state.health.overdue)[:LISTED_PER_KIND]:
         health = state.health.of(name)
@@ -178,12 +222,6 @@ def overdue_problems(state: State) -> Iterator[Problem]:
             text += ". Its pool is paused"
         elif health.failing:
             text += ". Its last run failed"
-        yield Problem(text, AttentionKind.JOB_OVERDUE)
+        yield problem(text, AttentionKind.JOB_OVERDUE)
     if (more := len(state.health.overdue) - LISTED_PER_KIND) > 0:
-        yield more_problems(more, "jobs are overdue")
-
-
-def _capped(problems: Iterator[Problem], summary: str) -> Iterator[Problem]:
-    yield from islice(problems, LISTED_PER_KIND)
-    if more := sum(1 for _ in problems):
-        yield more_problems(more, summary)
+        yield problem(f"{more} more jobs are overdue", subject="more overdue")

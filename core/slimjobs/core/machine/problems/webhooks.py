@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.machine.inputs import WebhooksLoaded
-from slimjobs.core.machine.problems.problem import Problem
+from slimjobs.core.machine.problems.problem import problem
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
 
@@ -28,25 +29,25 @@ def unusable_webhooks(in_use: Mapping[str, str], loaded: WebhooksLoaded | None) 
                 yield f"Webhook '{name}', which '{definition}' notifies, is not in this node's configuration"
 
 
-def delivery_problems(state: State, wall_ms: int) -> Iterator[Problem]:
+def delivery_problems(state: State, wall_ms: int) -> Iterator[AttentionEntry]:
     """The problems of webhooks that are in the log."""
     for name, queue in state.notifications.queues.items():
         pending = f"Pending notifications: {len(queue.pending)}"
         if queue.error:
             since = utc_offset_seconds(queue.failing_since)
-            yield Problem(
+            yield problem(
                 f"Webhook '{name}' has been failing since {since}: {queue.error}. {pending}",
-                key=("webhook failing", name, queue.error),
+                subject=f"webhook failing {name} {queue.error}",
             )
         elif queue.pending and wall_ms - queue.oldest_since >= BEHIND_MS:
-            yield Problem(
+            yield problem(
                 f"Webhook '{name}' is behind. {pending}, the oldest since {utc_offset_seconds(queue.oldest_since)}",
-                key=("webhook behind", name),
+                subject=f"webhook behind {name}",
             )
         if queue.given_up and wall_ms - queue.last_given_up < GIVEN_UP_LISTED_MS:
             last = utc_offset_seconds(queue.last_given_up)
-            yield Problem(
+            yield problem(
                 f"Webhook '{name}' has missed notifications, the last at {last}. The events of "
                 "type NotificationGivenUp list them",
-                key=("webhook missed", name),
+                subject=f"webhook missed {name}",
             )

@@ -7,12 +7,13 @@ from functools import partial
 
 import msgspec
 
+from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide import access
 from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownRun, UnknownSchedule
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.core.decide.runs.trigger import undefined_name
-from slimjobs.core.machine.problems.problem import Problem
+from slimjobs.core.machine.problems.problem import released_problems
 from slimjobs.core.machine.requests import queries
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.roles import Right, Rights
@@ -43,7 +44,7 @@ class ReadContext(msgspec.Struct, frozen=True):
     state: State
     observed: Collection[str]
     """The dependencies whose readiness is up to date."""
-    problems: Callable[[State], Sequence[Problem]]
+    problems: Callable[[State], Sequence[AttentionEntry]]
     """Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
     now_ms: int
     """Estimates count from this time, or from the log's time if it is 0."""
@@ -101,14 +102,14 @@ def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
     pools = visible_pools(state, caller, with_holders=True)
     if not caller.is_admin:
         return Status(tuple(_status_without_hidden_runs(state, caller, each) for each in shown), (), pools)
-    problems = ctx.problems(state)
-    harmless = tuple(each.text for each in problems if each.is_harmless)
+    problems = tuple(released_problems(ctx.problems(state)))
+    harmless = tuple(each.text for each in problems if each.kind == AttentionKind.HARMLESS_PROBLEM)
     return Status(shown, tuple(each.text for each in problems), pools, harmless_problems=harmless)
 
 
 def show_gauges(query: queries.ShowGauges, ctx: ReadContext, faults: int) -> Gauges:
     state, caller = ctx.state, query.rights
-    count = sum(not problem.is_harmless for problem in ctx.problems(state))
+    count = sum(each.kind != AttentionKind.HARMLESS_PROBLEM for each in released_problems(ctx.problems(state)))
     gauges = gauges_of(state, viewer=caller, problems=count)
     gauges = msgspec.structs.replace(gauges, pools=visible_pools(state, caller, with_holders=False), faults=faults)
     if (grant := caller.grant) is None or not grant.jobs:

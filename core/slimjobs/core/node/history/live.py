@@ -24,7 +24,7 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
-from slimjobs.core.machine.problems.problem import Problem
+from slimjobs.core.machine.problems.problem import problem
 from slimjobs.core.node.history import api
 from slimjobs.core.node.history.copies import transfer
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
@@ -303,7 +303,7 @@ class LiveHistory:
         """Tell the machine what has changed, and advance `revision`."""
         losses = self._losses.describe(self._facts, self._is_copying, self._node.wall_ms)
         is_brief = self._failure == NO_SPACE and trio.current_time() - self._failing_since < NO_SPACE_GRACE_SECONDS
-        failures = [Problem(self._failure)] if self._failure and not is_brief else []
+        failures = [problem(self._failure)] if self._failure and not is_brief else []
         report = HistoryReport(self.health.condition, (*failures, *losses), self._facts.has_rows_to_drop)
         if (self._facts, report.condition) != self._revised_for:
             self._revised_for = self._facts, report.condition

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from slimjobs.core.machine.problems.problem import Problem
+from slimjobs.core.attention import AttentionEntry
+from slimjobs.core.machine.problems.problem import problem
 from slimjobs.core.node.history.rendering import describe_gaps
 from slimjobs.eventlog.utc import utc_millis
 from slimjobs.projections.history.gaps import gaps_of
@@ -44,30 +45,30 @@ class Losses:
         self.displaced_at = 0
         self._noticed_at: dict[int, int] = {}
 
-    def describe(self, store: StoreFacts, is_copying: bool, now_ms: int) -> Iterator[Problem]:
+    def describe(self, store: StoreFacts, is_copying: bool, now_ms: int) -> Iterator[AttentionEntry]:
         """The problems of a store at this time."""
         gaps = store.inner_gaps
         self._noticed_at = {gap.first: self._noticed_at.get(gap.first, now_ms) for gap in gaps}
         if is_copying:
-            yield Problem(
+            yield problem(
                 f"The history of this node is incomplete: it is copying {describe_gaps(store.wanted)} from other "
                 "nodes. Replace no other volume until 'slimjobs cluster status' exits with 0",
-                key=("history copying",),
+                subject="history copying",
             )
         elif recent := [gap for gap in gaps if now_ms - self._noticed_at[gap.first] < LOSS_REPORTED_MS]:
             text = f"The history of this node has a gap that it cannot fill from other nodes: {describe_gaps(recent)}"
-            yield Problem(text, key=("history gap",))
+            yield problem(text, subject="history gap")
         lost_at = max(store.space_lost_at, self.displaced_at)
         if lost_at and now_ms - lost_at < LOSS_REPORTED_MS:
             rest = f". It is now complete from {utc_millis(store.start.at)} on" if store.start.at else ""
             text = f"This node dropped its oldest history at {utc_millis(lost_at)}, because the disk was full{rest}"
-            yield Problem(text, key=("history dropped",))
+            yield problem(text, subject="history dropped")
         elif store.lacks_space and not lost_at:
-            yield Problem(
+            yield problem(
                 "The history of this node is incomplete: its disk lacks the space to copy the rest from other nodes"
             )
         for folder in store.set_aside:
-            yield Problem(
+            yield problem(
                 f"This node could not use its history store, and moved it to the folder {folder} of its data "
                 "directory. It may have rows that the new store lacks. Delete the folder when you no longer need it"
             )

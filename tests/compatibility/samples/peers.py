@@ -15,6 +15,8 @@ from slimjobs.core.decide.commands import (
     DelayEnded,
     Deleted,
     DeleteRun,
+    Dismissed,
+    DismissJob,
     EndRuns,
     IdempotencyKey,
     ItemRequest,
@@ -76,6 +78,7 @@ from slimjobs.core.machine.requests.queries import (
     AttentionList,
     CheckTrigger,
     ClusterView,
+    Holdups,
     ListFires,
     ListRuns,
     ListSchedules,
@@ -243,6 +246,8 @@ ATTENTION = (
     AttentionEntry("RunStuck", AttentionSeverity.FAULT, "text", "remedy", "fib", "id", AT, ("node-1",)),
     AttentionEntry("HookRefused", AttentionSeverity.NOTICE, "text", "remedy"),
 )
+HOLDUPS = Holdups(reasons=((RUN, "no machine fits"),), outage=(AT, AT + 1))
+
 REQUESTS = {
     "Trigger/concurrency-key": Trigger((RunRequest(RUN, "fib", Overrides(concurrency_key="acme")),), internal=True),
     "Trigger/parameters": Trigger((RunRequest(RUN, "fib", PARAMETER_VALUES),), internal=True),
@@ -336,12 +341,15 @@ REQUESTS = {
     "ShowBackup": ShowBackup(),
     "ShowMeasures": ShowGauges(True),
     "ShowAttention": ShowAttention(ATTENTION[:1], ATTENTION[1:], internal=True),
+    "ShowAttention/holdups": ShowAttention((), (), internal=True, holdups=HOLDUPS),
     "ShowCluster": ShowCluster(),
+    "DismissJob": DismissJob("fib", internal=True, repeated=True),
 }
 
 RESULTS = {
     "Accepted": RunsAccepted(runs=(RUN, OTHER_RUN), replayed=True),
     "Accepted/skipped": RunsAccepted(runs=(RUN,), replayed=True, skipped=(2, 1)),
+    "Accepted/owed": RunsAccepted(runs=(RUN,), owed_instant=AT, owed_run=OTHER_RUN),
     "Accepted/defaults": RunsAccepted(runs=(RUN,)),
     "Deleted": Deleted(True),
     "ScheduleMade": ScheduleCreated(schedule=SCHEDULE, replayed=True),
@@ -353,6 +361,7 @@ RESULTS = {
     "Transferred": Transferred("node-2"),
     "Removed": Removed("node-2"),
     "DelayEnded": DelayEnded(),
+    "Dismissed": Dismissed(),
     "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),
 }
@@ -608,6 +617,7 @@ VIEWS = {
     "RunDetail/stuck": RunDetail(FAILED, "fib", "", "", Definition(), (), (Why(WhyKind.STUCK, "a"),)),
     "AttentionList": AttentionList(ATTENTION),
     "ClusterView/findings": ClusterView("c1", "node-1", 3, (), "node-2", findings=ATTENTION),
+    "ClusterView/holdups": ClusterView("c1", "node-1", 3, (), "node-2", holdups=HOLDUPS),
     "ClusterView/level": ClusterView("c1", "node-1", 3, (), "node-2", event_level=2),
     "ClusterView/problems": ClusterView("c1", "node-1", 3, (), "node-2", problems=("There are two clusters",)),
     "ClusterView/history": ClusterView(
@@ -659,6 +669,7 @@ GRANT = Grant(Role.OPERATE, "ops", ("deploy-*", "smoke"))
 WITH_GRANT = (
     *("Trigger", "DeleteRun", "CancelRun", "AddSchedule", "RemoveSchedule", "PauseSchedule", "RunSchedule"),
     *("ListRuns", "ShowRun", "ListSchedules", "ListFires", "ShowStatus", "ShowMeasures", "ShowAttention"),
+    "DismissJob",
 )
 REQUESTS |= {
     **{f"{label}/grant": msgspec.structs.replace(REQUESTS[label], internal=False, grant=GRANT) for label in WITH_GRANT},

@@ -3,6 +3,8 @@
 The states are folded rather than written out, because nodes of two versions must also fold a log to the same bytes.
 """
 
+from msgspec.structs import replace
+
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
@@ -62,6 +64,7 @@ from slimjobs.eventlog.events.runs import (
     RunGone,
     RunId,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
     RunWarned,
     ids_of_batch,
@@ -71,9 +74,11 @@ from slimjobs.eventlog.events.schedules import (
     Author,
     BackupExpected,
     BackupRestored,
+    JobDismissed,
     ScheduleAdded,
     ScheduleFired,
     ScheduleId,
+    ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
     ScheduleResumed,
@@ -93,6 +98,7 @@ from tests.compatibility.samples.common import (
     EXCLUSIVE,
     NOTIFYING,
     OVERRIDES,
+    PARAMETER_VALUES,
     PLAN,
     POOLED,
     RESTRICTED,
@@ -253,7 +259,67 @@ def notifications_log():
     ]
 
 
+def fired(number, minute, of=1):
+    """The records of a schedule's run up to its release."""
+    instant = AT + 60_000 * minute
+    return [
+        [
+            RunEnqueued(run(number), "fib", 2, OVERRIDES, scheduled_at=instant),
+            ScheduleFired(schedule(of), instant, run(number), instant + 60_000),
+        ],
+        [RunAdmitted(run(number)), RunBound(run(number), f"uid-{number}")],
+    ]
+
+
+OUTCOMES = [
+    *FOUNDING,
+    [LevelRaised(6), DefinitionDeclared(3, "private", Source.CONFIGURATION, Definition())],
+    # The older run succeeds after the newer one has failed.
+    *started(1),
+    *started(2),
+    [RunFailed(run(2), "BackoffLimitExceeded")],
+    [RunSucceeded(run(1), "its end was not observed")],
+    *started(3, "private", 3),
+    [RunFailed(run(3), "BackoffLimitExceeded")],
+    [JobDismissed("private"), QueuePaused("fib")],
+    [QueueResumed("fib"), ScheduleAdded(schedule(1), "fib", Source.CONFIGURATION, DAILY, AT)],
+    [SchedulePaused(schedule(1), "fib")],
+    [ScheduleRemoved(schedule(1), "fib")],
+]
+
+# The input of `PLAN` has a variable, which an archive replaces by its digest. Inputs must compare alike in both forms.
+OWED_TIMES = [
+    *FOUNDING,
+    [LevelRaised(6), *(ScheduleAdded(schedule(n), "fib", Source.CONFIGURATION, PLAN, AT) for n in (1, 2))],
+    # Each cause of an unmet time.
+    [skipped(SkipReason.NO_LEADER, 0)],
+    [ScheduleSkipped(schedule(2), AT, AT, 1, SkipReason.DEADLINE, AT + 60_000)],
+    *fired(1, 1),
+    [RunFailed(run(1), "BackoffLimitExceeded")],
+    *fired(2, 2),
+    [RunDeleted(run(2), stays_owed=True)],
+    *fired(3, 1, of=2),
+    [AttemptStarted(run(3), 1, AT), RunStopping(run(3), "Cancelled", stays_owed=True)],
+    [ScheduleSkipped(schedule(2), AT + 120_000, AT + 120_000, 1, SkipReason.OVERLAP, AT + 180_000)],
+    [ScheduleSkipped(schedule(2), AT + 180_000, AT + 180_000, 1, SkipReason.REFUSED, AT + 240_000)],
+    # A time that a caller with a role has cancelled, two pending ones, and a run by hand.
+    *fired(4, 3),
+    [RunFailed(run(4), "Cancelled")],
+    *fired(5, 4),
+    [RunEnqueued(run(6), "fib", 2, OVERRIDES, scheduled_at=AT), ScheduleMadeUp(schedule(1), AT, run(6), "fib")],
+    [RunEnqueued(run(7), "fib", 2, OVERRIDES)],
+    [SchedulePaused(schedule(2), "fib")],
+    [ScheduleResumed(schedule(2), AT + 240_000, "fib")],
+    # An edit of the input.
+    [
+        ScheduleRemoved(schedule(1), "fib", successor=schedule(3)),
+        ScheduleAdded(schedule(3), "fib", Source.CONFIGURATION, replace(PLAN, overrides=PARAMETER_VALUES), AT),
+    ],
+]
+
 SMALL_LOGS = {
+    "outcomes": OUTCOMES,
+    "owed-times": OWED_TIMES,
     "notifications": notifications_log(),
     "overdue": [
         *FOUNDING,

@@ -17,7 +17,6 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.support.builds import REPOSITORY
 from tests.timing import HANG_SECONDS
 
-LEVEL = max(EVENT_LEVEL, 6)
 ADDITIONS = [
     ("RunGone", "quiet", ""),
     ("RunGone", "listed", "show_in_text=True"),
@@ -70,7 +69,7 @@ def add_field(folder, struct, name, options):
     [node] = (each for each in ast.parse(path.read_text()).body if getattr(each, "name", "") == struct)
     lines = path.read_text().splitlines()
     lines.insert(node.end_lineno, f"    {name}: int = 7")
-    lines.insert(node.lineno - 1, f"@added({LEVEL}, {name!r}, {options})")
+    lines.insert(node.lineno - 1, f"@added({EVENT_LEVEL}, {name!r}, {options})")
     path.write_text("\n".join(lines))
 
 
@@ -78,8 +77,6 @@ def add_field(folder, struct, name, options):
 def shown(tmp_path_factory):
     root, package = tmp_path_factory.mktemp("source"), "slimjobs/eventlog"
     shutil.copytree(REPOSITORY / "eventlog" / package, root / package, ignore=shutil.ignore_patterns("__pycache__"))
-    with (root / package / "events/levels.py").open("a") as levels:
-        levels.write(f"EVENT_LEVEL = {LEVEL}\n")
     for addition in ADDITIONS:
         add_field(root / package / "events", *addition)
     environment = os.environ | {"PYTHONPATH": os.pathsep.join([str(root), *sys.path])}

@@ -264,5 +264,10 @@ EVENTS: tuple[Event, ...] = (
     runs.RunEnqueued(RUN, "fib", 1, scheduled_at=AT, scheduled_date="2023-11-14"),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, WITH_EVENT_HEADER),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.CONFIGURATION, schedules.Plan("@daily", "UTC"), AT, missed_at=AT),
+    runs.RunStopping(RUN, "Cancelled", stays_owed=True),
+    runs.RunFailed(RUN, "Cancelled", stays_owed=True),
+    runs.RunDeleted(RUN, stays_owed=True),
+    schedules.ScheduleRemoved(SCHEDULE, "fib", successor=schedules.ScheduleId(b"the-second")),
+    schedules.JobDismissed("fib"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

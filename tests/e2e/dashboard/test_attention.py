@@ -73,7 +73,7 @@ def test_next_try_is_named_until_it_is_cancelled(page, served):
     expect(fact(page, "Retry of")).to_have_text(failed)
     served.client.cancel(next_try)
     visit(page, served.url)
-    expect(line).to_have_text(re.compile(r"^again failed [^.]*\.Open failure$"))
+    expect(line).to_have_text(re.compile(r"^again failed [^.]*\.Open failureDismiss$"))
 
 
 def test_notice_comes_last_with_its_remedy_and_ends_by_itself(page, served):
@@ -84,6 +84,33 @@ def test_notice_comes_last_with_its_remedy_and_ends_by_itself(page, served):
     expect(last.locator("code")).to_have_text(f"slimjobs schedule resume fixed/{schedule}")
     served.client.request("DELETE", f"/job-schedules/fixed/{schedule}")
     expect(last).to_contain_text("is limited")
+
+
+def test_lines_offer_their_run_and_a_dismissal(page, served):
+    def entry(kind, job, remedy):
+        fields = {"Severity": "Notice", "Subject": "a" * 16, "Timestamp": None, "Nodes": []}
+        return {"Kind": kind, "Job": job, "Text": kind, "Remedy": remedy, **fields}
+
+    entries = [
+        entry("WorkLate", "paused", f"if it hangs: slimjobs cancel {'a' * 16}"),
+        entry("WorkLate", "showcase", f"slimjobs schedule run showcase/{'a' * 16}"),
+        entry("RunWarned", "limited", f"slimjobs show {'a' * 16}"),
+        entry("MemberUnreachable", None, "start it") | {"Subject": "lost"},
+    ]
+    cluster = served.client.request("GET", "/cluster").body
+    cluster["Members"].append(cluster["Members"][0] | {"Name": "lost", "LastContactMs": -1})
+    page.route(re.compile(r"\d/cluster"), lambda route: route.fulfill(json=cluster))
+    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=entries))
+    visit(page, served.url)
+    attention = card(page, "Needs attention")
+    controls = ["Changes", "Open run", "Dismiss", "Dismiss", "Open run"]
+    expect(attention.locator(".button, button")).to_have_text(controls)
+    expect(attention.get_by_role("listitem")).to_have_count(4)  # the lost node has only the page's own line
+    expect(attention.locator("code").first).to_have_text(f"slimjobs cancel {'a' * 16}")
+    attention.get_by_role("button", name="Dismiss faults of paused").click()
+    page.get_by_role("dialog").get_by_role("button", name="Dismiss").click()
+    expect(page.get_by_text("The failures and missed times of paused are dismissed.")).to_be_visible()
+    assert served.client.request("GET", "/changes?job=paused").body[0]["Action"] == "Dismissed"
 
 
 @pytest.mark.usefixtures("failing_requests")

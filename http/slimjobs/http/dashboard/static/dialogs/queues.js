@@ -51,6 +51,18 @@ export function openLimit({ Name: name, NumberParallelJob: slots }) {
   );
 }
 
+export function openDismissal({ Name: name }) {
+  const submit = async () => {
+    await send("POST", `queues/${name}/dismiss`);
+    return `The failures and missed times of ${name} are dismissed.`;
+  };
+  openDialog(
+    { title: `Dismiss the faults of ${name}`, action: "Dismiss", submit, isDestructive: true },
+    h("p", null, "Its failures so far, and the times that its schedules owe, are no longer listed. Later ones are."),
+    h("p", null, "No run is stopped. A hung run stays listed until it ends, and an overdue job until it succeeds."),
+  );
+}
+
 export const removeLimit = ({ Name: name }) =>
   perform(`unlimit ${name}`, async () => {
     await send("DELETE", `queues/${name}/limit`);

@@ -91,7 +91,8 @@ export function openAddSchedule(job, definition) {
 /** Triggers a run of a schedule: for now, or to make up for an instant at which it started none. */
 export const runSchedule = ({ Name: job, Id: id }, instant) =>
   perform(`run ${id} ${instant}`, async () => {
-    const { Id, remark } = await create(`job-schedules/${job}/${id}/run`, { query: { for: instant } });
+    const { Id, Warnings, remark } = await create(`job-schedules/${job}/${id}/run`, { query: { for: instant } });
+    warn(Warnings);
     return [remark, `Triggered ${job}: `, runLink(job, Id)];
   });
 

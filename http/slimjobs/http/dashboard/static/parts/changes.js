@@ -9,7 +9,7 @@ import { callerName, jobLink, joined, quiet, table, time } from "./widgets.js";
 const MAX_OPEN_FIELDS = 3;
 const VARIABLE_VALUE = /(^Environments|\.env)\..*\.value$/s;
 const TIME_FIELDS = ["Until", "NoSuccessSince", "OverdueSince"];
-const SUMMARIES = { Overdue: "Job overdue", Recovered: "Job recovered" };
+const SUMMARIES = { Overdue: "Job overdue", Recovered: "Job recovered", Dismissed: "Faults dismissed" };
 
 function valueText(field, value) {
   if (TIME_FIELDS.includes(field) && value > 0) return fullTime(value);

@@ -1,6 +1,6 @@
 // What needs an operator's attention, the most serious first. It lists `GET /attention`, and lost nodes.
 
-import { resume } from "../dialogs/queues.js";
+import { openDismissal, resume } from "../dialogs/queues.js";
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
@@ -21,6 +21,14 @@ const item = (key, tone, text, control) =>
   h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
 
 const opens = (href, text, label) => h("a", { class: "button small", href, "aria-label": label }, text);
+
+const DISMISSIBLE = ["RunFailed", "ScheduleSkipped", "WorkLate"];
+
+const dismissal = ({ Kind, Job }) =>
+  DISMISSIBLE.includes(Kind) &&
+  Job &&
+  may("operate") &&
+  button("Dismiss", () => openDismissal({ Name: Job }), { kind: "small", label: `Dismiss faults of ${Job}` });
 
 const runsWithIds = (ids) =>
   ids.length ? getJson("runs", { id: ids.slice(0, MAX_IDS).join(), limit: MAX_IDS }) : [];
@@ -46,7 +54,7 @@ function failing(entry, recent, next) {
   const text = [jobLink(entry.Job), " failed ", ago(entry.Timestamp), ".", outlook];
   const { Job: name } = recent.find((run) => run.Id === entry.Subject) ?? entry;
   const control = opens(runUrl(name, entry.Subject), "Open failure", `Open failure of ${entry.Job}`);
-  return item(`failing ${entry.Job}`, next ? "waiting" : "bad", text, control);
+  return item(`failing ${entry.Job} ${entry.Subject}`, next ? "waiting" : "bad", text, [control, dismissal(entry)]);
 }
 
 const overdue = (job) => item(`overdue ${job.Name}`, "bad", [jobLink(job.Name), " is overdue. ", describeLapse(job)]);
@@ -76,17 +84,28 @@ const pausedPool = (pool) =>
 const lostNode = ({ Name }) =>
   item(`node ${Name}`, "bad", `The node ${Name} is unreachable.`, opens(changesUrl({ kind: "Member" }), "Changes"));
 
-function plain({ Kind, Severity, Job, Text, Remedy, Subject, Nodes }) {
+// The subject of WorkLate is a schedule if no run is unfinished. Only the remedy tells the two apart.
+const isAboutRun = ({ Kind, Remedy }) =>
+  Kind === "RunStuck" || Kind === "RunWarned" || (Kind === "WorkLate" && /slimjobs (show|cancel) /.test(Remedy));
+
+function withCommand(remedy) {
+  const [, advice, command] = remedy.match(/^(|.*: )(slimjobs .*)$/) ?? [];
+  return command ? [advice, h("code", null, command)] : remedy;
+}
+
+function plain(entry) {
+  const { Kind, Severity, Job, Text, Remedy, Subject, Nodes } = entry;
   const text = [
     Severity === "Notice" && "Notice: ",
     Job && [jobLink(Job), ": "],
     withLocalTimes(Text),
     Nodes.length > 0 && ` (reported by ${Nodes.join(", ")})`,
-    Remedy && ["; ", Remedy.startsWith("slimjobs ") ? h("code", null, Remedy) : Remedy],
+    Remedy && ["; ", withCommand(Remedy)],
   ];
-  const control = Kind === "RunStuck" && Subject ? opens(runUrl(Job, Subject), "Open run") : null;
+  const control =
+    isAboutRun(entry) && Subject ? opens(runUrl(Job, Subject), "Open run") : !Remedy && opens(changesUrl(), "Changes");
   const tone = Severity === "Fault" && Kind !== "HarmlessProblem" ? "bad" : "waiting";
-  return item(`${Job} ${Subject} ${Text}`, tone, text, Remedy ? control : opens(changesUrl(), "Changes"));
+  return item(`${Job} ${Subject} ${Text}`, tone, text, [control, dismissal(entry)]);
 }
 
 /** The kinds whose lines take details and controls from the job's status, if that is up to date. */
@@ -105,7 +124,8 @@ const rank = (entry) => (entry.Severity === "Fault" ? ORDER.indexOf(entry.Kind) 
 /** @param {(job: string) => object[]} recentOf the latest ended runs of a job */
 export function problemList(attention, state, recentOf, nextTries = []) {
   const jobs = new Map(state.Definitions.map((job) => [job.Name, job]));
-  const members = service.cluster?.Leader ? service.cluster.Members : [];
+  const lost = service.cluster?.Leader ? service.cluster.Members.filter(isUnreachable) : [];
+  const hasOwnLine = ({ Kind, Subject }) => Kind === "MemberUnreachable" && lost.some(({ Name }) => Name === Subject);
   const hasNextTry = (entry) => Boolean(nextTryOf(entry, nextTries));
   function line(entry) {
     if (entry.Kind === "RunFailed") return failing(entry, recentOf(entry.Job), nextTryOf(entry, nextTries));
@@ -113,12 +133,12 @@ export function problemList(attention, state, recentOf, nextTries = []) {
     const job = jobs.get(entry.Job);
     return (pool && pausedPool(pool)) || (job && JOB_LINES[entry.Kind]?.(job)) || plain(entry);
   }
-  const entries = (attention.value ?? []).toSorted(
-    (one, other) => rank(one) - rank(other) || hasNextTry(one) - hasNextTry(other),
-  );
+  const entries = (attention.value ?? [])
+    .filter((entry) => !hasOwnLine(entry))
+    .toSorted((one, other) => rank(one) - rank(other) || hasNextTry(one) - hasNextTry(other));
   const isUnknown = attention.error && !attention.value;
   const kinds = [
-    members.filter(isUnreachable).map(lostNode),
+    lost.map(lostNode),
     isUnknown ? [item("unknown", "bad", `This list cannot be read: ${attention.error.message}`)] : [],
     ...[...Map.groupBy(entries, (entry) => `${entry.Severity} ${entry.Kind}`).values()].map((same) => same.map(line)),
   ];

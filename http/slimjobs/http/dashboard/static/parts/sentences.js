@@ -67,6 +67,7 @@ const SENTENCES = {
   DefinitionRemoved: () => "The job was removed",
   JobOverdue: (event) => `The job became overdue, without a success since ${shortTime(event.NoSuccessSince)}`,
   JobRecovered: () => "The job is no longer overdue",
+  JobDismissed: () => "The job's failures and missed times were dismissed",
   QueuePaused: (event) => `The queue was paused${terms(event)}`,
   QueueResumed: () => "The queue was resumed",
   QueueLimitChanged: (event) =>

@@ -25,6 +25,8 @@ JOBS = {
     **dict.fromkeys(("report", "asked", "shared", "item", "roles", "zones", "later", "east", "west", "young"), JOB),
     "flaky": {"Command": ["work"], "Requeue": {"Times": 1, "DelaySeconds": 600}},
     "killed": {**JOB, "MaxQueuedJobs": 35},
+    "owing": JOB,
+    "slow": JOB,
     "all": {"GroupOf": ["item"]},
 }
 DAY = timedelta(days=1)
@@ -280,3 +282,36 @@ def test_restore_is_named_and_a_run_that_it_gave_up_is_not_repeated(tmp_path, mo
     assert "1 time may have run in the former cluster" in printed.err
     assert "left out 1 run that may have succeeded" in printed.err
     assert "the history begins" not in printed.err
+
+
+def test_plain_run_names_the_owed_time_until_it_is_dismissed(service, command):
+    service.job("owing", exit_codes=[1, 1, 1])
+    schedule = add(service, "owing", "* * * * *", Paused=False)
+    assert command(f"schedule run {schedule}").err == ""
+    service.advance(timedelta(minutes=1))
+    command(f"schedule pause {schedule}")
+    [failed] = [run for run in service.client.runs(job="owing") if "ScheduledTimestamp" in run.raw]
+    assert not service.client.wait(failed).succeeded
+    plain = command(f"schedule run {schedule}")
+    assert f"would run it again. If the job needs the time, use 'slimjobs retry owing/{failed.id}'" in plain.err
+    assert not service.client.wait(plain.out.strip()).succeeded
+
+    def failures():
+        return [each for each in service.client.attention() if (each.job, each.kind) == ("owing", "RunFailed")]
+
+    assert failures()
+    assert command("dismiss owing").out == "the failures and missed times of owing are dismissed\n"
+    assert (failures(), command(f"schedule run {schedule}").err) == ([], "")
+    assert "queue owing: Dismissed by " in command("changes owing").out
+    assert "did you mean 'owing'?" in command("dismiss owng", 1).err
+
+
+def test_plain_run_names_the_make_up_of_a_skipped_time(service, command):
+    service.job("slow", takes=600)
+    schedule = add(service, "slow", "* * * * *", Paused=False, ConcurrencyPolicy="Forbid")
+    service.advance(timedelta(minutes=2))
+    command(f"schedule pause {schedule}")
+    advice = command(f"schedule run {schedule}").err.split("'slimjobs ")[1].removesuffix("' instead\n")
+    assert command(advice).err == ""
+    made_up, plain, fired = (run.raw.get("ScheduledTimestamp") for run in service.client.runs(job="slow"))
+    assert (made_up - fired, plain) == (60_000, None)

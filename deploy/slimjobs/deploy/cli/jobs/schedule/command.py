@@ -14,7 +14,7 @@ from slimjobs.client import Client, RequestRefused, ServerTooOld
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments import options
-from slimjobs.deploy.cli.client import Row, connect, print_warnings
+from slimjobs.deploy.cli.client import Row, connect, print_warnings, warn_if_external
 from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
 from slimjobs.deploy.cli.jobs.schedule.make_up_requests import RemoteSchedule, trigger_schedule
 from slimjobs.deploy.cli.printing.json_stream import print_array
@@ -39,13 +39,16 @@ def list_schedules(url: str, name: str | None, as_json: bool) -> None:
     Without NAME, shows at most 100 schedules of each job.
     """
     path = "/jobs/status" if name is None else f"/job-schedules/{quote_segment(name)}"
-    with connect(url).transport.read_json(path) as reader:
+    client = connect(url)
+    with client.transport.read_json(path) as reader:
         rows = _schedules_in_status(reader) if name is None else reader.values()
         if as_json:
-            print_array(rows)
+            has_rows = print_array(rows)
         else:
             nothing = "no schedules" if name is None else f"no schedules of '{name}'"
-            print_table(COLUMNS, map(_columns, rows), nothing, optional_last=True)
+            has_rows = print_table(COLUMNS, map(_columns, rows), nothing, optional_last=True)
+    if not has_rows:
+        warn_if_external(client)
 
 
 def _schedules_in_status(reader: JsonReader) -> Iterator[Row]:
@@ -146,6 +149,8 @@ def run_schedule(
 ) -> None:
     """Trigger a schedule's run now, or make up for past times.
 
+    The policy Forbid does not count a run that you trigger now, so a scheduled run may overlap it.
+
     With --for, the run gets that time as SLIMFAAS_SCHEDULED_AT, and repeating the command starts no second run.
 
     --from and --to are days in the schedule's time zone, both included. Each time without a run gets one, and each
@@ -158,6 +163,7 @@ def run_schedule(
             raise click.UsageError("--dry-run needs --from and --to.")
         created, is_new = trigger_schedule(connect(url), name, schedule_id, instant)
         run = f"{name}/{created['Id']}"
+        print_warnings(created)
         if not is_new:
             print_stderr(f"slimjobs: nothing ran: this time has a run already; `slimjobs retry {run}` repeats it")
         click.echo(json.dumps(created) if as_json else run)

@@ -1,4 +1,4 @@
-"""Mutants that do the right thing too late: shutdown, reload, failover, and the updates of the dashboard."""
+"""Mutants that do the right thing too late: shutdown, reload, failover, late work, and the dashboard's updates."""
 
 from __future__ import annotations
 
@@ -9,11 +9,33 @@ from tests.mutants.mutant import Mutant
 
 SHUTDOWN: Final = "deploy/server/test_shutdown.py"
 CLUSTER: Final = "core/machine/test_promised_times.py"
+LATE_WORK: Final = "core/machine/test_late_work.py"
 UPDATES: Final = "e2e/dashboard/test_update_times.py"
 LIVE: Final = "e2e/dashboard/test_live.py"
 STATIC: Final = "http/dashboard/static"
 
 MUTANTS: Final[Sequence[Mutant]] = (
+    Mutant(
+        "late-work-is-a-notice-after-two-hours",
+        "core/machine/attention/lateness.py",
+        "late.since < max(NOTICE_MS, allowance)",
+        "late.since < max(2 * NOTICE_MS, allowance)",
+        (f"{LATE_WORK}::test_hung_run_is_a_notice_after_an_hour_and_a_fault_after_a_day",),
+    ),
+    Mutant(
+        "late-work-is-a-fault-after-25-hours",
+        "core/machine/attention/lateness.py",
+        "FAULT_MS: Final = 24 *",
+        "FAULT_MS: Final = 25 *",
+        (f"{LATE_WORK}::test_hung_run_is_a_notice_after_an_hour_and_a_fault_after_a_day",),
+    ),
+    Mutant(
+        "work-has-two-hours-to-catch-up",
+        "core/machine/attention/lateness.py",
+        "catch_up_ms = max(NOTICE_MS,",
+        "catch_up_ms = max(2 * NOTICE_MS,",
+        (f"{LATE_WORK}::test_work_has_an_hour_to_catch_up_after_an_outage",),
+    ),
     Mutant(
         "shutdown-sleeps-25-seconds",
         "deploy/server/assembly.py",

@@ -62,8 +62,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-attention-lacks-skipped-schedules",
         "core/machine/attention/schedules.py",
-        "if schedule.is_paused or _is_skipped(schedule):",
-        "if schedule.is_paused:",
+        "if (skip := _skip(state, schedule)) is not None or schedule.is_paused:",
+        "if (skip := None) is not None or schedule.is_paused:",
         CALLERS,
     ),
     Mutant(

@@ -65,7 +65,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "replaced-run-continues",
         "core/machine/leader/scheduler.py",
-        "self._journal.record(decision.events, cause, now.wall_ms, actors)",
+        "self._journal.record(keeping_owed(state, decision.events), cause, now.wall_ms, actors)",
         "True",
         ("core/machine/test_schedules.py::test_schedule_follows_overlap_policy",),
     ),

@@ -67,6 +67,7 @@ def test_every_part_of_the_state_is_saved_or_rebuilt():
         "inputs",
         "jobs",
         "largest_input",
+        "last_quiet",
         "named",
         "needed",
         "notification_bytes",

@@ -158,6 +158,15 @@ def test_both_thresholds_rise_for_a_slow_job(job, takes, threshold):
     assert scene.faults() == LATE
 
 
+def test_outage_does_not_count_as_the_duration_of_a_run():
+    scene = after_a_success(WEEKLY)
+    (name,) = scene.world.orchestrator.objects
+    scene.world.orchestrator.move(name)  # it succeeds, but the node does not see that before it goes down
+    scene.outage(3 * DAY)
+    scene.wait(4 * DAY)
+    assert_fault_after(scene, DAY)
+
+
 def test_only_the_last_five_successes_count():
     scene = after_a_success(takes=10 * HOUR)
     for _ in range(5):
@@ -262,6 +271,13 @@ def test_worker_beside_a_busy_slot_stays_a_notice():
     scene.trigger()
     scene.trigger()
     assert (scene.faults(), scene.notices()) == ([], LATE)
+
+
+def test_worker_that_an_external_caller_has_stopped_is_a_fault():
+    scene = Scene((replace(WEEKLY, concurrency=ConcurrencyPolicy.REPLACE),))
+    scene.wait(4 * HOUR)
+    scene.send(commands.CancelRun(scene.active()[0], False))
+    assert_fault_after(scene, DAY)
 
 
 def test_replaced_runs_that_never_start_are_no_worker():

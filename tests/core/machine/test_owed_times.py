@@ -360,4 +360,4 @@ def test_schedule_that_fails_for_months_keeps_a_few_times():
         scene.wait(DAY)
         scene.fail()
     instants = [each.instant for each in scene.state.owed.by_id[scene.schedule()].unmet()]
-    assert (len(instants), instants[0], instants[-1]) == (4, FIRST_ORDERS, FIRST_ORDERS + 99 * DAY * 1000)
+    assert instants == [FIRST_ORDERS, FIRST_ORDERS + 99 * DAY * 1000]

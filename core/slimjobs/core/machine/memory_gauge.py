@@ -84,7 +84,8 @@ class MemoryGauge:
             return None
         state = self._journal.state
         largest_input = max(state.largest_input, state.schedules.largest_input)
-        return self._measured.free - state.schedules.ledger_growth - INPUT_COPIES * largest_input
+        outcomes = state.schedules.ledger_growth + state.owed.growth(len(state.schedules.by_id))
+        return self._measured.free - outcomes - INPUT_COPIES * largest_input
 
     @property
     def view_rows(self) -> int | None:

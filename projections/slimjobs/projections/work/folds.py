@@ -51,7 +51,7 @@ def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
     """The skipped times are owed, unless they were paused or may have run before a restore."""
     is_owed = event.reason is not schedules.SkipReason.PAUSED and event.detail != schedules.RESTORE_DETAIL
     if state.level >= WORK_LEVEL and is_owed:
-        for instant in (event.first, event.last):
+        for instant in sorted({event.first, event.last}):
             _owe(state, event.schedule, Unmet(instant, Cause[event.reason.name]))
 
 
@@ -154,9 +154,21 @@ def _add_outcome(state: State, run: Run) -> None:
     work, warning = state.work.row(version.name), next(iter(attempt_warnings(each.event for each in run.events)), "")
     work.add(Outcome(run.run, run.job, state.at, run.admission, has_failed, warning[:MAX_WARNING_LENGTH]))
     if not has_failed:
-        work.durations = (*work.durations, state.at - run.admitted_at)[-DURATIONS_KEPT:]
+        work.durations = (*work.durations, _duration(run))[-DURATIONS_KEPT:]
     if version.is_private:
         work.private_until = state.at
+
+
+# The run's own times would include an outage of the service, and so make the job seem slow for its next five runs.
+def _duration(run: Run) -> int:
+    """How long a successful run took: its wait for the first attempt, and each attempt as long as the last one."""
+    starts = [(each.at, each.event) for each in run.events if isinstance(each.event, runs.AttemptStarted)]
+    ends = [each.event for each in run.events if isinstance(each.event, runs.AttemptEnded)]
+    held_ms = run.ended_at - run.admitted_at
+    if not (starts and ends and starts[-1][1].attempt == ends[-1].attempt):
+        return held_ms
+    waited_ms = min(starts[0][0], starts[0][1].started_at_ms) - run.admitted_at
+    return min(held_ms, max(waited_ms, 0) + run.attempt * max(ends[-1].ended_at_ms - starts[-1][1].started_at_ms, 0))
 
 
 def settle_overlaps(state: State, run: RunId) -> None:

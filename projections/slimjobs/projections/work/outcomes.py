@@ -38,7 +38,7 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
     started_last: Outcome | None = None
     """Runs can overlap, and the late success of an old run must not hide the failure of a newer one."""
     durations: tuple[int, ...] = ()
-    """How long its last successes held their slots (ms), the latest last."""
+    """How long its last successes took (ms), the latest last."""
     private_until: int | None = None
     """The end of its last private run. External callers learn only of later outcomes."""
     resumed_at: int | None = None

@@ -28,12 +28,12 @@ from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 
-UNMET_KEPT: Final = 4
-"""The oldest, the latest, the latest failure and the latest missed time. A success settles those between them too."""
+ROW_BYTES: Final = 200
+"""The memory of a schedule whose times keep failing or being skipped."""
 
-_INSTANT: Final = struct.Struct("<q")
-_PENDING: Final = struct.Struct("<q?10s")
-_UNMET: Final = struct.Struct("<qB10sq")
+_INSTANT: Final = struct.Struct(">Q")  # big-endian, so that packed rows sort by time
+_PENDING: Final = struct.Struct(">Q?10s")
+_UNMET: Final = struct.Struct(">QB10sq")
 _NO_RUN: Final = bytes(RUN_ID_BYTES)
 
 
@@ -50,6 +50,7 @@ class Cause(enum.IntEnum):
 
 
 MISSED: Final = frozenset({Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED})
+_CLASSES: Final = {each.value: (each is Cause.FAILED, each in MISSED) for each in Cause}
 
 
 class Pending(NamedTuple):
@@ -134,6 +135,10 @@ class OwedTable:
         """The schedule for which this run is pending."""
         return ScheduleId(self._schedule_of[run]) if run in self._schedule_of else None
 
+    def growth(self, schedules: int) -> int:
+        """The bytes that this number of schedules may still take here, without a request that could be refused."""
+        return ROW_BYTES * max(schedules - len(self.by_id), 0)
+
     def latest_unmet(self, schedule: ScheduleId) -> Unmet | None:
         owed = self.by_id.get(schedule)
         return owed.unmet()[-1] if owed is not None and owed.packed_unmet else None
@@ -175,14 +180,18 @@ class OwedTable:
         return schedule, Pending._make(_PENDING.unpack_from(packed, start))
 
     def put_unmet(self, schedule: ScheduleId, unmet: Unmet) -> None:
-        """Adds a time, or replaces what is known of it."""
+        """Adds a time, or replaces what is known of it.
+
+        Of the failed, the missed and the other times, only the first and the last are kept. The first tells how late
+        the schedule is, and the success of the last settles all between them.
+        """
         owed = self.by_id.setdefault(schedule, Owed())
-        rows = sorted([*(each for each in owed.unmet() if each.instant != unmet.instant), unmet])
-        if len(rows) > UNMET_KEPT:
-            latest = {Cause.DEADLINE if each.cause in MISSED else each.cause: each for each in rows}
-            kept = latest.get(Cause.FAILED), latest.get(Cause.DEADLINE)
-            rows.remove(next(each for each in reversed(rows[1:-1]) if each not in kept))
-        owed.packed_unmet = _pack_unmet(rows)
+        packed, new = owed.packed_unmet, _pack_unmet([unmet])
+        known = (packed[start : start + _UNMET.size] for start in range(0, len(packed), _UNMET.size))
+        rows = sorted([new, *(each for each in known if not each.startswith(new[: _INSTANT.size]))])
+        last = {_CLASSES[each[_INSTANT.size]]: each for each in rows}
+        first = {_CLASSES[each[_INSTANT.size]]: each for each in reversed(rows)}
+        owed.packed_unmet = b"".join(sorted({*first.values(), *last.values()}))
 
     def drop_unmet(self, schedule: ScheduleId, is_settled: Callable[[Unmet], bool]) -> None:
         """Removes the unmet times that the function selects."""
@@ -220,7 +229,7 @@ class OwedTable:
 
 
 def _pack_unmet(rows: list[Unmet]) -> bytes:
-    return b"".join(_UNMET.pack(*each._replace(run=each.run or RunId(_NO_RUN))) for each in rows)
+    return b"".join(_UNMET.pack(each.instant, each.cause, each.run or _NO_RUN, each.ended_at) for each in rows)
 
 
 def _offset_after(packed: bytes, instant: int) -> int:

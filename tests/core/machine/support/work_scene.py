@@ -30,6 +30,8 @@ class Scene:
         self.jobs, self.pools = jobs or {"dump": JOB}, tuple(pools)
         self.world = World(self.jobs, MachineSettings(**settings))
         self.world.orchestrator._caps = dict.fromkeys(self.jobs, 100)
+        self._publish, self.world.orchestrator._change = self.world.orchestrator._change, self._with_times
+        self._started_at = {}
         self.starts_programs = True
         self._ids = count(1)
         self._flush()
@@ -95,6 +97,14 @@ class Scene:
             self.world.orchestrator.move(name, succeeds=succeeds)
             self._flush()
         return run
+
+    def _with_times(self, job):
+        """The simulated orchestrator has no clock."""
+        if job.attempts:
+            (attempt,), now = job.attempts, self.world.now.wall_ms
+            started_at, ended_at = self._started_at.setdefault(job.run, now), attempt.ended_at_ms and now
+            job = replace(job, attempts=(replace(attempt, started_at_ms=started_at, ended_at_ms=ended_at),))
+        self._publish(job)
 
     def _pass(self, milliseconds):
         self.world.pass_time(milliseconds * 1_000_000)

@@ -10,7 +10,8 @@ Entries of the second and third source are *findings*. They are not in the log, 
 forgets them when it restarts. `node.attention` gets them from the leader, and passes them to the local query.
 
 - `findings`: what this node has found, and what the members have reported to it
-- `failures`, `schedules`, `queues`, `stuck_runs`, `hooks`, `service`: the entries of one topic each
+- `failures`, `schedules`, `queues`, `stuck_runs`, `hooks`, `unreachable_members`: the entries of one topic each
+- `service`: the problems and findings, as far as one caller may see them
 - `lateness`: the rule that needs no known cause: work that is not done in time. `pace` has its thresholds, `holdups`
   what only the leader knows of it, and `late_work` its entries
 - `remedies`: the commands that do the work which a schedule owes

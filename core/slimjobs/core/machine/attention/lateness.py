@@ -143,7 +143,8 @@ class Lateness:
                 late = Late(schedule.job, first.instant, True, first.run, schedule)
                 yield from self._judge(queue, late, self._allowance_of_time(queue, late))
         if unmet:
-            is_fault = not self._may_restart_worker(queue, schedule, unmet[-1])
+            is_alive = first is not None or self._now_ms - max(unmet[-1].instant, unmet[-1].ended_at) < FAULT_MS
+            is_fault = not (is_alive and self._may_restart_worker(queue, schedule, unmet[-1]))
             late = Late(schedule.job, unmet[0].instant, is_fault, first and first.run, schedule)
             yield from self._judge(queue, late, self._allowance_of_time(queue, late))
 

@@ -13,9 +13,9 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from slimjobs.core.node.event_feed.cursor import Cursor
-from slimjobs.core.node.event_feed.redaction import redacted
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.core.node.history.differences import changed_fields
+from slimjobs.core.redaction import redacted
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset
@@ -29,12 +29,10 @@ from slimjobs.projections.history import views
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import Sums, percentiles
-from slimjobs.projections.queues.restrictions import without_note
 from slimjobs.projections.runs.listing import event_detail, id_or_unset, image_digest_of, or_unset, shown_not_before
 from slimjobs.projections.runs.parameters import parameter_values, visible_values
 from slimjobs.projections.runs.usage import usage_of
-from slimjobs.projections.runs.why import without_pool_counts
-from slimjobs.projections.views import FollowUp, Progress, WhyKind
+from slimjobs.projections.views import FollowUp, Progress
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
 HISTORY_GAPS: Final = "X-SlimFaas-History-Gaps"
@@ -243,7 +241,7 @@ class AmountJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class ComparisonJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """A run beside its job's last success before it, which is null if there is none. `NotCompared` has sentences
+    """A run beside the last success before it, which is null if there is none. `NotCompared` has sentences
     about what was left out. `Successes` is the number of runs from which the usual amounts are taken.
     """
 
@@ -339,21 +337,6 @@ def attempts_json(row: StoredRun, with_output: Collection[int], viewer: Rights) 
         )
         for number in dict.fromkeys(each.attempt for each in events)
     ]
-
-
-def wait_detail(kind: WhyKind, detail: str, viewer: Rights) -> str:
-    """A reason to wait, as this caller may see it. A retry quotes the orchestrator, and a restriction an operator."""
-    if viewer.is_admin:
-        return detail
-    match kind:
-        case WhyKind.PAUSED | WhyKind.LIMIT:
-            return detail if viewer.has_role else without_note(detail)
-        case WhyKind.POOL:
-            return without_pool_counts(detail)
-        case WhyKind.RETRY:
-            return redacted(detail, viewer)
-        case _:
-            return detail
 
 
 def log_event_json(each: views.HistoryRunEvent, job: str, viewer: Rights) -> Mapping[str, JsonValue]:

@@ -14,6 +14,20 @@ def shifted_clock(seconds):
     return {"PYTHONPATH": os.pathsep.join(path), "TEST_CLOCK_OFFSET_NS": str(int(seconds * 1e9))}
 
 
+class MovableClock:
+    """A `shifted_clock` that a test can move while the node runs. Give the node `environment`."""
+
+    def __init__(self, directory):
+        self._link = directory / "clock-offset"  # the target of a link can be replaced and read in one step
+        self.environment = shifted_clock(0) | {"TEST_CLOCK_OFFSET_LINK": str(self._link)}
+        self.shift(0)
+
+    def shift(self, seconds):
+        """From now on, the clock is this far ahead of the real one."""
+        (new := self._link.with_suffix(".new")).symlink_to(str(int(seconds * 1e9)))
+        new.replace(self._link)
+
+
 def seconds_to_midday():
     """The shift to 12:20 UTC tomorrow. With it, no day ends during a test, and no hour for 40 minutes.
 

@@ -278,7 +278,7 @@ OUTCOMES = [
     *started(1),
     *started(2),
     [RunFailed(run(2), "BackoffLimitExceeded")],
-    [RunSucceeded(run(1), "its end was not observed")],
+    [AttemptEnded(run(1), 1, AT + 1000, 0, ""), RunSucceeded(run(1), "a warning")],
     *started(3, "private", 3),
     [RunFailed(run(3), "BackoffLimitExceeded")],
     [JobDismissed("private"), QueuePaused("fib")],

@@ -48,12 +48,19 @@ def apply(state: State, index: Index, payload: bytes, record: Record) -> None:
 # A leader applies a record while building it, and encodes it only at the end, so it calls the three steps itself.
 def begin_record(state: State, index: Index, at: int) -> None:
     """Starts a record with this index and time."""
-    if at - state.at >= QUIET_MS:
-        state.last_quiet = state.at, at
+    if at - state.at >= QUIET_MS and state.at:
+        _note_quiet(state, at)
     state.index = index
     state.at = at
     if at >= state.keys.next_expiry:
         state.keys.expire(at)
+
+
+def _note_quiet(state: State, at: int) -> None:
+    """A shorter gap replaces a longer one only when that is as long ago as it lasted."""
+    began, ended = state.last_quiet
+    if at - min(state.at, ended) >= ended - began or at < ended:
+        state.last_quiet = state.at, at
 
 
 def apply_events(state: State, events: Iterable[Event]) -> None:

@@ -562,7 +562,7 @@ class State:
     - `retired_pools`: those that the configuration has dropped, but that still limit the jobs in them
     - `removed_while_restricted`: when the last few jobs were removed for which `is_restricted` held
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
-    - `last_quiet`: the times around the last long gap between two records. No fold may depend on it
+    - `last_quiet`: the times around a recent long gap between two records. No fold may depend on it
     - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
     """
 

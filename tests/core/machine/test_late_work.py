@@ -288,10 +288,9 @@ def test_replaced_runs_that_never_start_are_no_worker():
 
 def test_paused_schedule_is_never_late():
     scene = after_a_success()
-    scene.wait(3 * DAY)
     scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    scene.wait(3 * DAY)
     assert scene.faults() == []
-    scene.wait(DAY)
     scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=False, internal=True))
     assert_fault_after(scene, HOUR)
 
@@ -325,6 +324,25 @@ def test_second_restart_does_not_end_the_time_to_catch_up():
     scene.wait(5 * MINUTE)
     scene.outage(5)
     assert_fault_after(scene, HOUR)
+
+
+def test_pause_does_not_end_a_fault():
+    scene = after_a_success(takes=9 * HOUR)
+    scene.wait(3 * DAY)
+    scene.send(commands.RestrictQueue(QueuePaused("dump")))
+    scene.wait(MINUTE)
+    scene.send(commands.RestrictQueue(QueueResumed("dump")))
+    assert scene.faults() == LATE
+
+
+def test_progress_in_a_pool_with_free_slots_does_not_count():
+    scene = Scene(jobs={"dump": POOLED, "report": POOLED, "other": JOB}, pools=[("all", 10), ("db", 1)])
+    scene.trigger()
+    scene.trigger(job="report")
+    for _ in range(3):
+        scene.wait(8 * HOUR)
+        scene.succeed(scene.trigger(job="other"))
+    assert scene.faults(reader_of("report")) == [("WorkLate", "report")]
 
 
 def test_restart_does_not_end_a_fault():

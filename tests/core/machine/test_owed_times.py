@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.attention.failures import failure_entry
-from slimjobs.eventlog.events.definitions import NotifyOutcome, Requeue, Subscription, Visibility
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Overrides, Requeue, Subscription, Visibility
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
@@ -30,6 +30,22 @@ def orders_failed(job=JOB, **settings):
 
 def retry(scene, run, *args):
     return scene.trigger(*args, retry_of=run, scheduled_at=FIRST_ORDERS)
+
+
+def assert_make_up_is_the_remedy(scene, entry):
+    (schedule,) = (each for each in scene.state.schedules.of("dump") if each.plan != USERS)
+    assert (
+        entry.remedy == f"slimjobs schedule run dump/{schedule_id_text(schedule.schedule)} --for 2023-11-15T02:00:00Z"
+    )
+    first, repeated = (
+        scene.send(commands.RunSchedule("dump", schedule.schedule, scene.new_id(), True, instant=FIRST_ORDERS))
+        for _ in range(2)
+    )
+    assert (repeated.runs, repeated.replayed) == (first.runs, True)
+    run = scene.state.with_input(scene.state.active[first.runs[0]])
+    assert (run.scheduled_at, run.overrides.args) == (FIRST_ORDERS, schedule.plan.overrides.args)
+    scene.succeed()
+    assert scene.entries() == ()
 
 
 def next_orders(scene):
@@ -146,7 +162,8 @@ def test_scheduled_failure_outlasts_the_retention_and_an_unscheduled_one_does_no
     assert scene.faults() == [*FAILED, ("RunFailed", "other")]
     scene.wait(2)
     (entry,) = scene.entries()
-    assert (entry.job, entry.remedy) == ("dump", f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())}")
+    assert entry.job == "dump"
+    assert_make_up_is_the_remedy(scene, entry)
 
 
 def test_failure_after_a_clock_reset_is_the_latest():
@@ -245,6 +262,7 @@ def test_only_a_caller_with_a_role_excuses_a_time(internal, expected, end, is_qu
     scene.wait(DAY)
     assert scene.faults() == expected
     assert [each.remedy for each in scene.entries()] == [f"slimjobs retry dump/{run_id_text(run)}"] * len(expected)
+    assert not any(run_id_text(run) in repr(each) for each in scene.entries(EXTERNAL))
 
 
 @pytest.mark.parametrize(("internal", "expected"), [(True, []), (False, FAILED)])
@@ -334,24 +352,69 @@ def test_edit_keeps_the_unfinished_run_under_forbid():
     assert (scene.entries(), scene.state.owed.by_id) == ((), {})
 
 
-@pytest.mark.parametrize(
-    ("edited", "command"), [(plan("15 2 * * *", "orders"), "retry"), (plan("0 2 * * *", "orders2"), "schedule run")]
-)
-def test_edit_keeps_a_failure_and_advises_no_outdated_input(edited, command):
+def test_edit_of_the_times_keeps_a_failure():
     scene = orders_failed()
-    scene.declare((edited, USERS))
-    (entry,) = scene.entries()
-    assert (entry.kind, entry.remedy.rpartition(" ")[0]) == ("RunFailed", f"slimjobs {command}")
+    scene.declare((plan("15 2 * * *", "orders"), USERS))
+    assert [each.remedy for each in scene.entries()] == [f"slimjobs retry dump/{run_id_text(scene.failed)}"]
+    scene.succeed(retry(scene, scene.failed, "orders"))
+    assert scene.entries() == ()
 
 
-def test_skipped_time_that_an_edit_has_removed_is_run_without_it():
+@pytest.mark.parametrize("is_edited_first", [False, True])
+def test_failure_with_outdated_input_is_made_up_for_instead_of_retried(is_edited_first):
+    scene = Scene((ORDERS, USERS))
+    scene.wait(2 * HOUR)
+    steps = [scene.fail, lambda: scene.declare((plan("0 2 * * *", "corrected"), USERS))]
+    for step in reversed(steps) if is_edited_first else steps:
+        step()
+    scene.wait(HOUR)
+    scene.succeed()
+    assert_make_up_is_the_remedy(scene, *scene.entries())
+
+
+def test_skipped_time_that_an_edit_has_removed_can_be_made_up_for():
     scene = skipped()
     scene.declare((plan("15 2 * * *", "orders"),))
-    (entry,) = scene.entries()
-    assert entry.remedy == f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())}"
-    scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), True))
+    assert_make_up_is_the_remedy(scene, *scene.entries())
+
+
+def test_retry_of_an_older_follow_up_does_not_hide_a_newer_failure():
+    scene = Scene()
+    monday, tuesday = (scene.fail(scene.trigger(scheduled_at=MIDNIGHT_MS - days * DAY * 1000)) for days in (2, 1))
+    scene.succeed(scene.trigger(retry_of=monday, scheduled_at=MIDNIGHT_MS - 2 * DAY * 1000))
+    assert [each.subject for each in scene.entries()] == [run_id_text(tuesday)]
+
+
+@pytest.mark.parametrize(("args", "expected"), [("orders", []), ("other", LATE)])
+def test_run_that_replaces_a_queued_one_settles_its_time_only_with_its_input(args, expected):
+    keyed = Overrides(args=("orders",), concurrency_key="db")
+    scene = Scene((replace(plan("0 2 15 * *"), overrides=keyed),), {"dump": replace(JOB, replace_queued=True)})
+    scene.trigger()
+    scene.wait(3 * HOUR)
+    newer = scene.trigger(overrides=replace(keyed, args=(args,)))
     scene.succeed()
-    assert scene.entries() == ()
+    scene.succeed(newer)
+    scene.wait(DAY)
+    assert scene.faults() == expected
+
+
+def test_failure_of_a_run_that_was_active_at_a_dismissal_is_listed():
+    scene = Scene((ORDERS, USERS))
+    scene.wait(2 * HOUR)
+    scene.send(commands.DismissJob("dump", True))
+    scene.fail()
+    scene.wait(HOUR)
+    scene.succeed()
+    assert scene.faults() == FAILED
+
+
+def test_hung_run_of_an_external_schedule_stays_a_notice_when_a_later_one_succeeds():
+    scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+    scene.send(commands.AddSchedule(b"schedule-1", "dump", plan("0 2 * * *"), internal=False))
+    scene.wait(DAY + 3 * HOUR)
+    scene.succeed(scene.active()[1])
+    scene.send(commands.DismissJob("dump", True))
+    assert (scene.faults(), scene.notices()) == ([], LATE)
 
 
 def test_schedule_that_fails_for_months_keeps_a_few_times():

@@ -352,9 +352,9 @@ class RunsAccepted(Result, frozen=True, tag="Accepted"):
     skipped: tuple[int, ...] = ()
     """If it is replayed, what the key has remembered (see `KeyUsed`)."""
     owed_instant: int | None = None
-    """For a run of a schedule by hand: the latest instant that it owes, if a make-up or retry could run that."""
+    """For a run of a schedule by hand: the latest instant that it owes."""
     owed_run: RunId | None = None
-    """The run of that instant; None if it never fired."""
+    """The run of that instant, if a retry of it can settle the instant."""
 
 
 class Deleted(Result, frozen=True, tag="Deleted"):

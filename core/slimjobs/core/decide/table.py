@@ -27,6 +27,8 @@ class LeaderContext(msgspec.Struct, frozen=True):
     calendar: management.Calendar
     first_instants: management.KnownInstants
     image_required: bool
+    kept_since: Callable[[int], int]
+    """At a given time, the history has the runs that ended since then."""
     receivers: Callable[[], Collection[str]]
     """The jobs that receive notifications."""
     is_selection_outdated: Callable[[commands.Trigger], bool]
@@ -97,12 +99,15 @@ def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) ->
             ctx.state, run, ctx.limits, ctx.leader.image_required, ctx.wall_ms, author=author, replaces=replaces
         )
 
+    kept_since = ctx.leader.kept_since(ctx.wall_ms)
     if command.instant is not None:
-        return make_up.decide_make_up(ctx.state, command, ctx.limits, ctx.leader.calendar, decide_run, ctx.wall_ms)
+        return make_up.decide_make_up(
+            ctx.state, command, ctx.limits, ctx.leader.calendar, decide_run, ctx.wall_ms, kept_since
+        )
     run = management.trigger_of(ctx.state, command, ctx.wall_ms)
     if not isinstance(run, commands.Trigger):
         return run
-    return make_up.with_owed_instant(ctx.state, command, ctx.leader.calendar, decide_run(run))
+    return make_up.with_owed_instant(ctx.state, command, decide_run(run), kept_since)
 
 
 def _decide_restore(command: commands.RestoreBackup, ctx: DecisionContext) -> Decision | Refusal:

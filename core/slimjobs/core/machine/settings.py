@@ -51,3 +51,7 @@ class MachineSettings(msgspec.Struct, frozen=True):
     grace_seconds: float = 30
     gate_pods: bool = False
     """New Jobs get a scheduling gate on their pods. Gates that exist are lifted in any case."""
+
+    def kept_since(self, now_ms: int) -> int:
+        """The retention keeps the runs that ended since this time (Unix ms)."""
+        return 0 if self.retention_days is None else now_ms - round(self.retention_days * 86_400_000)

@@ -31,7 +31,7 @@ def _restricted(state: State, event: queues.RestrictionEvent) -> None:
     restrictions.changed_at = state.at
     update_operator_limit(state, event.job)
     if before is not None and after is None and event.job in state.queues:
-        note_resumed_queues(state, (state.queues[event.job],))
+        note_resumed_queues(state, (state.queues[event.job],), before.since)
 
 
 def _pool_changed(state: State, event: queues.PoolChanged) -> None:
@@ -53,8 +53,8 @@ def _pool_paused(state: State, event: queues.PoolPaused | queues.PoolResumed) ->
     if isinstance(event, queues.PoolPaused):
         since = state.at if before is None else before.since
         state.pools.pauses[event.pool] = Restriction(0, since, event.until_ms, event.note)
-    else:
-        note_resumed_queues(state, (queue for queue in state.queues.values() if event.pool in queue.pools))
+    elif before is not None:
+        note_resumed_queues(state, (each for each in state.queues.values() if event.pool in each.pools), before.since)
     state.pools.changed_at = state.at
     state.changed_queues.add(EVERY_QUEUE)
 

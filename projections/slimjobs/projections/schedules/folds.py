@@ -12,7 +12,7 @@ from slimjobs.projections.state import ClockState, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import FireOutcome
 from slimjobs.projections.work import folds as work
-from slimjobs.projections.work.owed import Pending
+from slimjobs.projections.work.owed import Claim, Pending
 
 
 def _added(state: State, event: schedules.ScheduleAdded) -> None:
@@ -51,8 +51,8 @@ def _paused(state: State, event: schedules.SchedulePaused) -> None:
 def _resumed(state: State, event: schedules.ScheduleResumed) -> None:
     state.schedules.switched_at[event.schedule] = state.at
     schedule = state.schedules.by_id[event.schedule]
+    work.note_resumed_schedule(state, schedule)
     schedule.paused_since, schedule.next_due, schedule.needs_retiming = NEVER, event.next_due, False
-    work.note_resumed_schedule(state, event.schedule)
     state.schedules.push_due(schedule)
 
 
@@ -69,7 +69,7 @@ def _fired(state: State, event: schedules.ScheduleFired) -> None:
     for run in event.replaced:
         state.schedules.record_replacement(schedule, run)
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.FIRED, late_ms=late_ms)
-    work.note_run_for(state, event.schedule, Pending(event.instant, is_due=True, run=event.run))
+    work.note_run_for(state, event.schedule, Pending(event.instant, Claim.DUE, event.run))
     if schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW:
         state.schedules.add_unfinished(schedule, event.run)
     state.schedules.push_due(schedule)
@@ -101,7 +101,7 @@ def _count_due(state: State, schedule: schedules.ScheduleId, outcome: str, count
 def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     schedule, late_ms = state.schedules.by_id[event.schedule], state.at - event.instant
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
-    work.note_run_for(state, event.schedule, Pending(event.instant, is_due=False, run=event.run))
+    work.note_run_for(state, event.schedule, Pending(event.instant, Claim.REPEAT, event.run))
     if schedule.plan.catches_up:
         state.schedules.add_unfinished(schedule, event.run)
 

@@ -19,9 +19,10 @@ def encoded_input(overrides: Overrides) -> bytes:
 
 def has_input(scheduled: Overrides, run: RunEnqueued, default_args: tuple[str, ...]) -> bool:
     """Whether a run has a schedule's input. Either may inherit the definition's arguments, or repeat them."""
-    own, inherited = run.overrides, (None, default_args)
-    has_args = scheduled.args == own.args or (scheduled.args in inherited and own.args in inherited)
-    return has_args and not run.path and input_of(scheduled)[1:] == input_of(own)[1:]
+    own = run.overrides
+    if (default_args if scheduled.args is None else scheduled.args) != (default_args if own.args is None else own.args):
+        return False
+    return not run.path and input_of(scheduled)[1:] == input_of(own)[1:]
 
 
 def is_by_hand(run: RunEnqueued) -> bool:

@@ -14,11 +14,11 @@ from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.runs.listing import attempt_warnings
 from slimjobs.projections.schedules.inputs import has_input, input_of, is_by_hand
 from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
-from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State, unpack_queued
+from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work.outcomes import DURATIONS_KEPT, WORK_LEVEL, JobWork, Outcome
-from slimjobs.projections.work.owed import Cause, Owed, Pending, Unmet
+from slimjobs.projections.work.owed import Cause, Claim, Owed, Pending, Unmet
 
 MAX_WARNING_LENGTH: Final = 300
 
@@ -71,17 +71,18 @@ def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
 def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
     former = state.owed.edited.pop(event.schedule, None)
     if former is not None and input_of(former) != input_of(event.plan.overrides):
-        state.owed.by_id[event.schedule].input_changed_at = state.at
+        state.owed.mark_outdated(event.schedule)
 
 
-def note_resumed_schedule(state: State, schedule: ScheduleId) -> None:
-    if (owed := state.owed.by_id.get(schedule)) is not None:
-        owed.resumed_at = state.at
+def note_resumed_schedule(state: State, schedule: Schedule) -> None:
+    """Call it while the schedule is still paused."""
+    if (owed := state.owed.by_id.get(schedule.schedule)) is not None:
+        owed.last_pause = schedule.paused_since, state.at
 
 
-def note_resumed_queues(state: State, queues: Iterable[Queue]) -> None:
+def note_resumed_queues(state: State, queues: Iterable[Queue], since: int) -> None:
     for queue in queues if state.level >= WORK_LEVEL else ():
-        state.work.row(queue.name).resumed_at = state.at
+        state.work.row(queue.name).last_pause = since, state.at
 
 
 # An external caller could make its own schedule fail or skip at will, so only its pending runs are tracked.
@@ -96,13 +97,12 @@ def _dismissed(state: State, event: schedules.JobDismissed) -> None:
         names |= state.schedules.by_job.keys() - state.current.keys()
     for schedule in (each for name in names for each in state.schedules.of(name)):
         state.schedules.settle_skip(schedule)
-        if schedule.author is not Author.EXTERNAL:
-            state.owed.leave(schedule.schedule)
+        state.owed.dismiss(schedule.schedule)
     name = event.job if event.job in state.queues else DEFAULT_DEFINITION
     if name in state.queues:
         work, health = state.work.row(name), state.health.of(name)
         work.dismissed_at, work.pause_lost_at = state.at, None
-        for outcome in filter(None, (work.ended_last, work.started_last)):
+        for outcome in work.outcomes:
             if event.job in (name, outcome.job):
                 work.settle(outcome.run)
         failing = tuple(each for each in health.failing if event.job not in (name, each))
@@ -121,19 +121,18 @@ def note_enqueued(state: State, event: runs.RunEnqueued, default_args: tuple[str
     elif event.retry_of is not None and not event.requeues:
         repeated = _schedule_of_retry(state, event, default_args)
         if repeated is not None:
-            state.owed.add_pending(repeated, Pending(event.scheduled_at, False, event.run))
+            state.owed.add_pending(repeated, Pending(event.scheduled_at, Claim.REPEAT, event.run))
 
 
 # The run that is repeated may have left the state long ago, and it may itself have been a retry.
 def _schedule_of_retry(state: State, event: runs.RunEnqueued, default_args: tuple[str, ...]) -> ScheduleId | None:
-    same_work = None
+    same_work, original = None, bytes(event.retry_of or event.run)
     for schedule, owed in owing(state, event.job):
-        times = {each.instant: each.run for each in owed.unmet()}
-        times |= {row.first: row.run for row in schedule.rows() if row.run is not None and row.first not in times}
-        if event.retry_of in times.values():
+        if original in owed.packed_unmet or original in schedule.ledger:
             return schedule.schedule
-        if event.scheduled_at in times and has_input(schedule.plan.overrides, event, default_args):
-            same_work = same_work or schedule.schedule
+        if same_work is None and has_input(schedule.plan.overrides, event, default_args):
+            instants = *(each.instant for each in owed.unmet()), *(row.first for row in schedule.rows())
+            same_work = schedule.schedule if event.scheduled_at in instants else None
     return same_work
 
 
@@ -146,13 +145,24 @@ def note_end(state: State, run: Run) -> None:
     if run.status is RunStatus.SUCCEEDED:
         _settle(state, run)
     elif isinstance(failed := run.events[-1].event, runs.RunFailed):
-        _note_failure(state, failed)
+        _note_failure(state, run, failed)
 
 
 def _add_outcome(state: State, run: Run) -> None:
     version, has_failed = state.versions[run.definition], run.status is not RunStatus.SUCCEEDED
     work, warning = state.work.row(version.name), next(iter(attempt_warnings(each.event for each in run.events)), "")
-    work.add(Outcome(run.run, run.job, state.at, run.admission, has_failed, warning[:MAX_WARNING_LENGTH]))
+    work.add(
+        Outcome(
+            run=run.run,
+            job=run.job,
+            at=state.at,
+            admission=run.admission,
+            due_at=run.enqueued_at if run.scheduled_at is None else run.scheduled_at,
+            is_scheduled=run.scheduled_at is not None,
+            has_failed=has_failed,
+            warning=warning[:MAX_WARNING_LENGTH],
+        )
+    )
     if not has_failed:
         work.durations = (*work.durations, _duration(run))[-DURATIONS_KEPT:]
     if version.is_private:
@@ -184,39 +194,49 @@ def _settle(state: State, run: Run) -> None:
     if (taken := state.owed.take_pending(run.run)) is not None:
         state.owed.settle(taken[0], taken[1].instant)
     if run.scheduled_at is None and (candidates := [each for each, _ in owing(state, run.job)]):
-        enqueued, args = state.with_input(run).events[0].event, state.versions[run.definition].definition.args
+        enqueued, args = _enqueued(state, run), state.versions[run.definition].definition.args
         for schedule in candidates:
-            if isinstance(enqueued, runs.RunEnqueued) and has_input(schedule.plan.overrides, enqueued, args):
+            if has_input(schedule.plan.overrides, enqueued, args):
                 state.owed.settle(schedule.schedule, run.enqueued_at)
 
 
-def _note_failure(state: State, event: runs.RunFailed) -> None:
-    heir = event.requeued_as or _unscheduled(state, event.replaced_by)
-    if heir is None and event.reason == runs.CANCELLED:
+def _note_failure(state: State, run: Run, event: runs.RunFailed) -> None:
+    if event.reason == runs.CANCELLED:
         # A group is still pending here only if its items were cancelled one by one, and the log does not say by whom.
         if event.stays_owed or event.replaced_by is not None or event.run in state.groups:
-            note_abandoned(state, event.run)
+            _abandon(state, run.run, run)
         else:
             _excuse_pending(state, event.run)
     elif (taken := state.owed.take_pending(event.run)) is not None:
         schedule, pending = taken
-        if heir is not None:
-            state.owed.add_pending(schedule, pending._replace(run=heir))
-        else:
-            _owe(state, schedule, Unmet(pending.instant, Cause.FAILED, pending.run, state.at))
+        if event.requeued_as is not None:
+            state.owed.add_pending(schedule, pending._replace(run=event.requeued_as))
+        elif pending.claim != Claim.SETTLED:
+            _owe(state, schedule, _unmet(state, schedule, pending, Cause.FAILED, run))
 
 
-def _unscheduled(state: State, run: RunId | None) -> RunId | None:
-    """A run that has replaced another, if it can take over that one's time: it is unfinished, and has none itself."""
-    if run is not None and run in state.queued:
-        return run if unpack_queued(state.queued[run]).scheduled_at is None else None
-    return run if run is not None and run in state.active and state.active[run].scheduled_at is None else None
+def _unmet(state: State, schedule: ScheduleId, pending: Pending, cause: Cause, run: Run | None) -> Unmet:
+    """`run` is None if it is still in its queue."""
+    if run is None:
+        definition = queued_numbers(packed := state.queued[pending.run]).definition
+        enqueued = unpack_queued(packed).enqueued(pending.run, definition)
+    else:
+        enqueued = _enqueued(state, run)
+    args = state.versions[enqueued.definition].definition.args
+    is_current = has_input(state.schedules.by_id[schedule].plan.overrides, enqueued, args)
+    return Unmet(pending.instant, cause, pending.run, state.at, is_outdated=not is_current)
+
+
+def _enqueued(state: State, run: Run) -> runs.RunEnqueued:
+    event = state.with_input(run).events[0].event
+    assert isinstance(event, runs.RunEnqueued)
+    return event
 
 
 def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
     """A run is cancelled or deleted. Call it before the run changes."""
     if event.stays_owed:
-        note_abandoned(state, event.run)
+        _abandon(state, event.run, state.active.get(event.run))
     elif event.run not in state.finished:
         _excuse_pending(state, event.run)
     elif state.owed.by_id and (run := state.active_or_finished(event.run)) is not None:
@@ -226,21 +246,18 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
                 state.work.of(state.versions[run.definition].name).settle(run.run)
 
 
-def note_abandoned(state: State, run: RunId) -> None:
+def _abandon(state: State, run_id: RunId, run: Run | None) -> None:
     """A run is ended, but its time stays owed. If the time was unmet before, it keeps its cause."""
-    if (taken := state.owed.take_pending(run)) is None:
+    if (taken := state.owed.take_pending(run_id)) is None:
         return
     schedule, pending = taken
     rows = state.owed.by_id[schedule].unmet() if schedule in state.owed.by_id else []
-    if (known := next((each for each in rows if each.instant == pending.instant), None)) is not None:
-        _owe(state, schedule, known if known.run else Unmet(pending.instant, known.cause, pending.run, state.at))
-    elif pending.is_due:
-        was_running = run in state.active and state.active[run].status is RunStatus.RUNNING
-        _owe(
-            state,
-            schedule,
-            Unmet(pending.instant, Cause.INTERRUPTED if was_running else Cause.STOPPED, pending.run, state.at),
-        )
+    known = next((each for each in rows if each.instant == pending.instant), None)
+    if known is None and pending.claim == Claim.DUE:
+        cause = Cause.INTERRUPTED if run is not None and run.status is RunStatus.RUNNING else Cause.STOPPED
+        _owe(state, schedule, _unmet(state, schedule, pending, cause, run))
+    elif known is not None and (known.run is None or known.is_outdated):
+        _owe(state, schedule, _unmet(state, schedule, pending, known.cause, run))
 
 
 def _excuse_pending(state: State, run: RunId) -> None:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
@@ -13,6 +15,14 @@ WORK_LEVEL: Final = 6
 """The event level from which outcomes and owed times are kept."""
 
 DURATIONS_KEPT: Final = 5
+
+Interval = tuple[int, int]
+"""When a pause or an outage began and ended (Unix ms)."""
+
+
+def clamped(interval: Interval | None, at: int) -> Interval | None:
+    """The interval after a reset of the clock to this time."""
+    return interval and (min(interval[0], at), min(interval[1], at))
 
 
 @added(WORK_LEVEL)
@@ -25,6 +35,9 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True, gc=False):
     at: int
     admission: int
     """Orders runs by their start, also across a reset of the clock."""
+    due_at: int
+    """The scheduled time that it was for, which a follow-up inherits. Otherwise when it was triggered."""
+    is_scheduled: bool
     has_failed: bool
     warning: str
     """The first of its warnings, or empty."""
@@ -36,13 +49,14 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
 
     ended_last: Outcome | None = None
     started_last: Outcome | None = None
-    """Runs can overlap, and the late success of an old run must not hide the failure of a newer one."""
+    due_last: Outcome | None = None
+    """The late success of a slow run, or of the retry of an old one, must not hide the failure of newer work."""
     durations: tuple[int, ...] = ()
     """How long its last successes took (ms), the latest last."""
     private_until: int | None = None
     """The end of its last private run. External callers learn only of later outcomes."""
-    resumed_at: int | None = None
-    """When its limit, or a pause of its queue or pool, last ended."""
+    last_pause: Interval | None = None
+    """The last limit, or pause of its queue or pool, that has ended."""
     dismissed_at: int | None = None
     pause_lost_at: int | None = None
     """When a paused schedule was last removed from its declaration without a successor."""
@@ -53,34 +67,42 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
         return self.ended_last is not None or self.dismissed_at is not None
 
     @property
+    def outcomes(self) -> list[Outcome]:
+        return [each for each in (self.ended_last, self.started_last, self.due_last) if each is not None]
+
+    @property
     def failure(self) -> Outcome | None:
-        """The failed one among the runs that ended last and started last."""
-        return next((each for each in (self.ended_last, self.started_last) if each and each.has_failed), None)
+        """The first of its outcomes that is a failure. Due times are compared only among scheduled runs."""
+        if self.ended_last is None or self.due_last is None:
+            return None
+        counted = 3 if self.ended_last.is_scheduled and self.due_last.is_scheduled else 2
+        return next((each for each in self.outcomes[:counted] if each.has_failed), None)
 
     def add(self, outcome: Outcome) -> None:
-        """Note that a run has ended."""
-        self.ended_last = outcome
+        """Note that a run has ended. Of several runs for one time, a success counts."""
+        self.ended_last, due = outcome, self.due_last
         if self.started_last is None or self.started_last.admission < outcome.admission:
             self.started_last = outcome
+        if due is None or (due.due_at, not due.has_failed) <= (outcome.due_at, not outcome.has_failed):
+            self.due_last = outcome
 
     def settle(self, run: RunId) -> None:
         """Stop reporting the failure and the warning of this run."""
-        self.ended_last, self.started_last = (
-            msgspec.structs.replace(each, has_failed=False, warning="") if each and each.run == run else each
-            for each in (self.ended_last, self.started_last)
-        )
+        self._change(lambda each: replace(each, has_failed=False, warning="") if each.run == run else each)
 
     def rebase(self, at: int) -> None:
         """Clamp the times after a clock reset."""
         if self.ended_last is not None and self.ended_last.at > at and self.durations:
             self.durations = (min(self.durations),)  # one of them may span the jump of the clock
-        self.ended_last, self.started_last = (
-            each and msgspec.structs.replace(each, at=min(each.at, at)) for each in (self.ended_last, self.started_last)
+        self._change(lambda each: replace(each, at=min(each.at, at), due_at=min(each.due_at, at)))
+        self.last_pause = clamped(self.last_pause, at)
+        self.private_until, self.dismissed_at, self.pause_lost_at = (
+            each and min(each, at) for each in (self.private_until, self.dismissed_at, self.pause_lost_at)
         )
-        self.private_until, self.resumed_at, self.dismissed_at, self.pause_lost_at = (
-            each and min(each, at)
-            for each in (self.private_until, self.resumed_at, self.dismissed_at, self.pause_lost_at)
-        )
+
+    def _change(self, change: Callable[[Outcome], Outcome]) -> None:
+        if outcomes := self.outcomes:
+            self.ended_last, self.started_last, self.due_last = map(change, outcomes)
 
 
 class WorkTable(dict[str, JobWork]):

@@ -17,6 +17,7 @@ import enum
 import struct
 from bisect import bisect_right
 from collections.abc import Callable, Iterator
+from itertools import starmap
 from typing import Final, NamedTuple
 
 import msgspec
@@ -26,14 +27,14 @@ from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.runs.packed_table import PackedTable
-from slimjobs.projections.work.outcomes import WORK_LEVEL
+from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval, clamped
 
 ROW_BYTES: Final = 200
 """The memory of a schedule whose times keep failing or being skipped."""
 
 _INSTANT: Final = struct.Struct(">Q")  # big-endian, so that packed rows sort by time
-_PENDING: Final = struct.Struct(">Q?10s")
-_UNMET: Final = struct.Struct(">QB10sq")
+_PENDING: Final = struct.Struct(">QB10s")
+_UNMET: Final = struct.Struct(">QB10sq?")
 _NO_RUN: Final = bytes(RUN_ID_BYTES)
 
 
@@ -53,12 +54,20 @@ MISSED: Final = frozenset({Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED})
 _CLASSES: Final = {each.value: (each is Cause.FAILED, each in MISSED) for each in Cause}
 
 
+class Claim(enum.IntEnum):
+    """What a schedule expects of an unfinished run. Snapshots have the numbers, so they must never change."""
+
+    DUE = 0  # it owes the run's time
+    REPEAT = 1  # a retry, a make-up or a dismissed run. If it fails, the time is unmet
+    SETTLED = 2  # a later success has done its work. It is kept only to know the run's schedule
+
+
 class Pending(NamedTuple):
     """A time (Unix ms) with an unfinished run."""
 
     instant: int
-    is_due: bool
-    """False for a retry or a make-up. It can settle its time, but does not make the schedule owe it."""
+    claim: int
+    """A `Claim`."""
     run: RunId
 
 
@@ -70,6 +79,12 @@ class Unmet(NamedTuple):
     run: RunId | None = None
     """Its last run; None if it never had one."""
     ended_at: int = 0
+    is_outdated: bool = False
+    """That run has another input than the schedule has now."""
+
+    def run_to_retry(self, kept_since: int) -> RunId | None:
+        """None if the time needs a new run instead. `kept_since`: the history has the runs that ended since then."""
+        return None if self.is_outdated or self.ended_at < kept_since else self.run
 
 
 @added(WORK_LEVEL)
@@ -80,19 +95,12 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     packed_unmet: bytes = b""
     by_hand: RunId | None = None
     """The last run with the schedule's input that was triggered while a time was unmet."""
-    resumed_at: int | None = None
-    """When the schedule's pause last ended (Unix ms)."""
-    input_changed_at: int | None = None
-    """When an edit last changed its input. The retry of an earlier time would repeat outdated work."""
+    last_pause: Interval | None = None
 
     @property
     def oldest(self) -> int:
         """The first of its times."""
         return min(int(_INSTANT.unpack_from(each)[0]) for each in (self.packed_pending, self.packed_unmet) if each)
-
-    def is_outdated(self, unmet: Unmet) -> bool:
-        """Whether the schedule's input was edited after this time."""
-        return self.input_changed_at is not None and unmet.instant <= self.input_changed_at
 
     def has(self, *causes: Cause) -> bool:
         """Whether a time is unmet for one of these causes. It is much faster than `unmet`."""
@@ -107,8 +115,8 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
 
     def unmet(self) -> list[Unmet]:
         return [
-            Unmet(instant, Cause(cause), None if run == _NO_RUN else run, ended_at)
-            for instant, cause, run, ended_at in _UNMET.iter_unpack(self.packed_unmet)
+            Unmet(instant, Cause(cause), None if run == _NO_RUN else run, *rest)
+            for instant, cause, run, *rest in _UNMET.iter_unpack(self.packed_unmet)
         ]
 
     def latest(self, causes: frozenset[Cause]) -> Unmet | None:
@@ -200,13 +208,24 @@ class OwedTable:
             self._drop_if_empty(schedule)
 
     def settle(self, schedule: ScheduleId, through: int) -> None:
-        """Removes this time and all earlier ones."""
+        """Settles this time and all earlier ones."""
         if (owed := self.by_id.get(schedule)) is not None:
-            end = _offset_after(owed.packed_pending, through)
-            for _, _, run in _PENDING.iter_unpack(owed.packed_pending[:end]):
-                self._schedule_of.take(run)
-            owed.packed_pending = owed.packed_pending[end:]
+            packed, end = bytearray(owed.packed_pending), _offset_after(owed.packed_pending, through)
+            packed[_INSTANT.size : end : _PENDING.size] = bytes([Claim.SETTLED]) * (end // _PENDING.size)
+            owed.packed_pending = bytes(packed)
             self.drop_unmet(schedule, lambda each: each.instant <= through)
+
+    def dismiss(self, schedule: ScheduleId) -> None:
+        """Settles all times. A run that fails afterwards makes its time unmet again."""
+        if (owed := self.by_id.get(schedule)) is not None:
+            rows = (each._replace(claim=max(each.claim, Claim.REPEAT)) for each in owed.pending())
+            owed.packed_pending = b"".join(starmap(_PENDING.pack, rows))
+            self.drop_unmet(schedule, lambda _: True)
+
+    def mark_outdated(self, schedule: ScheduleId) -> None:
+        """An edit has changed the schedule's input."""
+        owed = self.by_id[schedule]
+        owed.packed_unmet = _pack_unmet([each._replace(is_outdated=True) for each in owed.unmet()])
 
     def rebase(self, at: int) -> None:
         """Follows a clock reset. Later times will be due again, so they are not owed yet."""
@@ -216,9 +235,7 @@ class OwedTable:
             owed.packed_pending = owed.packed_pending[: _offset_after(owed.packed_pending, at)]
             rows = [each._replace(ended_at=min(each.ended_at, at)) for each in owed.unmet() if each.instant <= at]
             owed.packed_unmet = _pack_unmet(rows)
-            owed.resumed_at, owed.input_changed_at = (
-                each and min(each, at) for each in (owed.resumed_at, owed.input_changed_at)
-            )
+            owed.last_pause = clamped(owed.last_pause, at)
             self.enter(schedule, owed)
             self._drop_if_empty(schedule)
 
@@ -229,7 +246,7 @@ class OwedTable:
 
 
 def _pack_unmet(rows: list[Unmet]) -> bytes:
-    return b"".join(_UNMET.pack(each.instant, each.cause, each.run or _NO_RUN, each.ended_at) for each in rows)
+    return b"".join(_UNMET.pack(each.instant, each.cause, each.run or _NO_RUN, *each[3:]) for each in rows)
 
 
 def _offset_after(packed: bytes, instant: int) -> int:

@@ -4,6 +4,7 @@
     fired, or due and about to be decided               not possible
     made up before                                      the same run again
     skipped, or older than the schedule                 a new run
+    owed, and no retry can settle it                    a new run, even if it fired or an edit has removed it
 
 A schedule remembers only a limited number of outcomes, and many requests in a row push out the earlier ones. So each
 instant that was made up for is also recorded as an idempotency key.
@@ -38,8 +39,12 @@ def decide_make_up(
     calendar: Calendar,
     decide_run: Callable[[Trigger], Decision | Refusal],
     wall_ms: int,
+    kept_since: int,
 ) -> Decision | Refusal:
-    """Enqueue the run of the command's instant. `decide_run` decides its trigger, as for any run of the schedule."""
+    """Enqueue the run of the command's instant. `decide_run` decides its trigger, as for any run of the schedule.
+
+    `kept_since`: the history has the runs that ended since then, so they can be retried.
+    """
     instant, at = command.instant, max(state.at, wall_ms)
     assert instant is not None
     if not command.rights.has_role:
@@ -50,12 +55,12 @@ def decide_make_up(
     schedule = state.schedules.by_id[command.schedule]
     digest = hashlib.blake2b(command.schedule + instant.to_bytes(8), digest_size=DIGEST_BYTES).digest()
     key, timetable = IdempotencyKey(digest, digest), calendar(schedule.plan)
-    decision = (
-        previous_outcome(state, trigger, at)
-        or _invalid_instant(schedule, timetable, instant, at)
-        or _earlier_run(state, schedule, instant, previous_result(state, key, at))
-        or decide_run(_with_date(trigger, timetable.date_of(instant)))
-    )
+    remembered, decision = previous_result(state, key, at), previous_outcome(state, trigger, at)
+    if decision is None and isinstance(remembered, bytes):
+        decision = _earlier_run(state, schedule, instant, remembered)
+    elif decision is None and not _has_no_other_remedy(state, schedule, instant, kept_since):
+        decision = _invalid_instant(schedule, timetable, instant, at) or _earlier_run(state, schedule, instant, None)
+    decision = decision or decide_run(_with_date(trigger, timetable.date_of(instant)))
     if not isinstance(decision, Decision) or not decision.events:
         return decision
     events: tuple[Event, ...] = (*decision.events, ScheduleMadeUp(command.schedule, instant, command.run, command.job))
@@ -65,20 +70,23 @@ def decide_make_up(
     return Decision(decision.result, events)
 
 
+def _has_no_other_remedy(state: State, schedule: Schedule, instant: int, kept_since: int) -> bool:
+    """Whether the schedule owes the instant, and neither an unfinished run nor a retry can settle it."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    if owed is None or NEVER != schedule.next_due <= instant or any(each.instant == instant for each in owed.pending()):
+        return False
+    return any(each.instant == instant and each.run_to_retry(kept_since) is None for each in owed.unmet())
+
+
 def with_owed_instant(
-    state: State, command: RunSchedule, calendar: Calendar, decision: Decision | Refusal
+    state: State, command: RunSchedule, decision: Decision | Refusal, kept_since: int
 ) -> Decision | Refusal:
     """Adds to the result of a run without an instant the latest one that needs a make-up or a retry."""
     unmet = state.owed.latest_unmet(command.schedule)
     if unmet is None or not command.rights.has_role or not (isinstance(decision, Decision) and decision.events):
         return decision
-    # After an edit, a retry may have outdated input, and a make-up may be refused. Then this run is the only remedy.
-    plan = state.schedules.by_id[command.schedule].plan
-    if unmet.run is not None and state.owed.by_id[command.schedule].is_outdated(unmet):
-        return decision
-    if unmet.run is None and calendar(plan).next_after(unmet.instant - 1) != unmet.instant:
-        return decision
-    return replace(decision, result=replace(decision.result, owed_instant=unmet.instant, owed_run=unmet.run))
+    result = replace(decision.result, owed_instant=unmet.instant, owed_run=unmet.run_to_retry(kept_since))
+    return replace(decision, result=result)
 
 
 def _with_date(trigger: Trigger, date: str) -> Trigger:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
-from slimjobs.core.machine.attention.remedies import redo
+from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
@@ -28,6 +28,7 @@ class Failures:
         self._state = state
         self._viewer = viewer
         self._kept_since = kept_since
+        self._remedies = Remedies(state, viewer, kept_since)
 
     def entries(self, jobs: Collection[str], from_history: Iterable[AttentionEntry]) -> Iterator[AttentionEntry]:
         """At most one failure for each name. `jobs`: the definitions that the caller may see."""
@@ -69,7 +70,7 @@ class Failures:
             AttentionKind.RUN_FAILED,
             AttentionSeverity.FAULT,
             f"its schedule '{schedule.plan.expression}' failed at {utc_offset_seconds(failure.ended_at)}",
-            redo(self._state, schedule, self._state.owed.latest_unmet(schedule.schedule) or failure, self._kept_since),
+            self._remedies.for_time(schedule, self._state.owed.latest_unmet(schedule.schedule) or failure),
             job=job,
             subject=run_id_text(failure.run),
             at=failure.ended_at,

@@ -10,7 +10,7 @@ from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Raft, Role
-from slimjobs.projections.work.outcomes import WORK_LEVEL
+from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval
 
 MAX_REASONS: Final = 200
 MAX_REASON_LENGTH: Final = 500
@@ -23,7 +23,7 @@ class HoldupTracker:
         self._raft = raft
         self._journal = journal
         self._supervisor = supervisor
-        self._outage: tuple[int, int] | None = None
+        self._outages: tuple[Interval, ...] = ()
         self._served_at = 0
 
     def on_served(self, now_ms: int) -> None:
@@ -33,11 +33,10 @@ class HoldupTracker:
     def on_elected(self, now_ms: int) -> None:
         """Note the time without a leader. The log does not record outages, so a gap in it is taken for one.
 
-        A gap that has only just ended counts too. A second restart would otherwise end the time to catch up.
+        A recent gap counts too. A second restart would otherwise end the time to catch up after the first.
         """
         state = self._journal.state
-        began, ended = state.last_quiet
-        self._outage = began if began and now_ms - ended < NOTICE_MS else max(self._served_at, state.at), now_ms
+        self._outages = state.last_quiet, (max(self._served_at, state.at), now_ms)
 
     def holdups(self, now_ms: int) -> Holdups | None:
         """None unless this node leads. The reasons are those of the oldest run of each job that has one."""
@@ -50,7 +49,7 @@ class HoldupTracker:
                 break
             if run.job not in reasons and (reason := self._reason(run.run)):
                 reasons[run.job] = run.run, reason[:MAX_REASON_LENGTH]
-        return Holdups(tuple(reasons.values()), self._outage)
+        return Holdups(tuple(reasons.values()), self._outages)
 
     def _reason(self, run: RunId) -> str:
         held_back = self._supervisor.held_back.get(run)

@@ -8,7 +8,7 @@ from typing import Final
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.lateness import Late, Lateness
-from slimjobs.core.machine.attention.remedies import redo
+from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import MAX_LISTED
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.redaction import wait_detail
@@ -42,7 +42,7 @@ class LateWork:
         self._reasons = dict(holdups.reasons)
         self._viewer = viewer
         self._now_ms = now_ms
-        self._kept_since = kept_since
+        self._remedies = Remedies(state, viewer, kept_since)
 
     def by_job(self, others: Iterable[AttentionEntry]) -> Collection[Late]:
         """The most serious late work of each job, unless one of the `others` explains it."""
@@ -95,7 +95,7 @@ class LateWork:
         text = ". ".join((f"{lead}: {first}", *(each[0].upper() + each[1:] for each in later)))
         if late.schedule is not None and not chain:
             subject = schedule_id_text(late.schedule.schedule)
-            remedy = redo(self._state, late.schedule, unmet[-1], self._kept_since)
+            remedy = self._remedies.for_time(late.schedule, unmet[-1])
         else:
             subject, remedy = run_id_text(chain[0]), self._remedy(late, chain[-1])
         return AttentionEntry(AttentionKind.WORK_LATE, severity, text, remedy, late.job, subject, late.since)

@@ -28,8 +28,8 @@ from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued, waiting_since
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work.folds import owing
-from slimjobs.projections.work.outcomes import WORK_LEVEL
-from slimjobs.projections.work.owed import MISSED, Cause, Owed, Pending, Unmet
+from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval
+from slimjobs.projections.work.owed import MISSED, Cause, Claim, Owed, Pending, Unmet
 
 NOTICE_MS: Final = 3_600_000
 FAULT_MS: Final = 24 * NOTICE_MS
@@ -68,7 +68,7 @@ class Lateness:
     def __init__(self, state: State, holdups: Holdups, now_ms: int) -> None:
         self._state = state
         self._now_ms = now_ms
-        self._outage = holdups.outage
+        self._outages = holdups.outages
         self._held_up = {state.active[run].job for run, _ in holdups.reasons if run in state.active}
         self._pace = Pace(state, NOTICE_MS)
         self._allowance = cache(self._pace.allowance)
@@ -99,19 +99,21 @@ class Lateness:
         if self._now_ms - late.since < max(NOTICE_MS, allowance):
             return
         queues, fault_at = self._pace.with_items(queue), late.since + max(FAULT_MS, allowance)
-        ends = [self._schedule_resumed_at(late), *(self._state.work.of(each.name).resumed_at for each in queues)]
-        if self._outage is not None and self._outage[0] < fault_at and self._outage[1] <= self._now_ms:
-            ends.append(self._outage[1])  # a fault from before the outage goes on
-        catch_up_ms = max(NOTICE_MS, *map(self._pace.usual_ms, queues))
-        fault_at = max([fault_at, *(end + catch_up_ms for end in ends if end is not None and end > late.since)])
+        pauses = self._last_pause_of_schedule(late), *(self._state.work.of(each.name).last_pause for each in queues)
+        # A slow job needs longer to work off a backlog. A program that runs already has none.
+        has_backlog = late.schedule is not None or late.run not in self._state.active or late.run in self._state.groups
+        catch_up_ms = max(NOTICE_MS, *(self._pace.usual_ms(each) if has_backlog else 0 for each in queues))
+        for began, ended in sorted(filter(None, (*pauses, *self._outages))):
+            if began < fault_at and late.since < ended <= self._now_ms:  # a fault from before it goes on
+                fault_at = max(fault_at, ended + catch_up_ms)
         yield late._replace(is_fault=late.is_fault and self._now_ms >= fault_at)
 
-    def _schedule_resumed_at(self, late: Late) -> int | None:
+    def _last_pause_of_schedule(self, late: Late) -> Interval | None:
         owed = self._state.owed
         if late.schedule is not None:
-            return owed.by_id[late.schedule.schedule].resumed_at
+            return owed.by_id[late.schedule.schedule].last_pause
         schedule = None if late.run is None else owed.schedule_of(late.run)
-        return None if schedule is None else owed.by_id[schedule].resumed_at
+        return None if schedule is None else owed.by_id[schedule].last_pause
 
     def _is_restricted(self, queue: Queue) -> bool:
         queues = self._pace.with_items(queue)
@@ -132,8 +134,8 @@ class Lateness:
         queue, skip = state.queues[version.name], owed.latest(MISSED)
         if self._is_restricted(queue) or (skip is not None and not skip_is_under_way(state, owed, skip)):
             return
-        due = (each for each in owed.pending() if each.is_due)
-        blockers = (Pending(schedule.last_fired, True, run) for run in schedule.unfinished)
+        due = (each for each in owed.pending() if each.claim == Claim.DUE)
+        blockers = (Pending(schedule.last_fired, Claim.DUE, run) for run in schedule.unfinished)
         first = next(due, None) or next(blockers, None)
         unmet = [each for each in owed.unmet() if each.cause not in MISSED]
         if first is not None:

@@ -10,6 +10,7 @@ from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.failures import Failures
 from slimjobs.core.machine.attention.late_work import LateWork
 from slimjobs.core.machine.attention.queues import job_entries, pool_entries
+from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_entries
 from slimjobs.core.machine.attention.service import service_entries
 from slimjobs.core.machine.requests.queries import AttentionList, Holdups, ShowAttention
@@ -28,13 +29,14 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
     jobs = set(filter(partial(access.may_use_job, state, viewer, Right.SEE), existing_definitions(state)))
     with_schedules = list(filter(partial(access.may_use_job, state, viewer, Right.READ), state.schedules.by_job))
     of_service = service_entries(ctx, query.findings, viewer, node)
+    remedies = Remedies(state, viewer, kept_since)
     entries = [
         *(each for each in query.failures if not each.job),
         *Failures(state, viewer, kept_since).entries(jobs, query.failures),
         *(each for each in of_service if not each.job),
         *pool_entries(visible_pools(state, viewer, with_holders=False), viewer),
-        *(entry for job in jobs for entry in job_entries(state, job, viewer, kept_since)),
-        *schedule_entries(state, with_schedules, kept_since),
+        *(entry for job in jobs for entry in job_entries(state, job, viewer, remedies)),
+        *schedule_entries(state, with_schedules, remedies),
         *lost_pauses(state, with_schedules, now_ms),
         *(each for each in of_service if each.job),
     ]
@@ -44,7 +46,10 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
 
 def count_late_jobs(state: State, holdups: Holdups, findings: Iterable[AttentionEntry], now_ms: int) -> int:
     """The number of jobs for which an administrator's list has the fault `WorkLate`."""
-    of_jobs = (entry for job in existing_definitions(state) for entry in job_entries(state, job, ADMINISTRATOR, 0))
+    remedies = Remedies(state, ADMINISTRATOR, 0)
+    of_jobs = (
+        entry for job in existing_definitions(state) for entry in job_entries(state, job, ADMINISTRATOR, remedies)
+    )
     return sum(
         each.is_fault for each in LateWork(state, holdups, ADMINISTRATOR, now_ms, 0).by_job((*findings, *of_jobs))
     )

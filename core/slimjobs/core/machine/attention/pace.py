@@ -18,6 +18,8 @@ DURATION_FACTOR: Final = 3
 class _PoolPace(NamedTuple):
     ended_at: int
     """The last outcome of any of its jobs."""
+    admitted_at: int
+    """The last admission among the runs that hold its slots."""
     allowance: int
     """The longest of the jobs that hold its slots."""
     long_runs: list[tuple[int, int]]
@@ -80,12 +82,19 @@ class Pace:
         return max(map(self._own_progress_at, self.with_items(queue)))
 
     def _own_progress_at(self, queue: Queue) -> int:
-        state = self._state
-        in_pools = max((self._of_pool(pool).ended_at for pool in queue.pools if pool in state.pools.slots), default=0)
-        if queue.free <= 0:  # other jobs were ahead only until the job's own runs got their slots
-            admissions = (state.active[run].admitted_at for run in queue.holders if run in state.active)
-            in_pools = min(in_pools, max(admissions, default=0))
-        return max(self._ended_at(queue), in_pools)
+        """The least progress among the full slots that the queue waits for: its own, and those of its pools."""
+        pools = {pool: self._of_pool(pool) for pool in queue.pools if pool in self._state.pools.slots}
+        full = [(each.ended_at, each.admitted_at) for pool, each in pools.items() if is_pool_full(self._state, pool)]
+        if queue.free <= 0:
+            full.append((self._ended_at(queue), self._admitted_at(queue)))
+        # The holders of these slots may have waited for another pool. Its runs were ahead until they were admitted.
+        in_pools = max((each.ended_at for each in pools.values()), default=0)
+        progress = (max(ended_at, min(in_pools, admitted_at)) for ended_at, admitted_at in full)
+        return min(progress, default=self._ended_at(queue))
+
+    def _admitted_at(self, queue: Queue) -> int:
+        active = self._state.active
+        return max((active[run].admitted_at for run in queue.holders if run in active), default=0)
 
     def _ended_at(self, queue: Queue) -> int:
         outcome = self._state.work.of(queue.name).ended_last
@@ -102,6 +111,7 @@ class Pace:
         ends = [(self._ended_at(each), self.usual_ms(each)) for each in members]
         return _PoolPace(
             max((ended_at for ended_at, _ in ends), default=0),
+            max(map(self._admitted_at, members), default=0),
             max((self.allowance(each) for each in members if each.holders), default=0),
             [(ended_at, usual_ms) for ended_at, usual_ms in ends if usual_ms > self._slow_ms],
         )

@@ -7,7 +7,7 @@ from functools import partial
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
-from slimjobs.core.machine.attention.remedies import redo_job
+from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
@@ -15,7 +15,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.views import PoolStatus, Restriction, RunStatus
 
 
-def job_entries(state: State, job: str, viewer: Rights, kept_since: int) -> Iterator[AttentionEntry]:
+def job_entries(state: State, job: str, viewer: Rights, remedies: Remedies) -> Iterator[AttentionEntry]:
     """Whether a definition cannot pull its image, is overdue, paused or limited."""
     fault = partial(AttentionEntry, severity=AttentionSeverity.FAULT, job=job)
     if run := next(_runs_without_image(state, job, viewer), ""):
@@ -23,9 +23,7 @@ def job_entries(state: State, job: str, viewer: Rights, kept_since: int) -> Iter
         yield fault(AttentionKind.IMAGE_NOT_PULLED, text=text, remedy=f"slimjobs show {run}", subject=run)
     if (since := state.health.of(job).overdue_since) >= 0:
         text = f"overdue since {utc_offset_seconds(since)}"
-        knows_schedules = viewer.has_role and access.may_use_job(state, viewer, Right.READ, job)
-        remedy = redo_job(state, job, kept_since) if knows_schedules else f"slimjobs run {job}"
-        yield fault(AttentionKind.JOB_OVERDUE, text=text, remedy=remedy, at=since)
+        yield fault(AttentionKind.JOB_OVERDUE, text=text, remedy=remedies.for_overdue(job), at=since)
     if (pause := state.restrictions.pauses.get(job)) is not None:
         text = _restriction_text(pause, viewer)
         yield fault(AttentionKind.QUEUE_PAUSED, text=text, remedy=f"slimjobs queue resume {job}", at=pause.until)

@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.machine.attention.lateness import skip_is_under_way
-from slimjobs.core.machine.attention.remedies import redo
+from slimjobs.core.machine.attention.remedies import Remedies, make_up
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Author, schedule_id_text
-from slimjobs.eventlog.utc import utc_offset_seconds, utc_seconds
+from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.schedules.tables import NEVER, LedgerOutcome, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.owed import MISSED
@@ -42,7 +42,7 @@ def count_missed(state: State) -> int:
     return sum(skip is not None and skip.is_fault for skip in (_skip(state, each) for each in candidates))
 
 
-def schedule_entries(state: State, jobs: Iterable[str], kept_since: int) -> Iterator[AttentionEntry]:
+def schedule_entries(state: State, jobs: Iterable[str], remedies: Remedies) -> Iterator[AttentionEntry]:
     """At most one entry for each schedule of these jobs."""
     counts = Counter[tuple[AttentionKind, AttentionSeverity]]()
     for schedule in (each for job in jobs for each in state.schedules.of(job)):
@@ -51,7 +51,7 @@ def schedule_entries(state: State, jobs: Iterable[str], kept_since: int) -> Iter
             severity = AttentionSeverity.FAULT if skip is not None and skip.is_fault else AttentionSeverity.NOTICE
             counts[kind, severity] += 1
             if counts[kind, severity] <= MAX_LISTED:
-                yield _paused(schedule) if skip is None else _skipped(state, schedule, skip, kept_since)
+                yield _paused(schedule) if skip is None else _skipped(state, schedule, skip, remedies)
     for (kind, severity), count in counts.items():
         if count > MAX_LISTED:
             what = "are paused" if kind is AttentionKind.SCHEDULE_PAUSED else "were skipped"
@@ -107,11 +107,11 @@ def _paused(schedule: Schedule) -> AttentionEntry:
     )
 
 
-def _skipped(state: State, schedule: Schedule, skip: _Skip, kept_since: int) -> AttentionEntry:
+def _skipped(state: State, schedule: Schedule, skip: _Skip, remedies: Remedies) -> AttentionEntry:
     subject, cause = schedule_id_text(schedule.schedule), _CAUSES.get(skip.outcome, "")
-    remedy = f"slimjobs schedule run {schedule.job}/{subject} --for {utc_seconds(skip.instant)}"
+    remedy = make_up(schedule, skip.instant)
     if skip.is_fault and (latest := state.owed.latest_unmet(schedule.schedule)) is not None:
-        remedy = redo(state, schedule, latest, kept_since)
+        remedy = remedies.for_time(schedule, latest)
     elif skip.outcome is LedgerOutcome.NO_LEADER and schedule.missed_at == NEVER:
         cause, remedy = f"{cause} or was restored from a backup", f"unless it ran before a restore: {remedy}"
     elif skip.outcome is LedgerOutcome.OVERLAP:

@@ -86,6 +86,7 @@ class CommandExecutor:
             calendar=timetables,
             first_instants=self._first_instants.found,
             image_required=settings.image_required,
+            kept_since=settings.kept_since,
             receivers=lambda: () if problems.webhooks is None else problems.webhooks.jobs.values(),
             is_selection_outdated=self._retries.is_outdated,
             limits_for_ended_runs=memory.limits_for_ended_runs,

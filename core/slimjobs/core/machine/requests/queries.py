@@ -110,8 +110,8 @@ class Holdups(msgspec.Struct, frozen=True, array_like=True):
 
     reasons: tuple[tuple[RunId, str], ...] = ()
     """Active runs that the orchestrator holds up, each with its message."""
-    outage: tuple[int, int] | None = None
-    """From when until when the service last had no leader (Unix ms)."""
+    outages: tuple[tuple[int, int], ...] = ()
+    """From when until when the service may have been down lately (Unix ms)."""
 
 
 @added(5)

@@ -29,7 +29,6 @@ from slimjobs.projections.views import RunDetail, RunStatus, Why, WhyKind
 
 _FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
 _OMITTED_DEFINITION = Definition()
-_DAY_MS = 86_400_000
 
 
 class _StatusWait(msgspec.Struct, frozen=True):
@@ -65,7 +64,7 @@ class QueryServer:
         self._attention = attention
         self._holdups = holdups
         self._name = settings.name
-        self._retention_days = settings.retention_days
+        self._kept_since = settings.kept_since
         self._executor = executor
         self._responses = responses
         self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
@@ -102,7 +101,7 @@ class QueryServer:
             now_ms=now.wall_ms,
             max_rows=self._memory.view_rows,
             node=self._name,
-            kept_since=0 if self._retention_days is None else now.wall_ms - round(self._retention_days * _DAY_MS),
+            kept_since=self._kept_since(now.wall_ms),
             count_faults=lambda: self._count_faults(now),
             cluster=lambda: self._cluster(now),
             dry_run=lambda each: self._executor.dry_run(each, now),

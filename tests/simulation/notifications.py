@@ -16,6 +16,8 @@ from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, Not
 from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
+from slimjobs.projections.schedules.inputs import has_input
+from slimjobs.projections.work.folds import failed_schedules
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.lapses import LapseChecker
 
@@ -38,7 +40,7 @@ class Receivers:
         self.notify = SUBSCRIPTIONS if rng.random() < 0.5 else ()
         self._deadline_seconds, self._max_pending = rng.choice([20, 86_400]), rng.choice([6, 5000])
         self.faults = {}
-        self._versions, self._current, self._accepted = {}, {}, {}
+        self._versions, self._current, self._accepted, self._enqueued = {}, {}, {}, {}
         self._owed, self._ended, self._skips_owed = set(), set(), Counter()
         self._sent, self._received = {}, set()
         self._expected_seconds = rng.choice([[None], [None, 1, 2, 8]])
@@ -90,7 +92,7 @@ class Receivers:
                     del self._current[name]
                     self._failing.discard(name)
                 case RunEnqueued(run):
-                    self._accepted[run] = self._versions[event.definition]
+                    self._accepted[run], self._enqueued[run] = self._versions[event.definition], event
                 case RunSucceeded(run):
                     self._succeeded(run, record.at)
                 case RunFailed(run, requeued_as=None) if event.reason != CANCELLED:
@@ -105,9 +107,28 @@ class Receivers:
 
     def _succeeded(self, run, at):
         name, _ = self._accepted[run]
-        self._owe(run, (RECOVERED, SUCCEEDED) if name in self._failing | self._lapses.overdue else (SUCCEEDED,))
-        self._failing.discard(name)
+        if name in self._failing and self._leaves_a_failure(run):
+            self._owe(run, (SUCCEEDED,))
+        else:
+            self._owe(run, (RECOVERED, SUCCEEDED) if name in self._failing | self._lapses.overdue else (SUCCEEDED,))
+            self._failing.discard(name)
         self._lapses.succeeded(name, at)
+
+    def _leaves_a_failure(self, run):
+        """Whether a schedule of the job has a failed time that this success does not settle."""
+        state, enqueued = self._world.consistency.state, self._enqueued[run]
+        for schedule, failure in failed_schedules(state, enqueued.job):
+            if enqueued.scheduled_at is not None:
+                is_own, through = state.owed.schedule_of(run) == schedule.schedule, enqueued.scheduled_at
+            else:
+                default_args = state.versions[enqueued.definition].definition.args
+                is_own, through = (
+                    has_input(schedule.plan.overrides, enqueued, default_args),
+                    state.active[run].enqueued_at,
+                )
+            if not is_own or through < failure.instant:
+                return True
+        return False
 
     def _failed(self, run):
         name, _ = self._accepted[run]

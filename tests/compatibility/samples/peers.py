@@ -246,7 +246,7 @@ ATTENTION = (
     AttentionEntry("RunStuck", AttentionSeverity.FAULT, "text", "remedy", "fib", "id", AT, ("node-1",)),
     AttentionEntry("HookRefused", AttentionSeverity.NOTICE, "text", "remedy"),
 )
-HOLDUPS = Holdups(reasons=((RUN, "no machine fits"),), outage=(AT, AT + 1))
+HOLDUPS = Holdups(reasons=((RUN, "no machine fits"),), outages=((AT, AT + 1),))
 
 REQUESTS = {
     "Trigger/concurrency-key": Trigger((RunRequest(RUN, "fib", Overrides(concurrency_key="acme")),), internal=True),

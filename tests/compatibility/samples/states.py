@@ -310,6 +310,11 @@ OWED_TIMES = [
     [RunEnqueued(run(7), "fib", 2, OVERRIDES)],
     [SchedulePaused(schedule(2), "fib")],
     [ScheduleResumed(schedule(2), AT + 240_000, "fib")],
+    # A success settles an earlier time whose run goes on.
+    [ScheduleAdded(schedule(4), "fib", Source.API, PLAN, AT)],
+    *fired(8, 0, of=4),
+    *fired(9, 1, of=4),
+    [RunSucceeded(run(9))],
     # An edit of the input.
     [
         ScheduleRemoved(schedule(1), "fib", successor=schedule(3)),

@@ -1,0 +1,100 @@
+"""What was declared and done during a simulation. Beside the attempts, the judge knows nothing else.
+
+Times are Unix seconds. The first argument of a run names its work: each schedule and each trigger has its own.
+"""
+
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import cache
+from math import inf
+
+from croniter import croniter
+
+MINUTE, HOUR, DAY = 60, 3600, 86_400
+
+
+def text(time):
+    return datetime.fromtimestamp(time, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+@cache
+def next_time(expression, after):
+    return croniter(expression, datetime.fromtimestamp(after, UTC)).get_next(float)
+
+
+@dataclass
+class Span:
+    """A pause or an outage."""
+
+    start: float
+    end: float = inf
+
+    def __contains__(self, time):
+        return self.start <= time < self.end
+
+
+@dataclass(eq=False)
+class Schedule:
+    """`name` is its argument; a group's schedule has none. `earlier` has the expressions before its edits."""
+
+    name: str | None
+    expression: str
+    policy: str = "Allow"
+    starting_deadline: int = 200
+    is_strangers: bool = False
+    since: float = inf
+    earlier: list[tuple[str, Span]] = field(default_factory=list)
+    pauses: list[Span] = field(default_factory=list)
+
+    def declaration(self):
+        keys = {"ConcurrencyPolicy": self.policy, "StartingDeadlineSeconds": self.starting_deadline}
+        return {"Schedule": self.expression, **keys, **({"Args": [self.name]} if self.name else {})}
+
+    def times(self, now):
+        """Its due times so far, without the paused ones."""
+        for expression, period in (*self.earlier, (self.expression, Span(self.since))):
+            time = period.start
+            while (time := next_time(expression, time)) <= min(now, period.end):
+                if not any(time in pause for pause in self.pauses):
+                    yield time
+
+
+@dataclass(eq=False)
+class Job:
+    """`keys` is its definition. A group is judged together with its `members`, which nothing else triggers."""
+
+    name: str
+    keys: dict
+    schedules: list[Schedule] = field(default_factory=list)
+    members: list["Job"] = field(default_factory=list)
+    since: float = inf
+    triggers: dict[str, float] = field(default_factory=dict)
+    """When each triggered piece of work was due."""
+    pauses: list[Span] = field(default_factory=list)
+    pool_pauses: list[Span] = field(default_factory=list)
+    dismissed_at: float = -inf
+    cancelled: set[tuple[str, str | None, float | None]] = field(default_factory=set)
+    """The job, the work and the scheduled time of each run that an operator has cancelled."""
+
+    @property
+    def programs(self):
+        return self.members or [self]
+
+    @property
+    def names(self):
+        return {self.name, *(each.name for each in self.members)}
+
+    @property
+    def pools(self):
+        return {each.keys["Pool"] for each in self.programs if "Pool" in each.keys}
+
+
+@dataclass
+class Facts:
+    jobs: list[Job] = field(default_factory=list)
+    """Those that the configuration has now."""
+    outages: list[Span] = field(default_factory=list)
+    cancelled_runs: set[str] = field(default_factory=set)
+    """The ids, whoever has cancelled them."""
+    made_up_runs: set[str] = field(default_factory=set)
+    """The ids of the runs that an operator has started for a scheduled time."""

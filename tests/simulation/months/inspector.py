@@ -1,0 +1,173 @@
+"""Compares `GET /attention` with the judge's verdicts, and follows its remedies as an operator would."""
+
+import re
+from collections import Counter
+from random import Random
+
+from tests.simulation.months.facts import DAY, HOUR, MINUTE, text
+from tests.simulation.months.judge import Fault, Judge, runs_of
+from tests.simulation.months.stories import BUSY_DAYS
+
+VIEWERS = ("admin", "reader")
+MAX_REMEDIES = 12
+COMMAND = re.compile(r"slimjobs (show|cancel|retry|run|schedule run)\b[^;,`]*")
+
+
+class Inspector:
+    def __init__(self, world, seed):
+        self.world, self._random = world, Random(seed)
+        self.violations = {}
+        """The first of each job and rule, with the job's diary."""
+        self.verdicts = Counter()
+        """By job and `Fault`."""
+        self.remedies = Counter()
+        """Those that have ended their entry, by its kind and the command."""
+
+    def _violation(self, job, rule, detail):
+        name = job.name if job else None
+        names = {None, *(each.name for each in self.world.facts.jobs if job and each.pools & job.pools)}
+        names |= job.names if job else set()
+        diary = [f"  {text(time)} {about or ''} {what}" for time, about, what in self.world.diary if about in names]
+        heading = f"{text(self.world.now)} {name}: {rule}: {detail}"
+        self.violations.setdefault((name, rule), "\n".join([heading, *diary]))
+
+    # Faults ---------------------------------------------------------------------------------------------------------
+
+    def watch(self):
+        """An endless story. It looks at uneven times, so that over all seeds it meets every phase of a mishap."""
+        busy_until = self.world.now + (BUSY_DAYS + 5) * DAY
+        while True:
+            self.look()
+            yield self._random.uniform(10 * MINUTE, 6 * HOUR if self.world.now < busy_until else 2 * DAY)
+
+    def look(self):
+        world = self.world
+        runs = runs_of(world.simulation.attempts)
+        lists = {viewer: world.clients[viewer].attention() for viewer in VIEWERS}
+        for job in world.facts.jobs:
+            verdict = Judge(world.facts, job, runs, world.now).verdict()
+            self.verdicts[job.name, verdict.fault] += 1
+            for viewer, entries in lists.items():
+                self._compare(job, verdict, viewer, [each for each in entries if each.job in job.names])
+        paused = {
+            pool for job in world.facts.jobs if any(world.now in s for s in job.pool_pauses) for pool in job.pools
+        }
+        for viewer, entries in lists.items():
+            found = [each for each in entries if each.is_fault and each.job is None]
+            if {(each.kind, each.subject) for each in found} != {("PoolPaused", pool) for pool in paused}:
+                detail = f"{viewer} gets {[_described(each) for each in found]}; paused are {paused}"
+                self._violation(None, "wrong faults of the service", detail)
+
+    def _compare(self, job, verdict, viewer, entries):
+        has_fault = any(each.is_fault for each in entries)
+        detail = f"{verdict.reason}; {viewer} gets {[_described(each) for each in entries]}"
+        if verdict.fault is Fault.REQUIRED and not has_fault:
+            self._violation(job, "no fault", detail)
+        if verdict.fault is Fault.FORBIDDEN and has_fault:
+            self._violation(job, "false fault", detail)
+        late = [each.job for each in entries if each.kind == "WorkLate"]
+        if len(late) > len(set(late)):
+            self._violation(job, "late twice", detail)
+
+    # Remedies -------------------------------------------------------------------------------------------------------
+
+    def _faults(self, job):
+        return [each for each in self.world.clients["operator"].attention() if each.is_fault and each.job in job.names]
+
+    def _choose(self, job, faults):
+        """A group comes first, since retrying it also retries its items. A hang precedes the work that it blocks."""
+        shuffled = self._random.sample(faults, len(faults))
+        return min(shuffled, key=lambda each: (each.job != job.name, "slimjobs cancel" not in each.remedy))
+
+    def repair(self, job):
+        """A story in which an operator follows remedies until the job has no fault."""
+        for _ in range(MAX_REMEDIES):
+            self.look()
+            if not (faults := self._faults(job)):
+                return
+            entry = self._choose(job, faults)
+            if problem := (yield from self._follow(job, entry)):
+                self._violation(job, "bad remedy", f"{problem}: {_described(entry)}")
+                return
+        self._violation(job, "endless remedies", [_described(each) for each in self._faults(job)])
+
+    def _follow(self, job, entry):
+        """Returns what is wrong with the remedy, if anything is."""
+        world, admin = self.world, self.world.clients["admin"]
+        if not (found := COMMAND.search(entry.remedy)):
+            return "it has no command"
+        line, verb = found[0].strip(), found[1]
+        label, target = verb + " --for" * ("--for" in line), line.split()[-1]
+        if verb == "cancel" and admin.get(target).id not in world.hung_runs and not admin.get(target).progress:
+            yield from self._until_ended(target)  # the advice is only for a run that hangs
+            return None
+        before = world.judge(job)
+        if (result := world.command(job, line)).returncode and not (verb == "show" and result.stdout):
+            return f"it exits with {result.returncode}"
+        if verb == "show":
+            if not admin.get(target).has_ended:
+                self._cancel_hung_runs(job)
+                return None if (yield from self._until_ended(target)) else "its run does not end"
+            if (result := world.command(job, f"slimjobs retry {target}")).returncode:
+                return f"the retry exits with {result.returncode}"
+        if verb == "cancel":
+            owner = next(each for each in world.facts.jobs if admin.get(target).job in each.names)
+            world.record_cancellation(owner, target)
+            yield 1
+        else:
+            run = admin.get(result.stdout.split()[0])
+            world.facts.made_up_runs.add(run.id)
+            if not before.is_late:  # so no entry had to name a hang yet
+                self._cancel_hung_runs(job)
+            if not (yield from self._until_ended(run.id)):
+                return f"its run {run.id} does not end"
+            run = admin.get(run.id)
+            is_killed = not run.succeeded and any(each.start >= before.now for each in world.facts.outages)
+            if is_killed or run.status == "Deleted":  # by an outage, or by `Replace`
+                return None
+            if problem := self._wrong_work(before, run, label):
+                return problem
+        if any((each.kind, each.remedy) == (entry.kind, entry.remedy) for each in self._faults(job)):
+            return "the entry stays"
+        self.remedies[entry.kind, label] += 1
+        return None
+
+    def _cancel_hung_runs(self, job):
+        """Those that may be in the way of the job's runs."""
+        judge = self.world.judge(job)
+        for each in (judge, *judge.neighbours):
+            for run in each.running:
+                if run.id in self.world.hung_runs:
+                    self.world.cancel(each.job, run.id)
+
+    def _until_ended(self, run):
+        pause = 5 * MINUTE
+        while pause < 2 * DAY:
+            if self.world.clients["admin"].get(run).has_ended:
+                return True
+            yield pause
+            pause *= 1.5
+        return False
+
+    def _wrong_work(self, before, run, label):
+        """`before` is the judge of the instant at which the remedy was printed."""
+        job = before.job
+        ids = {run.id, *(each.id for each in self.world.clients["admin"].runs(group=run.id) if run.progress)}
+        done = {(each.work, each.time) for each in self.world.judge(job).successes if each.id in ids}
+        wanted = {(each.work, None) for each in before.runs if each.work in job.triggers and not each.succeeded}
+        if label == "show":  # a try's failure stays listed after the next try was cancelled
+            wanted |= {(work, time) for _, work, time in job.cancelled}
+        for schedule in before.schedules:
+            if owed := before.perhaps_owed(schedule):
+                # `show` names a failure, and no remedy can start a time whose run is unfinished.
+                is_open = label == "show" or before.running or before.has_queue
+                wanted |= {(schedule.name, time) for time in (owed if is_open else owed[-1:])}
+            elif label == "schedule run":
+                wanted.add((schedule.name, None))
+        if run.succeeded and done <= wanted and (done or job.members):
+            return None
+        return f"its run is {run.status} and has done {done}, but missing was one of {wanted}"
+
+
+def _described(entry):
+    return f"{entry.severity} {entry.kind} {entry.job}: {entry.text} [{entry.remedy}]"

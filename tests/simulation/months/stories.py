@@ -1,0 +1,468 @@
+"""Generates workloads and their mishaps. Every seed has every story, with other keys, times and overlaps.
+
+A story brings its own jobs, and removes them at its end, since a simulated run costs processor time. Outages hit all
+stories that are under way. No story says what the service should report: that is up to the judge.
+"""
+
+from random import Random
+from typing import NamedTuple
+
+from tests.simulation.months.facts import DAY, HOUR, MINUTE, Job, Schedule, next_time
+from tests.simulation.months.world import FOR_EVER
+
+YEAR_2030 = 1_893_456_000
+BUSY_DAYS = 30
+"""The short stories begin within this time. Those of monthly and quarterly jobs go on for months."""
+SHORT = (MINUTE, 15 * MINUTE)
+POLICIES = ("Allow", "Forbid", "Replace")
+
+
+class Cadence(NamedTuple):
+    pattern: str
+    period: int
+
+
+HOURLY = Cadence("{minute} * * * *", HOUR)
+FOUR_A_DAY = Cadence("{minute} */6 * * *", 6 * HOUR)
+NIGHTLY = Cadence("{minute} {hour} * * *", DAY)
+WEEKLY = Cadence("{minute} {hour} * * {weekday}", 7 * DAY)
+MONTHLY = Cadence("{minute} {hour} {day} * *", 31 * DAY)
+QUARTERLY = Cadence("{minute} {hour} {day} */3 *", 92 * DAY)
+
+HEALTHY, MISHAPS = [], []
+
+
+def healthy(story):
+    HEALTHY.append(story)
+    return story
+
+
+def mishap(story):
+    MISHAPS.append(story)
+    return story
+
+
+def all_stories():
+    return [outages, *HEALTHY, *MISHAPS]
+
+
+def job_name(story):
+    return story.__name__.replace("_", "-")
+
+
+def start_of(seed):
+    return YEAR_2030 + Random(seed).randrange(365 * DAY)
+
+
+def stories_of(seed, world, repair, only=None):
+    """`repair(job)` is a story in which an operator looks after a job whose cause is gone."""
+
+    def told(function):
+        author = Author(Random(f"{seed} {function.__name__}"), job_name(function), world, repair)
+        yield author.days(0, BUSY_DAYS - 10)
+        yield from function(author, world)
+        if author.jobs:
+            world.remove(*author.jobs)
+
+    return [told(each) for each in all_stories() if only is None or each.__name__ in only]
+
+
+class Author:
+    """Draws the parts of one story. Its jobs are named after it, with an optional suffix."""
+
+    def __init__(self, random, name, world, repair):
+        self.random, self.name, self.jobs = random, name, []
+        self._world, self._repair = world, repair
+
+    def choose(self, *options):
+        return self.random.choice(options)
+
+    def hours(self, least, most):
+        return self.random.randint(round(least * HOUR), round(most * HOUR))
+
+    def days(self, least, most):
+        return self.hours(least * 24, most * 24)
+
+    def expression(self, cadence):
+        draw = self.random.randrange
+        return cadence.pattern.format(minute=draw(60), hour=draw(24), weekday=draw(7), day=draw(1, 29))
+
+    def schedule(self, cadence, policy=None, name="orders"):
+        deadline = self.choose(200, 200, 2 * HOUR)
+        return Schedule(name, self.expression(cadence), policy or self.choose(*POLICIES), deadline)
+
+    def keys(self, **given):
+        """An outage kills a process, and spares a container."""
+        program = {"Image": "work"} if "Image" in given else self.choose({"Command": ["work"]}, {"Image": "work"})
+        attempts = {} if "Requeue" in given else {"BackoffLimit": self.choose(0, 1)}
+        return {**program, **attempts, "AllowedOverrides": ["Args"], **given}
+
+    def extras(self):
+        """Keys that change what becomes of a failure or a hang."""
+        requeue = {"Requeue": {"Times": self.choose(1, 2), "DelaySeconds": self.choose(60, 600)}}
+        deadline = {"ActiveDeadlineSeconds": self.choose(2 * HOUR, 2 * DAY)}
+        return self.choose({}, requeue, deadline, {"NumberParallelJob": 2}, {"ExpectSuccessSeconds": 9 * DAY})
+
+    def job(self, *schedules, suffix="", takes=SHORT, **keys):
+        return self._add(Job(self.name + suffix, self.keys(**keys), list(schedules)), takes)
+
+    def group(self, size, *schedules, takes=SHORT, **keys):
+        keys = self.keys(**keys)
+        members = [Job(f"{self.name}-{number}", keys) for number in range(size)]
+        definition = {"GroupOf": [each.name for each in members]}
+        return self._add(Job(self.name, definition, list(schedules), members), takes)
+
+    def _add(self, job, takes):
+        self.jobs.append(job)
+        self._world.add(job)
+        self._world.heal(job, takes)
+        return job
+
+    def until_due(self, schedule, offset):
+        """The seconds until `offset` after the schedule's next time. A negative offset may skip a time."""
+        now = self._world.now
+        return next_time(schedule.expression, now - min(offset, 0)) + offset - now
+
+    def miss(self, schedule):
+        """An outage that covers the schedule's next time and its deadline."""
+        yield self.until_due(schedule, -5 * MINUTE)
+        self._world.outage(schedule.starting_deadline + 10 * MINUTE)
+
+    def recover(self, *jobs):
+        """Remove the cause, let an operator look after the jobs, and watch them a little longer."""
+        for job in jobs:
+            self._world.heal(job, SHORT)
+        for job in jobs:
+            yield from self._repair(job)
+        yield self.days(1, 1.5)
+
+
+# The service ----------------------------------------------------------------------------------------------------------
+
+
+def outages(author, world):
+    lengths = [0, author.hours(0, 0.2), author.hours(1, 10), author.days(1, 3)]
+    author.random.shuffle(lengths)
+    for seconds in lengths:
+        world.outage(seconds)
+        if author.choose(True, False):  # a further restart while work catches up
+            yield author.hours(0, 2)
+            world.outage(5)
+        yield author.days(1, 6)
+        world.reload()
+
+
+# Healthy work ---------------------------------------------------------------------------------------------------------
+
+
+@healthy
+def steady(author, world):
+    cadence = author.choose(WEEKLY, MONTHLY)
+    schedules = author.schedule(cadence), author.schedule(MONTHLY, name="users")
+    author.job(*schedules, ExpectSuccessSeconds=cadence.period + DAY)
+    yield author.days(70, 100)
+
+
+@healthy
+def long_runs(author, world):
+    """Each takes over a day, and so does the very first."""
+    overlapping = {"Allow": {"NumberParallelJob": 2}, "Forbid": {}}
+    policy, takes = author.choose(*overlapping), (30 * HOUR, 40 * HOUR)
+    author.job(author.schedule(NIGHTLY, policy), takes=takes, Image="work", **overlapping[policy])
+    author.job(author.schedule(WEEKLY), suffix="-weekly", takes=takes, Image="work")
+    yield author.days(15, 20)
+
+
+@healthy
+def waits_for_long_runs(author, world):
+    """A nightly job shares a pool with a weekly one that takes over a day."""
+    slow = author.job(author.schedule(WEEKLY), suffix="-slow", takes=20 * HOUR, Image="work", Pool=author.name)
+    author.job(author.schedule(NIGHTLY, author.choose("Allow", "Forbid")), takes=(HOUR, 3 * HOUR), Pool=author.name)
+    yield author.until_due(slow.schedules[0], DAY)
+    world.behave(slow, (30 * HOUR, 40 * HOUR))
+    yield 16 * DAY
+
+
+@healthy
+def workers(author, world):
+    """One is triggered, and a schedule keeps the other alive."""
+    triggered = author.job(Image="work")
+    world.trigger(triggered)
+    yield HOUR
+    world.behave(triggered, FOR_EVER)
+    world.trigger(triggered)
+    kept = author.schedule(author.choose(FOUR_A_DAY, NIGHTLY), author.choose("Forbid", "Replace"))
+    author.job(kept, suffix="-kept", takes=FOR_EVER, Image="work")
+    yield author.days(5, 8)
+
+
+@healthy
+def long_queue(author, world):
+    job = author.job(takes=(3 * HOUR, 7 * HOUR), Image="work", MaxDelaySeconds=10 * DAY)
+    for _ in range(15):
+        world.trigger(job)
+    world.trigger(job, delay=author.days(4, 6))
+    yield 8 * DAY
+
+
+@healthy
+def long_group(author, world):
+    group = author.group(1, takes=(3 * HOUR, 7 * HOUR), Image="work")
+    world.trigger(group, items=12)
+    yield 5 * DAY
+
+
+@healthy
+def long_scheduled_group(author, world):
+    schedule = author.schedule(WEEKLY, "Allow", name=None)
+    author.group(5, schedule, takes=(6 * HOUR, 8 * HOUR), Image="work", Pool=author.name)
+    yield 16 * DAY
+
+
+@healthy
+def second_try_succeeds(author, world):
+    requeue = {"Times": 2, "DelaySeconds": author.choose(10 * MINUTE, 30 * HOUR)}
+    job = author.job(author.schedule(WEEKLY), Requeue=requeue)
+    for _ in range(2):
+        world.behave(job, SHORT, 1, once=True)
+        yield author.until_due(job.schedules[0], 2 * DAY)
+
+
+@healthy
+def paused_queue(author, world):
+    job = author.job(author.schedule(NIGHTLY), Pool=author.name)
+    pause = author.choose(world.pause_queue, world.pause_pool)
+    yield author.days(1, 2)
+    pause(job, True)
+    yield author.days(2, 3)
+    pause(job, False)
+    yield 2 * DAY
+
+
+@healthy
+def paused_and_edited(author, world):
+    schedule, others = author.schedule(NIGHTLY), author.choose([], [author.schedule(WEEKLY, name="users")])
+    job = author.job(schedule, *others)
+    yield author.days(1, 2)
+    world.pause_schedule(job, schedule, True)
+    yield author.days(1, 3)
+    world.behave(job, SHORT, 1, work=schedule.name)  # a run in spite of the pause would show as a fault
+    world.edit(job, schedule, author.expression(NIGHTLY))
+    yield author.days(2, 3)
+    world.heal(job, SHORT)
+    world.pause_schedule(job, schedule, False)
+    yield 2 * DAY
+
+
+@healthy
+def operator_cancels(author, world):
+    job = author.job(author.schedule(WEEKLY), takes=HOUR)
+    yield author.until_due(job.schedules[0], 10 * MINUTE)
+    for run in world.judge(job).running:
+        world.cancel(job, run.id)
+    yield author.days(3, 9)
+
+
+@healthy
+def strangers_schedule(author, world):
+    job = author.job(author.schedule(NIGHTLY), Visibility="Public", NumberParallelJob=2)
+    yield author.days(1, 2)
+    world.add_strangers_schedule(job, author.schedule(author.choose(NIGHTLY, WEEKLY), "Forbid", name="theirs"))
+    world.behave(job, *author.choose((FOR_EVER, 0), (SHORT, 1)), work="theirs")
+    yield 10 * DAY
+
+
+# Mishaps --------------------------------------------------------------------------------------------------------------
+
+
+def _hangs(author, world, schedule, **keys):
+    job = author.job(schedule, **keys)
+    yield author.until_due(schedule, HOUR)
+    world.behave(job, FOR_EVER, once=schedule.policy != "Replace")
+    yield author.until_due(schedule, author.days(2, 5))
+    yield from author.recover(job)
+
+
+@mishap
+def hangs_under_allow(author, world):
+    yield from _hangs(author, world, author.schedule(NIGHTLY, "Allow"), NumberParallelJob=author.choose(1, 2))
+
+
+@mishap
+def hangs_under_forbid(author, world):
+    yield from _hangs(author, world, author.schedule(NIGHTLY, "Forbid"))
+
+
+@mishap
+def hangs_under_replace(author, world):
+    yield from _hangs(author, world, author.schedule(NIGHTLY, "Replace"))
+
+
+@mishap
+def hangs_with_other_keys(author, world):
+    yield from _hangs(author, world, author.schedule(author.choose(NIGHTLY, WEEKLY)), **author.extras())
+
+
+@mishap
+def hang_holds_pool(author, world):
+    holder = author.job(*author.choose([], [author.schedule(NIGHTLY, "Forbid")]), suffix="-holder", Pool=author.name)
+    victim = author.job(author.schedule(NIGHTLY), Pool=author.name)
+    yield author.days(1, 2)
+    world.behave(holder, FOR_EVER, once=True)
+    if not holder.schedules:
+        world.trigger(holder)
+    yield author.days(4, 6)
+    yield from author.recover(*author.choose((holder, victim), (victim, holder)))
+
+
+@mishap
+def hang_holds_queue(author, world):
+    job = author.job(Image="work")
+    world.behave(job, FOR_EVER, once=True)
+    for _ in range(4):
+        world.trigger(job)
+        yield author.hours(0, 20)
+    yield author.days(2, 4)
+    yield from author.recover(job)
+
+
+@mishap
+def item_goes_wrong(author, world):
+    group = author.group(2, author.schedule(NIGHTLY, "Allow", name=None))
+    yield author.days(1, 2)
+    if author.choose(True, False):
+        world.behave(group.members[0], FOR_EVER, once=True)
+    else:
+        world.behave(group.members[0], SHORT, 1)
+    yield author.days(3, 4)
+    yield from author.recover(group)
+
+
+@mishap
+def one_schedule_fails(author, world):
+    job = author.job(author.schedule(NIGHTLY), author.schedule(NIGHTLY, name="users"), **author.extras())
+    yield author.days(0, 2)
+    world.behave(job, SHORT, 1, work="orders")
+    yield author.days(2, 4)
+    if author.choose(True, False):
+        world.edit(job, job.schedules[0], author.expression(NIGHTLY))
+        yield author.hours(1, 20)
+    yield from author.recover(job)
+
+
+@mishap
+def fails_and_is_paused(author, world):
+    job = author.job(author.schedule(WEEKLY))
+    world.behave(job, SHORT, 1)
+    yield author.until_due(job.schedules[0], author.hours(1, 30))
+    world.pause_schedule(job, job.schedules[0], True)
+    yield author.hours(1, 30)
+    world.pause_schedule(job, job.schedules[0], False)
+    yield author.days(1, 2)
+    yield from author.recover(job)
+
+
+@mishap
+def quarterly_failure(author, world):
+    """The failed run is older than the history."""
+    job = author.job(author.schedule(QUARTERLY))
+    world.behave(job, SHORT, 1)
+    yield author.until_due(job.schedules[0], author.days(33, 40))
+    yield from author.recover(job)
+
+
+@mishap
+def triggered_run_fails(author, world):
+    job = author.job()
+    world.behave(job, SHORT, 1)
+    world.trigger(job)
+    yield author.days(1, 5)
+    yield from author.recover(job)
+
+
+@mishap
+def too_slow_for_replace(author, world):
+    cadence = author.choose(HOURLY, FOUR_A_DAY)
+    job = author.job(author.schedule(cadence, "Replace"), Image="work")
+    yield 2 * cadence.period
+    world.behave(job, round(cadence.period * 1.2))
+    yield author.days(1.5, 2)
+    yield from author.recover(job)
+
+
+@mishap
+def falls_behind(author, world):
+    job = author.job(author.schedule(FOUR_A_DAY, "Allow"), Image="work")
+    yield author.hours(0, 12)
+    world.behave(job, (8 * HOUR, 10 * HOUR))
+    yield author.days(6, 8)
+    yield from author.recover(job)
+
+
+@mishap
+def missed(author, world):
+    job = author.job(author.schedule(author.choose(WEEKLY, MONTHLY)), author.schedule(WEEKLY, name="users"))
+    yield from author.miss(job.schedules[0])
+    yield author.days(1, 5)
+    yield from author.recover(job)
+
+
+@mishap
+def missed_and_edited(author, world):
+    job = author.job(author.schedule(WEEKLY))
+    yield from author.miss(job.schedules[0])
+    yield author.hours(2, 30)
+    minute, rest = job.schedules[0].expression.split(" ", 1)
+    world.edit(job, job.schedules[0], f"{(int(minute) + 15) % 60} {rest}")
+    yield author.days(2, 4)
+    yield from author.recover(job)
+
+
+@mishap
+def stranger_hides_skip(author, world):
+    job = author.job(author.schedule(WEEKLY), Visibility="Public")
+    yield from author.miss(job.schedules[0])
+    yield author.hours(2, 30)
+    run = world.clients["stranger"].trigger(job.name, ["orders"])
+    yield author.choose(0, 30)
+    world.cancel(job, run.id, "stranger")
+    yield author.days(2, 4)
+    yield from author.recover(job)
+
+
+@mishap
+def stranger_cancels(author, world):
+    job = author.job(author.schedule(WEEKLY), takes=HOUR, Visibility="Public")
+    yield author.until_due(job.schedules[0], 10 * MINUTE)
+    for run in world.judge(job).running:
+        world.cancel(job, run.id, "stranger")
+    yield author.days(2, 5)
+    yield from author.recover(job)
+
+
+@mishap
+def overdue(author, world):
+    job = author.job(author.schedule(WEEKLY), ExpectSuccessSeconds=8 * DAY)
+    yield author.until_due(job.schedules[0], HOUR)
+    if author.choose(True, False):
+        yield from author.miss(job.schedules[0])
+    else:
+        world.behave(job, SHORT, 1)
+        yield author.until_due(job.schedules[0], 0)
+    yield author.days(2, 5)
+    yield from author.recover(job)
+
+
+@mishap
+def dismissed(author, world):
+    """Afterwards the job goes wrong again."""
+    job = author.job(author.schedule(WEEKLY))
+    for _ in range(2):
+        if author.choose(True, False):
+            yield from author.miss(job.schedules[0])
+        else:
+            world.behave(job, SHORT, 1)
+            yield author.until_due(job.schedules[0], 0)
+        yield author.days(1, 3)
+        world.dismiss(job)
+    yield 2 * DAY

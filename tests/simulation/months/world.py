@@ -1,0 +1,180 @@
+"""Plays stories on a simulated service through REST and the command line, and records the facts."""
+
+import heapq
+import shlex
+from datetime import UTC, datetime
+from itertools import count
+
+from slimjobs.client import Client
+from slimjobs.testing import AttemptOutcome, Simulation
+from tests.deploy.cli.support.commands import slimjobs_in_process
+from tests.simulation.months.facts import DAY, Facts, Span, text
+from tests.simulation.months.judge import Judge, runs_of
+
+FOR_EVER = 1000 * DAY
+TOKENS = {"admin": "admin", "operator": "operate", "reader": "read"}
+
+
+class World:
+    """A story is a Python generator that acts on the world, and yields the seconds that it then waits."""
+
+    def __init__(self, seed, start):
+        settings = {"SlimFaas__TrustedNetworks": "none"}
+        self.simulation = Simulation({}, start=text(start), seed=seed, tokens=TOKENS, settings=settings)
+        self.clients = {name: Client(self.simulation.url, token=each) for name, each in self.simulation.tokens.items()}
+        self.clients["stranger"] = Client(self.simulation.url, token="")
+        self.now, self.facts = start, Facts()
+        self.diary = []
+        """What has happened, as the time, the job and a text."""
+        self.hung_runs = set()
+        self._outcomes, self._next_outcomes, self._numbers = {}, {}, count()
+
+    def play(self, stories, observer):
+        """Until all stories have ended. `observer` is a story too, but an endless one."""
+        queue = [(self.now, number, each) for number, each in enumerate([observer, *stories])]
+        while len(queue) > 1:
+            due, number, story = heapq.heappop(queue)
+            if due > self.now:
+                self.simulation.advance(due - self.now)
+                self.now = due
+            if (seconds := next(story, None)) is not None:
+                heapq.heappush(queue, (self.now + round(seconds), number, story))
+
+    def note(self, job, what):
+        self.diary.append((self.now, job and job.name, what))
+
+    def judge(self, job):
+        return Judge(self.facts, job, runs_of(self.simulation.attempts), self.now)
+
+    # The configuration ----------------------------------------------------------------------------------------------
+
+    def add(self, *jobs):
+        for job in jobs:
+            job.since = self.now
+            for schedule in job.schedules:
+                schedule.since = self.now
+            self.note(job, f"added: {job.keys} {[each.declaration() for each in job.schedules]}")
+        self.facts.jobs += jobs
+        self.reload()
+        for program in (each for job in jobs for each in job.programs):
+            self.simulation.job(program.name, behaviour=self._outcome)
+
+    def remove(self, *jobs):
+        admin = self.clients["admin"]
+        for job in jobs:
+            for schedule in (each for each in job.schedules if each.is_strangers):
+                admin.request("DELETE", self._path(job, schedule))
+        self.facts.jobs = [each for each in self.facts.jobs if each not in jobs]
+        self.reload()
+        for name in sorted(name for job in jobs for name in job.names):
+            admin.cancel_runs(job=name)
+
+    def edit(self, job, schedule, expression):
+        self.note(job, f"{schedule.name} is moved to {expression}")
+        schedule.earlier.append((schedule.expression, Span(schedule.since, self.now)))
+        schedule.expression, schedule.since = expression, self.now
+        self.reload()
+
+    def reload(self):
+        jobs = self.facts.jobs
+        declared = {job.name: [each.declaration() for each in job.schedules if not each.is_strangers] for job in jobs}
+        configuration = {
+            "Configurations": {each.name: each.keys for job in jobs for each in (job, *job.members)},
+            "Schedules": {name: each for name, each in declared.items() if each},
+            "Pools": {pool: {"Slots": 1} for job in jobs for pool in sorted(job.pools)},
+        }
+        self.simulation.reload(configuration)
+
+    # What the programs do -------------------------------------------------------------------------------------------
+
+    def behave(self, job, takes, exit_code=0, *, work=None, once=False):
+        """Set what the attempts of a job, or those of one `work`, do from now on. `once` sets only the next one."""
+        self.note(job, f"{'the next attempt' if once else 'attempts'} of {work or 'any work'}: {takes} s, {exit_code}")
+        (self._next_outcomes if once else self._outcomes)[job.name, work] = AttemptOutcome(takes, exit_code)
+
+    def heal(self, job, takes):
+        for outcomes in (self._outcomes, self._next_outcomes):
+            for key in [key for key in outcomes if key[0] in job.names]:
+                del outcomes[key]
+        for program in job.programs:
+            self.behave(program, takes)
+
+    def _outcome(self, attempt):
+        own, common = (attempt.job, next(iter(attempt.args), None)), (attempt.job, None)
+        once = self._next_outcomes.pop(own, None) or self._next_outcomes.pop(common, None)
+        outcome = once or self._outcomes.get(own) or self._outcomes[common]
+        if outcome.takes == FOR_EVER:
+            self.hung_runs.add(attempt.run_id)
+        return outcome
+
+    # What happens to the service ------------------------------------------------------------------------------------
+
+    def outage(self, seconds):
+        self.note(None, f"outage of {seconds} s")
+        self.simulation.outage(seconds)
+        self.facts.outages.append(Span(self.now, self.now + seconds))
+        self.now += seconds
+
+    def trigger(self, job, *, delay=0, items=0):
+        works = [f"piece-{next(self._numbers)}" for _ in range(items or 1)]
+        self.note(job, f"triggered: {works}, with a delay of {delay} s")
+        job.triggers |= dict.fromkeys(works, self.now + delay)
+        keys = {"items": works} if items else {"args": works}
+        if delay:
+            keys["not_before"] = datetime.fromtimestamp(self.now + delay, UTC)
+        return self.clients["admin"].trigger(job.name, **keys)
+
+    def add_strangers_schedule(self, job, schedule):
+        self.note(job, f"a stranger adds {schedule.declaration()}")
+        self.clients["stranger"].request("POST", f"/job-schedules/{job.name}", schedule.declaration())
+        schedule.is_strangers, schedule.since = True, self.now
+        job.schedules.append(schedule)
+
+    def cancel(self, job, run_id, caller="operator"):
+        self.note(job, f"the {caller} cancels {run_id}")
+        self.clients[caller].cancel(run_id if caller == "operator" else f"{job.name}/{run_id}")
+        self.record_cancellation(job, run_id, caller)
+
+    def record_cancellation(self, job, run_id, caller="operator"):
+        admin = self.clients["admin"]
+        run = admin.get(run_id)
+        items = [each.id for each in admin.runs(group=run.id)] if run.progress else []
+        self.facts.cancelled_runs |= {run.id, *items}
+        if caller == "operator":
+            time_ms = run.raw.get("ScheduledTimestamp")
+            job.cancelled.add((run.job, next(iter(run.args), None), time_ms and time_ms / 1000))
+
+    def dismiss(self, job):
+        self.command(job, f"slimjobs dismiss {job.name}")
+        job.dismissed_at = self.now
+
+    def pause_schedule(self, job, schedule, is_paused):
+        self._pause(job, self._path(job, schedule), schedule.pauses, is_paused)
+
+    def _path(self, job, schedule):
+        rows = self.clients["admin"].request("GET", f"/job-schedules/{job.name}").body
+        [row] = [each for each in rows if each["Args"] == [schedule.name]]
+        return f"/job-schedules/{job.name}/{row['Id']}"
+
+    def pause_queue(self, job, is_paused):
+        self._pause(job, f"/queues/{job.name}", job.pauses, is_paused)
+
+    def pause_pool(self, job, is_paused):
+        """The job must be alone in its pool."""
+        self._pause(job, f"/pools/{job.keys['Pool']}", job.pool_pauses, is_paused)
+
+    def _pause(self, job, path, pauses, is_paused):
+        path += "/pause" if is_paused else "/resume"
+        self.note(job, f"POST {path}")
+        self.clients["admin"].request("POST", path)
+        if is_paused:
+            pauses.append(Span(self.now))
+        else:
+            pauses[-1].end = self.now
+
+    def command(self, job, line):
+        """Run a command line as the operator."""
+        access = {"SLIMJOBS_URL": self.simulation.url, "SLIMJOBS_TOKEN": self.simulation.tokens["operator"]}
+        result = slimjobs_in_process(*shlex.split(line)[1:], **access)
+        self.note(job, f"$ {line} -> {result.returncode} {result.stderr.strip()}")
+        return result

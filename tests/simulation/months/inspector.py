@@ -38,7 +38,7 @@ class Inspector:
         busy_until = self.world.now + (BUSY_DAYS + 5) * DAY
         while True:
             self.look()
-            yield self._random.uniform(10 * MINUTE, 6 * HOUR if self.world.now < busy_until else 2 * DAY)
+            yield self._random.uniform(10 * MINUTE, 9 * HOUR if self.world.now < busy_until else 2 * DAY)
 
     def look(self):
         world = self.world
@@ -75,9 +75,15 @@ class Inspector:
         return [each for each in self.world.clients["operator"].attention() if each.is_fault and each.job in job.names]
 
     def _choose(self, job, faults):
-        """A group comes first, since retrying it also retries its items. A hang precedes the work that it blocks."""
-        shuffled = self._random.sample(faults, len(faults))
-        return min(shuffled, key=lambda each: (each.job != job.name, "slimjobs cancel" not in each.remedy))
+        """A group comes first, since retrying it also retries its items. A hang precedes the work that it blocks.
+
+        `JobOverdue` is rare and comes with another fault, whose remedy would end it untried.
+        """
+
+        def rank(entry):
+            return entry.job != job.name, "slimjobs cancel" not in entry.remedy, entry.kind != "JobOverdue"
+
+        return min(self._random.sample(faults, len(faults)), key=rank)
 
     def repair(self, job):
         """A story in which an operator follows remedies until the job has no fault."""

@@ -161,8 +161,9 @@ class Inspector:
         ids = {run.id, *(each.id for each in self.world.clients["admin"].runs(group=run.id) if run.progress)}
         done = {(each.work, each.time) for each in self.world.judge(job).successes if each.id in ids}
         wanted = {(each.work, None) for each in before.runs if each.work in job.triggers and not each.succeeded}
-        if label == "show":  # a try's failure stays listed after the next try was cancelled
-            wanted |= {(work, time) for _, work, time in job.cancelled}
+        if label == "show":  # the failure that ended last is listed even if its time is no longer owed
+            good = {(each.job, each.work, each.time) for each in before.successes}
+            wanted |= {(each.work, each.time) for each in before.runs if (each.job, each.work, each.time) not in good}
         for schedule in before.schedules:
             if owed := before.perhaps_owed(schedule):
                 # `show` names a failure, and no remedy can start a time whose run is unfinished.

@@ -24,7 +24,7 @@ ROOTS: Final = ("eventlog", "projections", "core", "http", "deploy")
 LOCKS: Final = ("requirements.lock", "requirements-dev.lock", "requirements-cluster.lock", "requirements-docs.lock")
 IGNORED_FOLDERS: Final = frozenset({"__pycache__", "data", "dist", "build"})
 
-MACHINE_PATH: Final = re.compile(r"(?<!core)/(work|root|home)/")  # core has a package `work`
+MACHINE_PATH: Final = re.compile(r"(?<!core)(?<!projections)/(work|root|home)/")  # both have a package `work`
 REGISTRY: Final = re.compile(r"\b(pypi|pythonhosted|npmjs|crates|proxy\.golang|maven|deb\.debian)\.(org|io|com)\b")
 PIN: Final = re.compile(
     r"^(?P<name>[A-Za-z0-9._-]+)==(?P<version>[^\s;]+)[^\\\n]*(?P<hashes>(\\\n +--hash=sha256:[0-9a-f]{64} ?)*)$", re.M

@@ -236,7 +236,8 @@ def test_readers_can_only_make_a_dry_run(service, command, monkeypatch):
     assert instants(service, "roles") == []
 
 
-def test_edited_schedule_repeats_only_failures_and_dropped_history_nothing(monkeypatch, capfd):
+@pytest.mark.parametrize("is_owed", [True, False])
+def test_edited_schedule_repeats_only_failures_and_dropped_history_nothing(is_owed, monkeypatch, capfd):
     def configuration(argument):
         schedule = {"Schedule": "0 3 * * *", "Args": [argument]}
         return {"Configurations": {"report": JOB}, "Schedules": {"report": [schedule]}}
@@ -248,11 +249,13 @@ def test_edited_schedule_repeats_only_failures_and_dropped_history_nothing(monke
         service.reload(configuration("new"))
         [schedule] = service.client.request("GET", "/job-schedules/report").body
         line = f"schedule run report/{schedule['Id']} --from 2030-01-01 --to 2030-01-04 -y --json"
-        printed = command(line, code=1)
-        assert states(printed) == [("Succeeded", False), ("Missed", True), ("Missed", False)]
-        assert "after the schedule's next run" in printed.out
+        if not is_owed:
+            command("dismiss report")
+        printed = command(line, code=0 if is_owed else 1)
+        assert states(printed) == [("Succeeded", False), ("Missed", True), ("Missed", is_owed)]
+        assert ("after the schedule's next run" in printed.out) is not is_owed
         service.advance(DAY)
-        assert [is_queued for _, is_queued in states(command(line))] == [False, False, True, False]
+        assert [is_queued for _, is_queued in states(command(line))] == [False, False, not is_owed, False]
         assert list(next(service.client.runs()).args) == ["new"]
         service.advance(10 * DAY)
         printed = command(line, code=1)

@@ -17,8 +17,8 @@ SECONDS: Final = 60
 """For how many simulated seconds faults occur."""
 
 RANGES: Final = [
-    pytest.param(range(30), range(20, 50), id="0-49"),
-    pytest.param(range(50, 110), range(90, 150), id="50-149", marks=pytest.mark.release_check),
+    pytest.param(range(12), range(8, 20), id="0-19"),
+    pytest.param(range(20, 100), range(70, 150), id="20-149", marks=pytest.mark.release_check),
 ]
 """The seeds of the two processes."""
 

@@ -164,8 +164,9 @@ def time_zone(directory: Path, name: str, like: str) -> Iterator[None]:
 
 
 @pytest.mark.slow
-def test_instant_fires_or_skips_once_on_failover() -> None:
-    scenarios = [Failover(seed) for seed in range(200)]
+@pytest.mark.parametrize("seeds", [60, pytest.param(200, marks=pytest.mark.release_check)])
+def test_instant_fires_or_skips_once_on_failover(seeds: int) -> None:
+    scenarios = [Failover(seed) for seed in range(seeds)]
     for scenario in scenarios:
         scenario.play()
         scenario.check()

@@ -22,22 +22,22 @@ from tests.simulation.run import main
 from tests.simulation.scenario import Scenario
 from tests.timing import HANG_SECONDS
 
-SEEDS = 10
 TIMEOUT_SECONDS = 15 * HANG_SECONDS
 
 
-def start_runner(hashes: str) -> subprocess.Popen[str]:
-    """Start a process that plays all seeds with this PYTHONHASHSEED."""
+def start_runner(hashes: str, seeds: int) -> subprocess.Popen[str]:
+    """Start a process that plays the first seeds with this PYTHONHASHSEED."""
     environment = {**os.environ, "PYTHONHASHSEED": hashes, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-    arguments = ["-m", "tests.simulation.programs.run", "--seeds", str(SEEDS), "--processes", "1", "--json"]
+    arguments = ["-m", "tests.simulation.programs.run", "--seeds", str(seeds), "--processes", "1", "--json"]
     warnings = [f"-W{each}" for each in sys.warnoptions] or ["-Werror"]
     command = [sys.executable, *warnings, *arguments]
     return subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 
 @pytest.mark.slow
-def test_programs_are_clean_and_deterministic() -> None:
-    runners = [start_runner(hashes) for hashes in ("1", "2")]
+@pytest.mark.parametrize("seeds", [4, pytest.param(10, marks=pytest.mark.release_check)])
+def test_programs_are_clean_and_deterministic(seeds: int) -> None:
+    runners = [start_runner(hashes, seeds) for hashes in ("1", "2")]
     outputs = []
     try:
         for runner in runners:
@@ -48,7 +48,7 @@ def test_programs_are_clean_and_deterministic() -> None:
         for runner in runners:
             runner.kill()
             runner.communicate()
-    assert len(outputs[0]) == SEEDS
+    assert len(outputs[0]) == seeds
     assert outputs[0] == outputs[1]
 
 

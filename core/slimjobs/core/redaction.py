@@ -1,5 +1,7 @@
 """Keeps the names of Secrets and ConfigMaps in an orchestrator's messages from all but administrators.
 
+`wait_detail` does the same for a reason to wait, which can also have an operator's note or the counts of a pool.
+
 The kubelet and the API server name the kind beside the object (`secret "db" not found`), or in the path of a field. An
 admission policy may quote any part of the pod. Such a message is withheld whole, since names have no fixed place in it.
 So are the problems of a refused CronJob, which stay in the events of skipped instants after its job has become public.

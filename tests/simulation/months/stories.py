@@ -57,14 +57,14 @@ def start_of(seed):
 def stories_of(seed, world, repair, only=None):
     """`repair(job)` is a story in which an operator looks after a job whose cause is gone."""
 
-    def told(function):
+    def start(function):
         author = Author(Random(f"{seed} {function.__name__}"), job_name(function), world, repair)
         yield author.days(0, BUSY_DAYS - 10)
         yield from function(author, world)
         if author.jobs:
             world.remove(*author.jobs)
 
-    return [told(each) for each in all_stories() if only is None or each.__name__ in only]
+    return [start(each) for each in all_stories() if only is None or each.__name__ in only]
 
 
 class Author:

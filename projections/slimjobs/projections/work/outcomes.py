@@ -63,7 +63,7 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def is_known(self) -> bool:
-        """Whether this tells if the job has failed. Until then the history does, which has the earlier runs."""
+        """Whether the job has had an outcome or a dismissal at level 6. If not, its failures come from the history."""
         return self.ended_last is not None or self.dismissed_at is not None
 
     @property

@@ -8,7 +8,7 @@
      +--skipped-->  unmet
 
 A pending time has an unfinished run. An unmet one has none, so only a later success settles it. There may be 10,000
-schedules, so both lists are packed, and a schedule that owes nothing has no row.
+schedules, so both lists are packed, and a schedule without such times has no row.
 """
 
 from __future__ import annotations

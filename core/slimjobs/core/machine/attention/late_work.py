@@ -10,6 +10,7 @@ from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.lateness import Late, Lateness
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import MAX_LISTED
+from slimjobs.core.machine.problems.stalled_work import DEPENDENCY_WAIT_MS
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.redaction import wait_detail
 from slimjobs.eventlog.events.roles import Right, Rights
@@ -20,9 +21,6 @@ from slimjobs.projections.runs.why import why_queued
 from slimjobs.projections.state import State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus, Why, WhyKind
 from slimjobs.projections.work.owed import Cause
-
-DEPENDENCY_MS: Final = 900_000
-"""A dependency that has not been ready for this long is a problem of its own."""
 
 _EXPLAINING: Final = AttentionKind.JOB_OVERDUE, AttentionKind.IMAGE_NOT_PULLED, AttentionKind.RUN_STUCK
 _HOLDERS: Final = WhyKind.CAP, WhyKind.KEY, WhyKind.POOL
@@ -79,12 +77,13 @@ class LateWork:
         return access.may_use_run(self._state, self._viewer, Right.SEE, run)
 
     def _lacks_dependency(self, late: Late) -> bool:
+        """Whether the run waits for a dependency that the caller's list has as a problem of its own."""
         state = self._state
         if not self._viewer.has_role or late.run is None or (packed := state.queued.get(late.run)) is None:
             return False
         names = state.depends_on(queued_numbers(packed).definition, unpack_queued(packed).overrides)
         known = filter(None, map(state.dependencies.get, names))
-        return any(not each.ready and self._now_ms - each.since >= DEPENDENCY_MS for each in known)
+        return any(not each.ready and self._now_ms - each.since >= DEPENDENCY_WAIT_MS for each in known)
 
     def _entry(self, late: Late, severity: AttentionSeverity) -> AttentionEntry:
         since, chain = utc_offset_seconds(late.since), list(self._chain(late.run))

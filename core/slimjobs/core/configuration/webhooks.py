@@ -30,7 +30,7 @@ SECRET_PREFIX: Final = "whsec_"
 _NAME: Final = r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?"
 _NAME_RULE: Final = "a webhook's name has at most 40 lower-case letters, digits and '-'"
 _KEYS: Final = readers.known_keys(
-    "Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format", "Job"
+    "Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format", "Faults", "OutputLines", "Job"
 )
 _NOTIFY_KEYS: Final = readers.known_keys("Webhook", "On", "OutputLines")
 _OUTCOMES: Final = [outcome.value for outcome in NotifyOutcome]
@@ -59,6 +59,10 @@ class Webhook(msgspec.Struct, frozen=True):
     url: Credential
     secret: Credential | None
     format: WebhookFormat
+    faults: bool = False
+    """It is told of every fault."""
+    output_lines: int = 0
+    """How much of a failed run's output those messages have."""
 
 
 class JobWebhook(msgspec.Struct, frozen=True):
@@ -125,12 +129,19 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
     kind = fields.get_or("Format", readers.one_of(WebhookFormat), WebhookFormat.STANDARD)
     url = _read_credential(fields, "Url", parse_url, is_required=True)
     secret = _read_credential(fields, "Secret", parse_secrets, is_required=False)
-    return None if url is None else Webhook(url, secret, kind)
+    faults = fields.get_or("Faults", readers.read_boolean, False)
+    lines = fields.get_or("OutputLines", readers.IntegerReader(0, MAX_OUTPUT_LINES), 0)
+    if lines and not faults:
+        advice = "For the messages of one job, set it in that job's 'Notify'"
+        fields.members["OutputLines"].error(f"a webhook's 'OutputLines' needs 'Faults: true'. {advice}", at_key=True)
+    return None if url is None else Webhook(url, secret, kind, faults, lines)
 
 
 def _read_job_webhook(fields: readers.JsonObject) -> JobWebhook | None:
     for key, member in fields.members.items():
-        if key != "Job" and member.value is not None:
+        if key == "Faults" and member.value is not None:
+            member.error("a job cannot report that jobs do not run, so 'Faults' needs a URL, not 'Job'", at_key=True)
+        elif key != "Job" and member.value is not None:
             member.error(f"a webhook with 'Job' makes no requests, so it cannot have '{key}'", at_key=True)
     invalid = f"expected the name of a job: {JOB_NAME_RULE}"
     job = fields.get("Job", readers.checked_string(lambda text: None if job_name(text) else invalid))

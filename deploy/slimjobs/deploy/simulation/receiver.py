@@ -10,8 +10,8 @@ from slimjobs.core.configuration.webhooks import JobWebhook, WebhookFormat, Webh
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.messages import message_body, message_variables
-from slimjobs.core.node.notifications.sender import kept_output
+from slimjobs.core.node.notifications.messages import render
+from slimjobs.core.node.notifications.sender import kept_outputs
 from slimjobs.deploy.simulation.disk import OnDemandHistory
 from slimjobs.deploy.simulation.messages import SentNotification
 from slimjobs.eventlog.events.notifications import NotificationId
@@ -35,9 +35,10 @@ class NotificationReceiver:
         name, notification = delivery.webhook, delivery.notification
         if (webhook := self.webhooks.get(name)) is None:
             return DeliveryEnded(name, delivery.id, "it is not in the configuration")
-        output = history.read_now(partial(kept_output, notification)) if notification.output_lines else None
+        outputs = history.read_now(partial(kept_outputs, notification)) if notification.attempts_with_output else {}
+        message = render(notification, self._links, outputs)
         kind = WebhookFormat.STANDARD if isinstance(webhook, JobWebhook) else webhook.format
-        body = msgspec.json.decode(message_body(notification, kind, self._links, output))
+        body = msgspec.json.decode(message.body(kind))
         self._received.setdefault(delivery.id, SentNotification(name, notification.job, utc_datetime(now_ms), body))
-        variables = message_variables(notification, self._links, output) if isinstance(webhook, JobWebhook) else ()
+        variables = message.variables() if isinstance(webhook, JobWebhook) else ()
         return DeliveryEnded(name, delivery.id, variables=variables)

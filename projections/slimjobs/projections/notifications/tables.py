@@ -78,6 +78,12 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """The run that it is about, if any."""
         return self.details.run if isinstance(self.details, RunEnding) else None
 
+    @property
+    def attempts_with_output(self) -> dict[RunId, int]:
+        """The runs whose output the sender adds, each with its last attempt."""
+        details = self.details
+        return {details.run: details.attempts} if self.output_lines and isinstance(details, RunEnding) else {}
+
 
 unpack_notification: Final = msgspec.msgpack.Decoder(Notification).decode
 

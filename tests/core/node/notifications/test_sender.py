@@ -18,7 +18,7 @@ from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.notifications import connection
 from slimjobs.core.node.notifications import sender as sender_module
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.messages import MAX_OUTPUT_CHARACTERS, message_body
+from slimjobs.core.node.notifications.messages import MAX_OUTPUT_CHARACTERS, render
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
 from slimjobs.core.node.notifications.sender import WebhookSender
 from slimjobs.eventlog.events.definitions import NotifyOutcome
@@ -312,8 +312,7 @@ async def test_request_is_sent_without_the_history(sender, server):
 )
 def test_message_links_to_its_page(notification, kind, page, start):
     standard, slack = (
-        json.loads(message_body(notification, each, NotificationLinks("https://a/jobs/"), None))
-        for each in WebhookFormat
+        json.loads(render(notification, NotificationLinks("https://a/jobs/"), {}).body(each)) for each in WebhookFormat
     )
     sentence, link = slack["text"].split("\n")
     assert standard["type"] == kind
@@ -334,7 +333,4 @@ def test_message_links_to_its_page(notification, kind, page, start):
     ids=["empty", "lines", "progress bar", "split secret", "markup", "long"],
 )
 def test_output_is_short_plain_text(output, lines):
-    assert (
-        json.loads(message_body(WITH_OUTPUT, WebhookFormat.SLACK, NotificationLinks(), output))["text"].split("\n")[1:]
-        == lines
-    )
+    assert render(WITH_OUTPUT, NotificationLinks(), {WITH_OUTPUT.run: output}).text.split("\n")[1:] == lines

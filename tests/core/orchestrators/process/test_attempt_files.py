@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from slimjobs.core import ports
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.messages import message_variables
+from slimjobs.core.node.notifications.messages import render
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.process.attempt_files import MAX_SECRET_BYTES, result_of
 from slimjobs.core.orchestrators.process.guard.output import Masker
@@ -74,7 +74,7 @@ def test_notification_does_not_join_a_secret_that_terminal_codes_have_split(code
     output = masked([b"hunter2"], *(text[at : at + size] for at in range(0, len(text), size)))
     ending = RunEnding(bytes(10), 0, 0, 1, "Error", 1)
     notification = Notification("job", NotifyOutcome.FAILED, "", 0, ending, output_lines=1)
-    assert message_variables(notification, NotificationLinks(), output)[1].value.endswith("\nis *** hu")
+    assert render(notification, NotificationLinks(), {notification.run: output}).text.endswith("\nis *** hu")
 
 
 def test_endless_codes_after_the_start_of_a_secret_are_not_held_back():

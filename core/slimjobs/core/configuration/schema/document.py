@@ -186,7 +186,11 @@ def _service() -> _Schema:
 
 
 def _webhook() -> _Schema:
-    keys = {"Format": _key(_enum(WebhookFormat), "The body of a request.", WebhookFormat.STANDARD)}
+    keys = {
+        "Format": _key(_enum(WebhookFormat), "The body of a request.", WebhookFormat.STANDARD),
+        "Faults": _key({"type": "boolean"}, "Send every fault when it begins and ends, and a daily reminder.", False),
+        "OutputLines": _key(_integer(0, MAX_OUTPUT_LINES), "With Faults: how many last lines of output to send.", 0),
+    }
     for key, noun in (("Url", "receiver's URL"), ("Secret", "secret that signs requests")):
         keys[key] = _key(_STRING, f"The {noun}.")
         keys[f"{key}File"] = _key(_STRING, f"A file with the {noun}.")

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import hmac
 from base64 import b64encode
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -43,13 +43,30 @@ MAX_OUTPUT_CHARACTERS: Final = 3000
 """Lines can be of any length, and a chat message should stay readable."""
 
 
-def message_body(
-    notification: Notification, kind: WebhookFormat, links: NotificationLinks, output: bytes | None
-) -> bytes:
-    """The JSON to post. `output` is what was kept of the run's last attempt, if anything."""
-    if kind is WebhookFormat.SLACK:
-        text = _text(notification, links, output)
-        return msgspec.json.encode({"text": text.translate(_SLACK_ESCAPES), "mrkdwn": False})
+class Message(NamedTuple):
+    """A notification in all its forms."""
+
+    subject: str
+    """A short sentence that names the job."""
+    text: str
+    payload: Mapping[str, object]
+    """The JSON of the format `Standard`."""
+
+    def body(self, kind: WebhookFormat) -> bytes:
+        """The JSON to post."""
+        if kind is WebhookFormat.SLACK:
+            return msgspec.json.encode({"text": self.text.translate(_SLACK_ESCAPES), "mrkdwn": False})
+        return msgspec.json.encode(self.payload)
+
+    def variables(self) -> tuple[EnvironmentVariable, ...]:
+        """The standard JSON and the plain text, for a receiver that is a job."""
+        values = self.body(WebhookFormat.STANDARD).decode(), self.text
+        return tuple(map(EnvironmentVariable, NOTIFICATION_VARIABLES, values))
+
+
+def render(notification: Notification, links: NotificationLinks, outputs: Mapping[RunId, bytes]) -> Message:
+    """`outputs` has what was kept of the last attempts of its runs, if anything."""
+    output = None if notification.run is None else outputs.get(notification.run)
     data = _data(notification)
     if notification.outcome in _STATUSES:
         data["Outcome"] = notification.outcome
@@ -59,16 +76,8 @@ def message_body(
         data["LogsUrl"] = logs
     if notification.output_lines:
         data["Output"] = _last_lines(output, notification.output_lines)
-    timestamp = utc_millis(notification.at)
-    return msgspec.json.encode({"type": _TYPES[notification.outcome], "timestamp": timestamp, "data": data})
-
-
-def message_variables(
-    notification: Notification, links: NotificationLinks, output: bytes | None
-) -> tuple[EnvironmentVariable, ...]:
-    """The standard JSON and the plain text, for a receiver that is a job."""
-    body = message_body(notification, WebhookFormat.STANDARD, links, output).decode()
-    return tuple(map(EnvironmentVariable, NOTIFICATION_VARIABLES, (body, _text(notification, links, output))))
+    payload = {"type": _TYPES[notification.outcome], "timestamp": utc_millis(notification.at), "data": data}
+    return Message(f"{notification.job} {notification.outcome}", _text(notification, links, output), payload)
 
 
 def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], seconds: int) -> list[tuple[str, str]]:

@@ -18,10 +18,11 @@ from slimjobs.core.node.history.api import HistoryError, HistoryQueries, History
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
 from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.messages import message_body, message_headers, message_variables
+from slimjobs.core.node.notifications.messages import Message, message_headers, render
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
-from slimjobs.projections.notifications.tables import Notification, RunEnding
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.notifications.tables import Notification
 
 TIMEOUT_SECONDS: Final = 15.0
 """For a whole request, from resolving the host's name to the head of the response."""
@@ -94,21 +95,20 @@ class WebhookSender:
 
     async def render(self, started: StartDelivery) -> DeliveryEnded:
         """Prepare a notification for a webhook with `Job`. The machine then enqueues the run."""
-        variables = message_variables(started.notification, self._links, await self._output(started.notification))
-        return DeliveryEnded(started.webhook, started.id, variables=variables)
+        message = await self._message(started.notification)
+        return DeliveryEnded(started.webhook, started.id, variables=message.variables())
 
     # One query at a time leaves the history's other reader to callers.
-    async def _output(self, notification: Notification) -> bytes | None:
-        if not notification.output_lines or notification.run is None:
-            return None
-        with trio.move_on_after(OUTPUT_SECONDS), suppress(HistoryError):
-            async with self._reading:
-                return await self._history.read(partial(kept_output, notification), viewer=ADMINISTRATOR)
-        return None
+    async def _message(self, notification: Notification) -> Message:
+        outputs: dict[RunId, bytes] = {}
+        if notification.attempts_with_output:
+            with trio.move_on_after(OUTPUT_SECONDS), suppress(HistoryError):
+                async with self._reading:
+                    outputs = await self._history.read(partial(kept_outputs, notification), viewer=ADMINISTRATOR)
+        return render(notification, self._links, outputs)
 
     async def _post(self, endpoint: Endpoint, started: StartDelivery) -> h11.Response:
-        notification = started.notification
-        body = message_body(notification, endpoint.format, self._links, await self._output(notification))
+        body = (await self._message(started.notification)).body(endpoint.format)
         headers = message_headers(started.id, body, endpoint.keys, self._wall_ms() // 1000)
         deadline = trio.current_time() + TIMEOUT_SECONDS
 
@@ -134,11 +134,10 @@ class WebhookSender:
         return await post_on(connection)
 
 
-def kept_output(notification: Notification, queries: HistoryQueries) -> bytes | None:
-    """The kept output of the run's last attempt, if the history has it."""
-    ending = notification.details
-    found = queries.output(ending.run, ending.attempts).value if isinstance(ending, RunEnding) else None
-    return None if found is None or found.error else found.output
+def kept_outputs(notification: Notification, queries: HistoryQueries) -> dict[RunId, bytes]:
+    """The kept output that the message shows, as far as the history has it."""
+    found = ((run, queries.output(run, attempt).value) for run, attempt in notification.attempts_with_output.items())
+    return {run: each.output for run, each in found if each is not None and not each.error}
 
 
 def _load_endpoints(webhooks: Mapping[str, Webhook]) -> dict[str, Endpoint | str]:

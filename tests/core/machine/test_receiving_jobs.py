@@ -21,8 +21,8 @@ from slimjobs.core.decide.commands import (
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.node.notifications import messages
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.messages import render
 from slimjobs.core.orchestrators.expansion import expand
 from slimjobs.core.orchestrators.kubernetes.manifest import manifest
 from slimjobs.core.orchestrators.kubernetes.objects import TRUST
@@ -72,7 +72,9 @@ def reconfigure(world, **definitions):
 
 def render(world, output=None):
     started = world.deliveries.pop(0)
-    variables = render(started.notification, NotificationLinks(), {started.notification.run: output}).variables()
+    variables = messages.render(
+        started.notification, NotificationLinks(), {started.notification.run: output}
+    ).variables()
     world.turn(DeliveryEnded(started.webhook, started.id, variables=variables))
 
 

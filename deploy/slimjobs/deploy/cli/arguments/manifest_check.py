@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.core.configuration.alert_advice import alert_advice
 from slimjobs.core.configuration.earlier_variables import EARLIER_CONFIGURATION, read_earlier_variables
 from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
 from slimjobs.core.configuration.jobs import Configuration, read_texts
@@ -231,7 +232,9 @@ class ManifestCheck:
             return
         result = read_texts(texts)
         if result.configuration is not None:
-            self.configurations.append((_place(parts[0].owner, parts[0].value), result.configuration))
+            place = _place(parts[0].owner, parts[0].value)
+            self.configurations.append((place, result.configuration))
+            self.advice += (f"{place}: {each}" for each in alert_advice(result.configuration))
         for owner, value, is_base64, file in parts:
             place = _place(owner, value)
             self.advice += (f"{place}: in {each}" for each in result.advice if each.file == file)

@@ -23,6 +23,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 
 HIDDEN: Final = "(hidden)"
+_SHOWN_WEBHOOK_KEYS: Final = ("Format", "Faults", "OutputLines", "Job")
 
 
 class Subject(NamedTuple):
@@ -72,6 +73,7 @@ _DEFAULTS: Final[Mapping[str, Mapping[str, Any]]] = {
     "Definition": {"Source": Source.CONFIGURATION.value, **DEFINITION_DEFAULTS},
     "Pool": {"MinHoldSeconds": 0},
     "Schedule": {"Concurrency": ConcurrencyPolicy.ALLOW.value, "StartingDeadlineSeconds": STARTING_DEADLINE_SECONDS},
+    "Webhook": {"Faults": False, "OutputLines": 0},
 }
 
 
@@ -104,7 +106,12 @@ def all_declarations(configuration: Configuration, time_zone: str) -> Declaratio
         declared[Subject("Webhook", "", name)] = {"Job": job}
     for name, webhook in http_webhooks(configuration.webhooks).items():
         credentials = {each.key: each.text for each in (webhook.url, webhook.secret) if each is not None}
-        declared[Subject("Webhook", "", name)] = {**credentials, "Format": webhook.format.value}
+        declared[Subject("Webhook", "", name)] = {
+            **credentials,
+            "Format": webhook.format.value,
+            "Faults": webhook.faults,
+            "OutputLines": webhook.output_lines,
+        }
     for name, service in configuration.services.items():
         declared[Subject("Dependency", "", name)] = {
             "Command": list(service.command),
@@ -146,7 +153,7 @@ def _compare_key(kind: str, key: str, before: object, after: object) -> list[Fie
 def _mark_secrets(kind: str, key: str, value: Any) -> object:
     if value is None:
         return None
-    if kind == "Webhook" and key not in ("Format", "Job"):  # a secret may be written where its file's name belongs
+    if kind == "Webhook" and key not in _SHOWN_WEBHOOK_KEYS:  # a secret may be written where its file's name belongs
         return _Secret(value)
     if key == "Parameters" and kind == "Schedule":
         return {name: _Secret(each) for name, each in value.items()}

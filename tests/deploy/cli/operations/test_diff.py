@@ -58,6 +58,17 @@ def test_job_of_a_webhook_is_shown(file):
     assert changed == (1, 'webhook mail: Changed\n  Job: "one" -> "two"\n')
 
 
+def test_faults_and_output_lines_of_a_webhook_are_shown(file):
+    plain = "Webhooks: {ops: {UrlVariable: OPS}}"
+    with_faults = plain.replace("OPS", "OPS, Faults: true, OutputLines: 5")
+    file.write_text(plain)
+    changed = run(with_faults, "--against", file)
+    assert changed == (1, "webhook ops: Changed\n  Faults: false -> true\n  OutputLines: 0 -> 5\n")
+    file.write_text("{}")
+    assert "Faults: true" in run(with_faults, "--against", file)[1]
+    assert not re.search("Faults|OutputLines", run(plain, "--against", file)[1])
+
+
 def test_changes_are_listed_by_field(file):
     assert run(JOBS.replace("1Gi", "1024Mi"), "--against", file) == (0, "no differences\n")
     changed = JOBS.replace("Times: 2", "Times: 3").replace("import:", "load:").replace("Slots: 1", "Slots: 2")

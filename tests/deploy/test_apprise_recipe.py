@@ -21,7 +21,7 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated"),  # imported by Apprise
 ]
 
-PAGE = "docs/recipes/alert-by-mail.md"
+PAGE = "docs/recipes/alert-by-apprise.md"
 HEADLINE, ERROR = "Job dump failed", "the disk is full"
 LONG_TEXT = "\n".join([HEADLINE, *["x" * 30] * 99, ERROR])
 
@@ -71,6 +71,12 @@ def test_pagerduty_gets_one_event_that_fits(send):
     assert HEADLINE in summary
 
 
+def test_pagerduty_gets_a_severity_that_pages(send):
+    """A service with dynamic notifications gives `info` and `warning` a low urgency, which does not escalate."""
+    [request] = send("PagerDuty")
+    assert json.loads(request.body)["payload"]["severity"] in ("error", "critical")
+
+
 def test_failing_url_with_its_own_job_repeats_no_other_alert(tmp_path):
     received = []
 
@@ -85,8 +91,8 @@ def test_failing_url_with_its_own_job_repeats_no_other_alert(tmp_path):
     with MockServer(Service).running() as service:
         for name in ("mail", "chat"):
             (tmp_path / name).write_text(f"json://127.0.0.1:{service.server_port}/{name}\n")
-            copy = yaml.safe_load(recipe.replace("/tmp/mail-url", str(tmp_path / name)))
-            jobs[f"send-{name}"] = copy["Configurations"]["send-mail"]
+            copy = yaml.safe_load(recipe.replace("/tmp/alert-url", str(tmp_path / name)))
+            jobs[f"send-{name}"] = copy["Configurations"]["send-alert"]
             webhooks[name] = {"Job": f"send-{name}"}
         configuration = json.dumps({"Webhooks": webhooks, "Configurations": jobs})
         with node(tmp_path / "data", SlimFaas__JobsConfiguration=configuration) as served:

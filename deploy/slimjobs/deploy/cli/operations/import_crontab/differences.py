@@ -24,7 +24,7 @@ def general_notes(defaults: CronDefaults) -> Iterator[str]:
 def variable_notes(name: str, value: str) -> Iterator[str]:
     """What differs for an assignment."""
     if name in ("MAILTO", "MAILFROM") and value:
-        yield f"{name} has no effect; use Notify for alerts"
+        yield f"{name} has no effect; for e-mail on failure, add a webhook with an smtp:// URL and 'Faults: true'"
     elif name == "RANDOM_DELAY":
         yield "RANDOM_DELAY has no effect; runs start on time"
     elif name == "CRON_TZ":

@@ -25,6 +25,7 @@ from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import CANCELLED, PodChosen, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
+from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HealthTable
 from slimjobs.projections.notifications.tables import Notifications
 from slimjobs.projections.queues.keys import DIGEST_BYTES, KeyIndex
@@ -619,6 +620,7 @@ class State:
         self.schedules = Schedules()
         self.notifications = Notifications()
         self.health = HealthTable()
+        self.faults = ReportedFaults()
         self.work = WorkTable()
         self.owed = OwedTable()
         self.counters = Counters()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from slimjobs.core.machine.alerts.reporter import FaultReporter
 from slimjobs.core.machine.attention.findings import Findings
 from slimjobs.core.machine.attention.holdups import HoldupTracker
 from slimjobs.core.machine.attention.hooks import HookRefusals
@@ -146,6 +147,7 @@ class Components:
             checkpoints=checkpoints,
             compaction=compaction,
             retention=retention,
+            reporter=FaultReporter(journal, problems, self.attention, self.holdups, settings),
             timetables=timetables,
             outbox=outbox,
             founding_id=founding_id,

@@ -107,6 +107,10 @@ class WebhooksLoaded(msgspec.Struct, frozen=True):
     rate_limited: frozenset[str] = frozenset()
     jobs: dict[str, str] = {}
     """The job of each webhook that has one."""
+    faults: dict[str, int] = {}
+    """The `OutputLines` of each webhook with `Faults`."""
+    earlier_failures: tuple[AttentionEntry, ...] | None = ()
+    """The failed runs by the history, since the state lacks those from before event level 6. None: not read yet."""
 
 
 class TokensLoaded(msgspec.Struct, frozen=True):

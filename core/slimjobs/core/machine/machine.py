@@ -150,7 +150,7 @@ class Machine:
             parts.disk.is_full,
             parts.memory.free,
             parts.gate.accepted_level,
-            parts.attention.of_node,
+            parts.attention.to_report,
             now,
         )
         deadlines = [self._dispatcher.next_deadline_ns(), *parts.forwarder.deadlines(), parts.ticker.next_due_ns()]

@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.roles import Right, Rights
 async def attention_query(service: NodeService, viewer: Rights, *, stale: bool) -> ShowAttention | Reply:
     """The query for the whole list, or a refusal. On a follower, a stale one lacks the findings of other nodes."""
     try:
-        failures = await _last_failures(service, viewer, stale=stale)
+        failures = await last_failures(service, viewer, stale=stale)
     except HistoryRefused as refused:
         return Reply(service.settled, refused.refusal)
     except HistoryError as error:
@@ -28,7 +28,8 @@ async def attention_query(service: NodeService, viewer: Rights, *, stale: bool) 
     return ShowAttention(failures, cluster.findings, holdups=cluster.holdups, **viewer.as_fields())
 
 
-async def _last_failures(service: NodeService, viewer: Rights, *, stale: bool) -> tuple[AttentionEntry, ...]:
+async def last_failures(service: NodeService, viewer: Rights, *, stale: bool) -> tuple[AttentionEntry, ...]:
+    """The failed runs by the history. Raises `HistoryError`."""
     if viewer.grant is not None and not viewer.grant.has(Right.READ):
         return (_failures_unknown(missing_right(viewer.grant, Right.READ).detail, 403, "use a token with that right"),)
     failed = await service.history.read(lambda history: history.last_failures(), viewer=viewer, stale=stale)

@@ -111,6 +111,7 @@ class Requeue(msgspec.Struct, frozen=True, array_like=True):
     except_exit_codes: tuple[int, ...] = ()
 
 
+@added(6, "FAULTS")
 @added(3, "FIRST_FAILURE", "OVERDUE", "RECOVERED")
 class NotifyOutcome(enum.StrEnum):
     """What a webhook can be notified of."""
@@ -121,6 +122,10 @@ class NotifyOutcome(enum.StrEnum):
     FIRST_FAILURE = "FirstFailure"
     OVERDUE = "Overdue"
     RECOVERED = "Recovered"
+    FAULTS = "Faults"  # a message about the whole service, which no `Notify` can ask for
+
+
+JOB_OUTCOMES: Final = tuple(each for each in NotifyOutcome if each is not NotifyOutcome.FAULTS)
 
 
 @event_part(archive="webhook on output_lines")

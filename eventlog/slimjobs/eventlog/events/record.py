@@ -18,6 +18,7 @@ from slimjobs.eventlog.events import (
     archives,
     causes,
     cluster,
+    faults,
     foreign_jobs,
     notifications,
     queues,
@@ -37,6 +38,7 @@ Event = (
     | runs.AnyRunEvent
     | queues.QueueEvent
     | notifications.NotificationEvent
+    | faults.FaultEvent
     | schedules.ScheduleEvent
 )
 

@@ -7,6 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FailedRun, FaultMessageQueued, FaultsChanged
 from slimjobs.eventlog.events.notifications import (
     JobOverdue,
     JobRecovered,
@@ -18,6 +19,7 @@ from slimjobs.eventlog.events.notifications import (
 from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications import tables
+from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
@@ -38,6 +40,8 @@ def notify_of_end(state: State, run: Run) -> None:
             state.health.succeed(version.name, run.job, state.at)
         if run.status is not RunStatus.SUCCEEDED or stays_failing:
             state.health.fail(version.name, run.job)
+    if state.level >= FAULTS_LEVEL and run.status is not RunStatus.SUCCEEDED:
+        state.faults.add_failure(run.job, _failed_run(run))
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:
             reason, lines = run.reason[: tables.MAX_REASON_LENGTH], subscription.output_lines or 0
@@ -69,6 +73,12 @@ def _ending(run: Run) -> tables.RunEnding:
         if isinstance(each.event, AttemptEnded) and each.event.attempt == run.attempt:
             attempt_reason, exit_code = each.event.reason[: tables.MAX_REASON_LENGTH], each.event.exit_code
     return tables.RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
+
+
+def _failed_run(run: Run) -> FailedRun:
+    ending, reason = _ending(run), run.reason[: tables.MAX_REASON_LENGTH]
+    last_attempt = ending.attempts, ending.attempt_reason, ending.exit_code
+    return FailedRun(run.run, run.admitted_at, run.ended_at, reason, *last_attempt, run.requeues)
 
 
 def notify_of_skip(state: State, event: ScheduleSkipped) -> None:
@@ -107,7 +117,24 @@ def _recovered(state: State, event: JobRecovered) -> None:
     state.health.put(event.job, replace(state.health.by_name[event.job], recovering_from=-1))
 
 
+def _message_queued(state: State, event: FaultMessageQueued) -> None:
+    state.faults.note_message(event.webhooks, event.written_at, event.follows_loss)
+    content = replace(event, webhooks=())
+    notification = tables.Notification(
+        "", NotifyOutcome.FAULTS, "", event.written_at, content, output_lines=event.output_lines
+    )
+    for webhook in event.webhooks:
+        state.notifications.add(webhook, notification, state.cluster, state.index, state.at)
+
+
+def _given_up(state: State, event: NotificationGivenUp) -> None:
+    state.notifications.end(event, state.at)
+    if event.outcome is NotifyOutcome.FAULTS:
+        state.faults.note_loss(event.webhook)
+
+
 def _reset_clock(state: State, at: int) -> None:
+    state.faults.rebase(at)
     state.notifications.rebase(at)
     state.health.rebase(at)
 
@@ -115,11 +142,13 @@ def _reset_clock(state: State, at: int) -> None:
 TOPIC: Final = Topic(
     folds={
         NotificationDelivered: lambda state, event: state.notifications.end(event, state.at),
-        NotificationGivenUp: lambda state, event: state.notifications.end(event, state.at),
+        NotificationGivenUp: _given_up,
         NotificationReleased: _released,
         WebhookFailing: lambda state, event: state.notifications.fail(event, state.at),
         JobOverdue: _overdue,
         JobRecovered: _recovered,
+        FaultsChanged: lambda state, event: state.faults.change(event),
+        FaultMessageQueued: _message_queued,
     },
     tables=(
         SnapshotTable(
@@ -140,6 +169,12 @@ TOPIC: Final = Topic(
             tuple[str, JobHealth],
             save=lambda state: sorted(state.health.by_name.items()),
             restore=lambda state, row: state.health.put(*row),
+        ),
+        SnapshotTable(
+            126,
+            ReportedFaults,
+            save=lambda state: [state.faults] if state.faults.webhooks or state.faults.failures else [],
+            restore=lambda state, row: setattr(state, "faults", row),
         ),
     ),
     reset_clock=_reset_clock,

@@ -4,9 +4,8 @@
     another instant is skipped within `SKIP_WINDOW_MS` --> held --> released --^
 
 A pending notification never changes, so every request with its id reports the same. A held one collects the skipped
-instants of one definition, which limits them to one message per window. A notification has no free text, since an
-orchestrator's message may quote the value of a variable. Its size is therefore bounded, and the leader bounds their
-number.
+instants of one definition, which limits them to one message per window. A notification has no text of an
+orchestrator, which may quote the value of a variable. The leader bounds their number and their size.
 """
 
 from __future__ import annotations
@@ -19,12 +18,16 @@ import msgspec
 
 from slimjobs.eventlog.events import notifications
 from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.faults import FaultMessageQueued
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 
 SKIP_WINDOW_MS: Final = 10 * 60_000
 MAX_REASON_LENGTH: Final = 48
+
+MAX_OUTPUTS: Final = 3
+"""A message about faults has the output of at most this many runs."""
 
 KEPT_WEBHOOKS: Final = 32
 """With more webhooks than this, those without notifications are forgotten, and their counters restart."""
@@ -67,7 +70,7 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     outcome: NotifyOutcome
     reason: str
     at: int
-    details: RunEnding | SkippedInstants | notifications.JobOverdue
+    details: RunEnding | SkippedInstants | notifications.JobOverdue | FaultMessageQueued
     index: int = 0
     pending_since: int = 0
     output_lines: int = 0
@@ -82,6 +85,10 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def attempts_with_output(self) -> dict[RunId, int]:
         """The runs whose output the sender adds, each with its last attempt."""
         details = self.details
+        if self.output_lines and isinstance(details, FaultMessageQueued):
+            faults = (*details.began.listed, *details.ended.listed, *details.ongoing.listed)
+            runs = [each.failed_run for each in faults if each.failed_run is not None and each.failed_run.attempts]
+            return {each.run: each.attempts for each in runs[:MAX_OUTPUTS]}
         return {details.run: details.attempts} if self.output_lines and isinstance(details, RunEnding) else {}
 
 

@@ -39,6 +39,8 @@ def _added(state: State, event: schedules.ScheduleAdded) -> None:
 
 def _removed(state: State, event: schedules.ScheduleRemoved) -> None:
     work.note_removal(state, event)
+    if event.successor is not None:
+        state.faults.follow_edit(event.schedule, event.successor)
     state.schedules.leave(event.schedule)
     state.schedules.removed_at = state.at
 

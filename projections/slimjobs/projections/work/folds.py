@@ -161,6 +161,7 @@ def _add_outcome(state: State, run: Run) -> None:
             is_scheduled=run.scheduled_at is not None,
             has_failed=has_failed,
             warning=warning[:MAX_WARNING_LENGTH],
+            requeued_as=run.requeued_as,
         )
     )
     if not has_failed:

@@ -41,6 +41,8 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True, gc=False):
     has_failed: bool
     warning: str
     """The first of its warnings, or empty."""
+    requeued_as: RunId | None = None
+    """The next try, if it has one."""
 
 
 @added(WORK_LEVEL)

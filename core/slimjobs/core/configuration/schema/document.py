@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Any, Final
 
@@ -13,7 +14,7 @@ from slimjobs.core.configuration.readers import MAX_INTEGER, IntegerReader
 from slimjobs.core.configuration.schema.descriptions import JOB_KEYS, SCHEDULE_KEYS
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.configuration.webhooks import MAX_OUTPUT_LINES, WebhookFormat
-from slimjobs.eventlog.events.definitions import Definition, HookSignature, NotifyOutcome, ParameterType
+from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Definition, HookSignature, ParameterType
 
 _Schema = dict[str, Any]
 
@@ -125,7 +126,7 @@ def _subscription() -> _Schema:
     return _object(
         "Webhook",
         Webhook=_key(_STRING, "A name from Webhooks."),
-        On=_key(_array(_enum(NotifyOutcome)), "By default Failed, and with ExpectSuccessSeconds also Overdue."),
+        On=_key(_array(_enum(JOB_OUTCOMES)), "By default Failed, and with ExpectSuccessSeconds also Overdue."),
         OutputLines=_key(_integer(0, MAX_OUTPUT_LINES), "How many of the last lines of output to send.", 0),
     )
 
@@ -219,5 +220,5 @@ def _integer(minimum: int, maximum: int = MAX_INTEGER) -> _Schema:
     return {**_INTEGER, "minimum": minimum, "maximum": maximum}
 
 
-def _enum(kind: type[StrEnum]) -> _Schema:
-    return {"enum": [member.value for member in kind]}
+def _enum(members: Iterable[StrEnum]) -> _Schema:
+    return {"enum": [member.value for member in members]}

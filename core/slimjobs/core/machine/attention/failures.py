@@ -10,9 +10,11 @@ from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.folds import failed_schedules
 from slimjobs.projections.work.outcomes import Outcome
+from slimjobs.projections.work.owed import Unmet
 
 
 def failure_entry(job: str, run: str, ended_at: int) -> AttentionEntry:
@@ -64,15 +66,18 @@ class Failures:
         schedule, failure = next(failed_schedules(self._state, job), (None, None))
         if schedule is None or failure is None or failure.run is None:
             return None
-        if not (self._may_read(job) and self._is_public_at(job, failure.ended_at)):
-            return None
+        is_visible = self._may_read(job) and self._is_public_at(job, failure.ended_at)
+        return self.of_schedule(schedule, failure) if is_visible else None
+
+    def of_schedule(self, schedule: Schedule, failure: Unmet) -> AttentionEntry:
+        """The entry of a time that has failed."""
         return AttentionEntry(
             AttentionKind.RUN_FAILED,
             AttentionSeverity.FAULT,
             f"its schedule '{schedule.plan.expression}' failed at {utc_offset_seconds(failure.ended_at)}",
             self._remedies.for_time(schedule, self._state.owed.latest_unmet(schedule.schedule) or failure),
-            job=job,
-            subject=run_id_text(failure.run),
+            job=schedule.job,
+            subject="" if failure.run is None else run_id_text(failure.run),
             at=failure.ended_at,
         )
 

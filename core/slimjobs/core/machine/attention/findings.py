@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -14,7 +15,7 @@ from slimjobs.core.machine.attention.schedules import count_missed
 from slimjobs.core.machine.attention.stuck_runs import StuckRuns
 from slimjobs.core.machine.attention.unreachable_members import UnreachableMembers
 from slimjobs.core.machine.cluster.members import Members
-from slimjobs.core.machine.cluster.reports import MemberReports
+from slimjobs.core.machine.cluster.reports import MemberReports, ReceivedReport
 from slimjobs.core.machine.inputs import AttentionReported, ConfigurationAccepted, Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.problems.known import KnownProblems
@@ -26,6 +27,9 @@ MAX_TEXT_LENGTH: Final = 1000
 """These two bound a member's report."""
 
 MAX_STUCK_JOBS: Final = 200
+
+PROBLEMS_INTERVAL_NS: Final = 5_000_000_000
+"""How often a node lists all its problems for alerts. That reads every schedule."""
 
 
 class Findings:
@@ -55,6 +59,8 @@ class Findings:
         self._reported: dict[str, tuple[AttentionEntry, ...]] = {}
         self._configuration = ConfigurationAccepted(frozenset(), 0)
         self._missed_schedules = StateCache(count_missed)
+        self._sendable: tuple[AttentionEntry, ...] = ()
+        self._sendable_until_ns = 0
 
     def on_report(self, report: AttentionReported, _: Now) -> None:
         """Store or clear the entries of one source."""
@@ -68,14 +74,53 @@ class Findings:
         """What only this node knows."""
         return tuple(_bounded(self._own_entries(now), MAX_PER_KIND))
 
+    def to_report(self, now: Now) -> tuple[tuple[AttentionEntry, ...], tuple[AttentionEntry, ...]]:
+        """The findings and the problems for a report to the leader."""
+        return self.of_node(now), self._sendable_problems(now)
+
+    def _sendable_problems(self, now: Now) -> tuple[AttentionEntry, ...]:
+        state, loaded = self._journal.state, self._problems.webhooks
+        if now.monotonic_ns >= self._sendable_until_ns and (state.faults.webhooks or (loaded and loaded.faults)):
+            from slimjobs.core.machine.alerts.problems import sendable  # most nodes never need it
+
+            self._sendable = sendable(self._problems.describe(state))
+            self._sendable_until_ns = now.monotonic_ns + PROBLEMS_INTERVAL_NS
+        return self._sendable
+
+    def for_alerts(self, now: Now) -> list[AttentionEntry]:
+        """The faults of all nodes that this leader hears from. A notice stands for one that may be about to return.
+
+        A restart forgets how long a dependency or a member has been missing. That is no end of its fault.
+        """
+        from slimjobs.core.machine.alerts.problems import dependency_subject, merged_problems
+
+        by_node = {name: each.problems for name, each in self._received(now).items()}
+        by_node[self._name] = self._sendable_problems(now)
+        notice = partial(AttentionEntry, severity=AttentionSeverity.NOTICE, text="", remedy="")
+        awaited = map(dependency_subject, self._problems.awaited_dependencies)
+        unreachable = sorted(self._members.unreachable(now))
+        return [
+            *(notice(AttentionKind.PROBLEM, subject=subject) for subject in awaited),
+            *(notice(AttentionKind.MEMBER_UNREACHABLE, subject=name) for name in unreachable),
+            *merged_problems(by_node),
+            *self.faults(now),
+        ]
+
+    def has_heard_from(self, nodes: Collection[str], now: Now) -> bool:
+        """Whether one of these nodes reports to this leader, or none of them is expected to."""
+        return not nodes or not self._members.unreachable(now).issuperset(nodes)
+
+    def _received(self, now: Now) -> dict[str, ReceivedReport]:
+        members, recent = self._members, self._reports.recent(now).items()
+        return {name: each for node, each in recent if members.is_connected(node) and (name := members.name_of(node))}
+
     def of_cluster(self, now: Now) -> tuple[AttentionEntry, ...]:
         """All findings that this node knows. Only the leader knows more than its own."""
         by_node, runners = {self._name: self.of_node(now)}, {self._name: self._reports.runner}
         if self._raft.role is not Role.LEADER:
             return tuple(_merged(by_node))
-        for node, received in self._reports.recent(now).items():
-            if self._members.is_connected(node) and (name := self._members.name_of(node)):
-                by_node[name], runners[name] = received.findings, received.report.runner
+        for name, received in self._received(now).items():
+            by_node[name], runners[name] = received.findings, received.report.runner
         stuck = _bounded(self.stuck_runs.entries(self._journal.state, now.wall_ms), MAX_STUCK_JOBS)
         return *_separate_runners(runners), *self.unreachable_members.entries(now), *stuck, *_merged(by_node)
 

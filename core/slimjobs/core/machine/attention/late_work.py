@@ -60,7 +60,7 @@ class LateWork:
         found = sorted(self.by_job(others), key=lambda late: late.job)
         for severity in AttentionSeverity:
             same = [each for each in found if each.is_fault == (severity is AttentionSeverity.FAULT)]
-            yield from (self._entry(late, severity) for late in same[:MAX_LISTED])
+            yield from (self.entry(late) for late in same[:MAX_LISTED])
             if len(same) > MAX_LISTED:
                 text = f"{len(same) - MAX_LISTED} more jobs are late"
                 yield AttentionEntry(AttentionKind.WORK_LATE, severity, text, "resolve the listed ones first")
@@ -85,7 +85,8 @@ class LateWork:
         known = filter(None, map(state.dependencies.get, names))
         return any(not each.ready and self._now_ms - each.since >= DEPENDENCY_WAIT_MS for each in known)
 
-    def _entry(self, late: Late, severity: AttentionSeverity) -> AttentionEntry:
+    def entry(self, late: Late) -> AttentionEntry:
+        severity = AttentionSeverity.FAULT if late.is_fault else AttentionSeverity.NOTICE
         since, chain = utc_offset_seconds(late.since), list(self._chain(late.run))
         lead = f"its work has not moved since {since}" if late.schedule is None else f"its work for {since} is not done"
         unmet = [] if late.schedule is None else self._state.owed.by_id[late.schedule.schedule].unmet()

@@ -29,17 +29,24 @@ _CAUSES: Final[dict[LedgerOutcome | None, str]] = {
 }
 
 
-class _Skip(NamedTuple):
+class Skip(NamedTuple):
+    """The skipped time that a schedule is listed with."""
+
     instant: int
     outcome: LedgerOutcome | None
     is_fault: bool
 
 
+def missed_schedules(state: State) -> Iterator[tuple[Schedule, Skip]]:
+    """The schedules that have a fault."""
+    for each in state.schedules.by_id.values():
+        is_candidate = each.missed_at != NEVER or each.schedule in state.owed.by_id
+        if is_candidate and (skip := _skip(state, each)) is not None and skip.is_fault:
+            yield each, skip
+
+
 def count_missed(state: State) -> int:
-    """The number of schedules that have a fault."""
-    schedules = state.schedules.by_id.values()
-    candidates = (each for each in schedules if each.missed_at != NEVER or each.schedule in state.owed.by_id)
-    return sum(skip is not None and skip.is_fault for skip in (_skip(state, each) for each in candidates))
+    return sum(1 for _ in missed_schedules(state))
 
 
 def schedule_entries(state: State, jobs: Iterable[str], remedies: Remedies) -> Iterator[AttentionEntry]:
@@ -51,7 +58,7 @@ def schedule_entries(state: State, jobs: Iterable[str], remedies: Remedies) -> I
             severity = AttentionSeverity.FAULT if skip is not None and skip.is_fault else AttentionSeverity.NOTICE
             counts[kind, severity] += 1
             if counts[kind, severity] <= MAX_LISTED:
-                yield _paused(schedule) if skip is None else _skipped(state, schedule, skip, remedies)
+                yield _paused(schedule) if skip is None else skip_entry(state, schedule, skip, remedies)
     for (kind, severity), count in counts.items():
         if count > MAX_LISTED:
             what = "are paused" if kind is AttentionKind.SCHEDULE_PAUSED else "were skipped"
@@ -78,20 +85,20 @@ def lost_pauses(state: State, jobs: Iterable[str], now_ms: int) -> Iterator[Atte
                 )
 
 
-def _skip(state: State, schedule: Schedule) -> _Skip | None:
+def _skip(state: State, schedule: Schedule) -> Skip | None:
     """The skip to list: a missed time that is owed, or else the schedule's latest time."""
     if schedule.is_paused:
         return None
     owed = state.owed.by_id.get(schedule.schedule)
     if owed is not None and (missed := owed.latest(MISSED)) is not None and not skip_is_under_way(state, owed, missed):
-        return _Skip(missed.instant, LedgerOutcome[missed.cause.name], is_fault=True)
+        return Skip(missed.instant, LedgerOutcome[missed.cause.name], is_fault=True)
     instant = schedule.skipped_at
     if instant == NEVER or NEVER < schedule.next_due <= instant:  # after a clock reset, it can be in the future again
         return None
     # An external caller could cause the other skips at will, with a short deadline or by filling the queue.
     outcome = schedule.latest_outcome
     counts = schedule.author is not Author.EXTERNAL or outcome is LedgerOutcome.NO_LEADER
-    return _Skip(instant, outcome, is_fault=schedule.missed_at != NEVER and counts)
+    return Skip(instant, outcome, is_fault=schedule.missed_at != NEVER and counts)
 
 
 def _paused(schedule: Schedule) -> AttentionEntry:
@@ -107,7 +114,7 @@ def _paused(schedule: Schedule) -> AttentionEntry:
     )
 
 
-def _skipped(state: State, schedule: Schedule, skip: _Skip, remedies: Remedies) -> AttentionEntry:
+def skip_entry(state: State, schedule: Schedule, skip: Skip, remedies: Remedies) -> AttentionEntry:
     subject, cause = schedule_id_text(schedule.schedule), _CAUSES.get(skip.outcome, "")
     remedy = make_up(schedule, skip.instant)
     if skip.is_fault and (latest := state.owed.latest_unmet(schedule.schedule)) is not None:

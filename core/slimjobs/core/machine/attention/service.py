@@ -79,7 +79,8 @@ def _for_administrator(
 
 def _for_others(state: State, entry: AttentionEntry, viewer: Rights) -> AttentionEntry | None:
     """The entry as a role or an external caller gets it; None if it is hidden."""
-    if entry.kind in _ONLY_FOR_ADMINISTRATORS or not _may_see(state, entry, viewer):
+    lacks_text = isinstance(entry.kind, ProblemKind) and entry.kind not in _ROLE_TEXTS
+    if lacks_text or entry.kind in _ONLY_FOR_ADMINISTRATORS or not _may_see(state, entry, viewer):
         return None
     if (shown := _ROLE_TEXTS.get(entry.kind)) is not None:
         name = f" ({entry.subject})" if access.may_use_job(state, viewer, Right.READ, entry.job) else ""

@@ -99,6 +99,7 @@ class SnapshotChunk(msgspec.Struct, frozen=True, array_like=True, tag=37, gc=Fal
     content: bytes
 
 
+@added(6, "problems", optional=True)
 @added(5, "runner", "findings", optional=True)
 @added(3, "history", optional=True)
 @added(2, "free_memory", "dropped", "drop_reason", optional=True)
@@ -128,6 +129,8 @@ class MemberReport(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=Fals
     """The id of its runner; empty if that is unknown."""
     findings: tuple[AttentionEntry, ...] | None = None
     """What needs attention on it. Most reports have None, which keeps the last ones."""
+    problems: tuple[AttentionEntry, ...] = ()
+    """All its problems, in the form for webhooks with `Faults`. They are sent together with `findings`."""
 
 
 @added(2)

@@ -35,6 +35,8 @@ class ReceivedReport(msgspec.Struct, frozen=True):
     clock_ms: int
     findings: tuple[AttentionEntry, ...]
     """Those of the last report in which they were not None."""
+    problems: tuple[AttentionEntry, ...]
+    """Those of the same report."""
 
     @property
     def checkpoint(self) -> CheckpointHash:
@@ -79,11 +81,11 @@ class MemberReports:
 
     def on_report(self, report: MemberReport, now: Now) -> None:
         """Store a member's report. One from another term is ignored later (see `has_reported`)."""
-        findings = report.findings
-        if findings is None:
-            findings = self.received[report.sender].findings if self.has_reported(report.sender) else ()
+        findings, problems = report.findings or (), report.problems
+        if report.findings is None and self.has_reported(report.sender):
+            findings, problems = self.received[report.sender].findings, self.received[report.sender].problems
         clock_ms = _clock_origin_ms(report.wall_ms, now)
-        self.received[report.sender] = ReceivedReport(report, now.monotonic_ns, clock_ms, findings)
+        self.received[report.sender] = ReceivedReport(report, now.monotonic_ns, clock_ms, findings, problems)
 
     def on_runner(self, identified: RunnerIdentified, _: Now) -> None:
         """Store the id of this node's runner."""
@@ -100,7 +102,7 @@ class MemberReports:
         is_full: bool,
         free_memory: int | None,
         level: int,
-        find: Callable[[Now], tuple[AttentionEntry, ...]],
+        find: Callable[[Now], tuple[tuple[AttentionEntry, ...], tuple[AttentionEntry, ...]]],
         now: Now,
     ) -> None:
         """Report to the leader: to a new one at once, then at the rate of heartbeats. `level`: the one it accepts."""
@@ -116,9 +118,9 @@ class MemberReports:
             return
         if leader == self._reported_to and now.monotonic_ns < self._next_report_ns:
             return
-        findings = None
+        findings, problems = None, tuple[AttentionEntry, ...]()
         if leader != self._reported_to or now.monotonic_ns >= self._next_findings_ns:  # they can be long
-            findings = find(now)
+            findings, problems = find(now)
             self._next_findings_ns = now.monotonic_ns + self._settings.election_milliseconds * 1_000_000
         self._reported_to = leader
         self._next_report_ns = now.monotonic_ns + self._settings.election_milliseconds * 100_000
@@ -140,6 +142,7 @@ class MemberReports:
             history=self.history,
             runner=self.runner,
             findings=findings,
+            problems=problems,
         )
         self._outbox.messages.append(report)
 

@@ -15,6 +15,7 @@ from slimjobs.core.decide.runs.delays import end_delays, next_delay_end
 from slimjobs.core.decide.runs.eviction import expire_surplus
 from slimjobs.core.decide.runs.group_ends import next_group_step
 from slimjobs.core.decide.runs.restrictions import end_due_restrictions, next_restriction_end
+from slimjobs.core.machine.alerts.reporter import FaultReporter
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.compaction import Compaction
 from slimjobs.core.machine.cluster.level_gate import LevelGate
@@ -96,6 +97,7 @@ class Leader:
         checkpoints: Checkpoints,
         compaction: Compaction,
         retention: RetentionTimer,
+        reporter: FaultReporter,
         timetables: TimetableCache,
         outbox: Outbox,
         founding_id: str,
@@ -132,6 +134,7 @@ class Leader:
         self._checkpoints = checkpoints
         self._compaction = compaction
         self._retention = retention
+        self._reporter = reporter
         self._outbox = outbox
         self._founding_id = founding_id
         self._settings = settings
@@ -172,6 +175,7 @@ class Leader:
         self.discovery.on_elected()
         self._reconciler.on_elected()
         self._scheduler.on_elected(now)
+        self._reporter.on_elected(now)
         self.notifier.on_elected()
         self._transfer.on_elected(now)
         self._journal.quorum_lacks_space = False  # it was computed in an earlier term
@@ -283,6 +287,7 @@ class Leader:
         if self._has_enough_voters and not self._awaits_backup(now):
             self._scheduler.fire(now)
         self.services.scale(now)
+        self._reporter.run(self._scheduler.next_due_ms, now)
         self.notifier.run(now)
 
     # All nodes must be connected, or nobody knows which has the newest backup. An interrupted founder waits for them
@@ -394,7 +399,12 @@ class Leader:
         """When the next timer expires."""
         if self._reconciler.has_work or self._scheduler.has_more:
             return now.monotonic_ns
-        wakes = (self._reconciler.next_due_ns(), self.services.next_wake_ns(), self.notifier.next_retry_ns(now))
+        wakes = (
+            self._reconciler.next_due_ns(),
+            self.services.next_wake_ns(),
+            self._reporter.next_wake_ns(),
+            self.notifier.next_retry_ns(now),
+        )
         retry_ns = min((wake for wake in wakes if wake is not None), default=None)
         state = self._journal.state
         pull_deadline = next_pull_deadline(state) if self._reconciler.is_synced else None

@@ -17,7 +17,7 @@ It gets none while its job's share of the queue is full, and its deadlines count
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from itertools import chain, islice, takewhile
 from typing import Final
 
@@ -61,6 +61,9 @@ OUTPUT_WAIT_MS: Final = 15_000
 """Output is committed after its run's end. A notification with `OutputLines` waits at most this long for it."""
 
 EVENTS_PER_RECORD: Final = 256
+
+NOTIFICATION_BYTES: Final = 320
+"""Only a message about faults is longer. It counts as several notifications towards the limit of pending ones."""
 
 _SECOND_NS: Final = 1_000_000_000
 
@@ -260,14 +263,14 @@ class Notifier:
     # The longest queue loses its oldest, so each webhook can always have an equal share of the limit.
     def _overflow(self, _: Now) -> Iterator[Event]:
         queues = self._journal.state.notifications.queues
-        lengths = {name: len(queue.pending) for name, queue in queues.items()}
+        lengths = {name: _weight(queue.pending.values()) for name, queue in queues.items()}
         oldest = {name: iter(queue.pending) for name, queue in queues.items()}
-        for _excess in range(sum(lengths.values()) - self._max_pending):
+        while sum(lengths.values()) > self._max_pending:
             name = max(lengths, key=lengths.__getitem__)
             key = next((key for key in oldest[name] if key not in self._receivers[name].in_flight), None)
             if key is None:
                 return
-            lengths[name] -= 1
+            lengths[name] -= _weight([queues[name].pending[key]])
             yield _given_up(queues[name], key, GiveUpReason.OVERFLOW)
 
     def _forget(self, recorded: tuple[Event, ...]) -> None:
@@ -298,12 +301,9 @@ class Notifier:
 
     def _awaits_output(self, packed: bytes, now: Now) -> bool:
         notification = unpack_notification(packed)
-        if not notification.output_lines or notification.run is None:
-            return False
         # The log's time may be ahead of this node's clock.
-        return abs(now.wall_ms - notification.pending_since) < OUTPUT_WAIT_MS and self._may_keep_output(
-            notification.run
-        )
+        is_recent = abs(now.wall_ms - notification.pending_since) < OUTPUT_WAIT_MS
+        return is_recent and any(map(self._may_keep_output, notification.attempts_with_output))
 
     def on_elected(self) -> None:
         """Forget the back-offs of an earlier term: other leaders may have ended their notifications."""
@@ -333,6 +333,13 @@ class Notifier:
             elif not receiver.in_flight:
                 due += (at_ns for _, at_ns in receiver.retries.values() if at_ns > now.monotonic_ns)
         return min(due, default=None)
+
+
+def _weight(pending: Collection[bytes]) -> int:
+    """How much these notifications count towards the limit. This runs in every pass, and most have no long one."""
+    if max(map(len, pending), default=0) < NOTIFICATION_BYTES:
+        return len(pending)
+    return sum(1 + len(each) // NOTIFICATION_BYTES for each in pending)
 
 
 # Jitter spreads the retries of requests that failed together. It is derived from the notification's id, a hash.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from itertools import filterfalse
 from typing import Final
 
@@ -102,6 +102,11 @@ class KnownProblems:
             *self._orchestrator_failures(state),
         )
 
+    @property
+    def awaited_dependencies(self) -> Collection[str]:
+        """Those that due runs wait for, also if that is no problem yet."""
+        return self._stalled.awaited
+
     def of_node(self, state: State) -> Iterator[str]:
         """The problems of this node's own files, disk and memory, which other nodes cannot find in the state."""
         entries = (*self._of_parts(), *self._of_stores(), *self._unknown_time_zones(state))
@@ -113,13 +118,13 @@ class KnownProblems:
             yield problem(f"No run is accepted or started: {reason}", ProblemKind.NO_QUORUM)
         yield from map(problem, self._member_problems())
         yield from (problem(text, ProblemKind.CONFIGURATION) for text in self._reported.get("configuration", ()))
-        yield from map(problem, self._reported.get("access tokens", ()))
+        yield from (problem(text, ProblemKind.ACCESS_TOKENS) for text in self._reported.get("access tokens", ()))
         yield from map(problem, self._reported.get("proxy", ()))
         yield from self.of_disks
         yield from self._memory_problems()
 
     def _of_stores(self) -> Iterator[AttentionEntry]:
-        yield from map(problem, self._reported.get("backups", ()))
+        yield from (problem(text, ProblemKind.BACKUPS) for text in self._reported.get("backups", ()))
         yield from self.of_history
 
     def _unknown_time_zones(self, state: State) -> Iterator[AttentionEntry]:
@@ -148,12 +153,12 @@ class KnownProblems:
             yield problem(
                 f"The schedules in the backup of {expected.node} are not restored yet", ProblemKind.RESTORE_PENDING
             )
-        yield from map(problem, self._unknown_authors.problems(state))
+        yield from (problem(text, ProblemKind.UNKNOWN_AUTHOR) for text in self._unknown_authors.problems(state))
         if self._token_names is not None:
             yield from map(problem, revoked_owner_problems(state, self._token_names))
         yield from archive_problems(state)
         yield from map(problem, unusable_webhooks(self._webhooks_in_use(state), self.webhooks))
-        yield from delivery_problems(state, self.wall_ms)
+        yield from delivery_problems(state, self.webhooks, self.wall_ms)
         if self.webhooks is not None and self.webhooks.jobs and state.configured:
             from slimjobs.core.machine.problems.receivers import receiver_problems  # most nodes never need it
 

@@ -3,7 +3,7 @@
 A problem is an `AttentionEntry` that only its node reads. `attention.service` builds each viewer's entry from it.
 
     text       the released text, with its advice. It may name paths, nodes and any job
-    kind       a `ProblemKind` if it stops work. Otherwise an `AttentionKind`, and only administrators see it
+    kind       a `ProblemKind`, or else an `AttentionKind`. A role sees only the kinds that stop work
     job        the job whose work it stops, or empty for all jobs. A problem of several jobs has an entry for each
     severity   how a role sees it. For an administrator, every problem is a fault
     subject    identifies a problem whose text has a changing count or time, so that it is logged once
@@ -25,7 +25,7 @@ LISTED_PER_KIND: Final = 20
 
 
 class ProblemKind(StrEnum):
-    """The problems that stop work. Callers get them all as the kind `Problem`."""
+    """The problems that get another text for a role or in an alert. Callers get them all as the kind `Problem`."""
 
     NO_QUORUM = auto()
     CONFIGURATION = auto()
@@ -46,6 +46,9 @@ class ProblemKind(StrEnum):
     GROUPS_DEADLOCKED = auto()
     CRON_JOB = auto()
     RECEIVER_UNUSABLE = auto()
+    ACCESS_TOKENS = auto()
+    BACKUPS = auto()
+    UNKNOWN_AUTHOR = auto()
 
 
 def problem(

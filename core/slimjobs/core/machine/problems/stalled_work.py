@@ -42,7 +42,7 @@ class StalledWork:
     def __init__(self, settings: MachineSettings) -> None:
         self._settings = settings
         self._now_ms = 0
-        self._awaited: list[str] = []
+        self.awaited: list[str] = []
         self._awaited_since: dict[str, int] = {}
         self._cache_key: object = None
         self._invalid: set[ScheduleId] = set()
@@ -58,8 +58,8 @@ class StalledWork:
         """Note the time, and since when runs wait for each dependency."""
         before_ms, self._now_ms = self._now_ms, now_ms
         awaited = self._unready(state)
-        if awaited is not self._awaited or now_ms < before_ms:  # every full pass calls this
-            self._awaited = awaited
+        if awaited is not self.awaited or now_ms < before_ms:  # every full pass calls this
+            self.awaited = awaited
             self._awaited_since = {name: min(self._awaited_since.get(name, now_ms), now_ms) for name in awaited}
 
     def problems(self, state: State) -> Iterator[AttentionEntry]:

@@ -8,6 +8,7 @@ from typing import Final
 from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.machine.inputs import WebhooksLoaded
 from slimjobs.core.machine.problems.problem import problem
+from slimjobs.eventlog.events.faults import FAULTS_LEVEL
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
 
@@ -29,8 +30,13 @@ def unusable_webhooks(in_use: Mapping[str, str], loaded: WebhooksLoaded | None) 
                 yield f"Webhook '{name}', which '{definition}' notifies, is not in this node's configuration"
 
 
-def delivery_problems(state: State, wall_ms: int) -> Iterator[AttentionEntry]:
-    """The problems of webhooks that are in the log."""
+def delivery_problems(state: State, loaded: WebhooksLoaded | None, wall_ms: int) -> Iterator[AttentionEntry]:
+    """The problems of webhooks that follow from the log."""
+    for name in loaded.faults if loaded is not None and state.configured and state.level < FAULTS_LEVEL else ():
+        yield problem(
+            f"Webhook '{name}' gets no faults until the event level is {FAULTS_LEVEL}. Upgrade all nodes, and remove "
+            "SlimData__HoldEventLevel"
+        )
     for name, queue in state.notifications.queues.items():
         pending = f"Pending notifications: {len(queue.pending)}"
         if queue.error:

@@ -16,6 +16,7 @@ from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.faults import FaultEvent
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event, type_name
 from slimjobs.eventlog.raft.types import Index
@@ -63,7 +64,8 @@ class EventFilter:
         query = self._query
         if query.types is not None and type_name(event) not in query.types:
             return None
-        if not query.viewer.is_admin and isinstance(event, run_events.FollowUpEvent):  # the target may be private
+        # The target of a follow-up may be private, and a fault may name any job, node or path.
+        if not query.viewer.is_admin and isinstance(event, run_events.FollowUpEvent | FaultEvent):
             return None
         if query.run is not None:
             if isinstance(event, run_events.RunsExpired) and query.run in event.runs:
@@ -78,7 +80,7 @@ class EventFilter:
         job = _job_of_event(event) if run is None else self._resolver.job_of(run)
         if job is None and isinstance(event, run_events.OutputKept | NotificationDelivered | NotificationGivenUp):
             # These may come after their run has left.
-            job = EventJob(event.job, private=True)
+            job = EventJob(event.job, private=True) if event.job else None
         if not query.all_jobs and not self._matches(job):
             return None
         if not query.viewer.has_role and run is None and not self._resolver.is_visible(event):

@@ -18,12 +18,14 @@ class NotificationLinks(NamedTuple):
 
     def dashboard(self, notification: Notification) -> str | None:
         """The page of the run, schedule or job."""
-        if not self.public_url:
-            return None
-        details, job_page = notification.details, f"{self.public_url.rstrip('/')}/#/{notification.job}"
+        details, job = notification.details, notification.job
         if isinstance(details, SkippedInstants):
-            return f"{job_page}/schedules/{schedule_id_text(details.schedule)}"
-        return f"{job_page}/{run_id_text(details.run)}" if isinstance(details, RunEnding) else job_page
+            return self.page(f"{job}/schedules/{schedule_id_text(details.schedule)}")
+        return self.page(f"{job}/{run_id_text(details.run)}" if isinstance(details, RunEnding) else job)
+
+    def page(self, path: str) -> str | None:
+        """A page of the dashboard; its overview if the path is empty."""
+        return f"{self.public_url.rstrip('/')}/#/{path}" if self.public_url else None
 
     def log_store(self, notification: Notification) -> str | None:
         """The lines of the run, if it had an attempt."""

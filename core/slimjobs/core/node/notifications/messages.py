@@ -18,11 +18,12 @@ from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.retries import describe_attempt
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, NotifyOutcome
+from slimjobs.eventlog.events.faults import FaultMessageQueued
 from slimjobs.eventlog.events.notifications import JobOverdue, NotificationId
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import utc_millis, utc_seconds
-from slimjobs.projections.notifications.tables import Notification, SkippedInstants
+from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
 
 _TYPES: Final = {
     NotifyOutcome.FAILED: "run.failed",
@@ -31,7 +32,19 @@ _TYPES: Final = {
     NotifyOutcome.FIRST_FAILURE: "run.failed",
     NotifyOutcome.RECOVERED: "run.succeeded",
     NotifyOutcome.OVERDUE: "job.overdue",
+    NotifyOutcome.FAULTS: "service.faults",
 }
+
+_SUBJECTS: Final = {
+    NotifyOutcome.FAILED: "failed",
+    NotifyOutcome.SUCCEEDED: "succeeded",
+    NotifyOutcome.SCHEDULE_SKIPPED: "missed a scheduled time",
+    NotifyOutcome.FIRST_FAILURE: "failed",
+    NotifyOutcome.RECOVERED: "has recovered",
+    NotifyOutcome.OVERDUE: "is overdue",
+}
+
+_JobDetails = RunEnding | SkippedInstants | JobOverdue
 
 _STATUSES: Final = {NotifyOutcome.FIRST_FAILURE: NotifyOutcome.FAILED, NotifyOutcome.RECOVERED: NotifyOutcome.SUCCEEDED}
 """The status of the run, for the outcomes that say more than that."""
@@ -66,18 +79,25 @@ class Message(NamedTuple):
 
 def render(notification: Notification, links: NotificationLinks, outputs: Mapping[RunId, bytes]) -> Message:
     """`outputs` has what was kept of the last attempts of its runs, if anything."""
-    output = None if notification.run is None else outputs.get(notification.run)
-    data = _data(notification)
+    lines = {run: _last_lines(output, notification.output_lines) for run, output in outputs.items()}
+    details = notification.details
+    if isinstance(details, FaultMessageQueued):
+        from slimjobs.core.node.notifications.fault_messages import FaultMessage  # most nodes never need it
+
+        faults = FaultMessage(details, links, lines)
+        return Message(faults.subject(), faults.text(), _payload(notification, faults.data()))
+    output = None if notification.run is None else lines.get(notification.run)
+    link, logs, data = links.dashboard(notification), links.log_store(notification), _data(notification, details)
     if notification.outcome in _STATUSES:
         data["Outcome"] = notification.outcome
-    if link := links.dashboard(notification):
+    if link:
         data["Url"] = link
-    if logs := links.log_store(notification):
+    if logs:
         data["LogsUrl"] = logs
     if notification.output_lines:
-        data["Output"] = _last_lines(output, notification.output_lines)
-    payload = {"type": _TYPES[notification.outcome], "timestamp": utc_millis(notification.at), "data": data}
-    return Message(f"{notification.job} {notification.outcome}", _text(notification, links, output), payload)
+        data["Output"] = output
+    text = "\n".join(filter(None, (_sentence(notification, details), link, logs and f"Logs: {logs}", output)))
+    return Message(f"{notification.job} {_SUBJECTS[notification.outcome]}", text, _payload(notification, data))
 
 
 def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], seconds: int) -> list[tuple[str, str]]:
@@ -91,22 +111,17 @@ def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], 
     return headers
 
 
-def _text(notification: Notification, links: NotificationLinks, output: bytes | None) -> str:
-    link, logs = links.dashboard(notification), links.log_store(notification)
-    lines = _last_lines(output, notification.output_lines)
-    return "\n".join(filter(None, (_sentence(notification), link, logs and f"Logs: {logs}", lines)))
+def _payload(notification: Notification, data: Mapping[str, object]) -> dict[str, object]:
+    return {"type": _TYPES[notification.outcome], "timestamp": utc_millis(notification.at), "data": data}
 
 
-def _last_lines(output: bytes | None, count: int) -> str | None:
+def _last_lines(output: bytes, count: int) -> str:
     """The end of the output as plain text. A progress bar counts as one line."""
-    if output is None:
-        return None
     text = plain_text(output.decode(errors="replace")).rstrip()
     return "\n".join(text[-MAX_OUTPUT_CHARACTERS:].splitlines()[-count:])
 
 
-def _data(notification: Notification) -> dict[str, object]:
-    details = notification.details
+def _data(notification: Notification, details: _JobDetails) -> dict[str, object]:
     if isinstance(details, JobOverdue):
         return {
             "Job": notification.job,
@@ -136,8 +151,7 @@ def _data(notification: Notification) -> dict[str, object]:
     }
 
 
-def _sentence(notification: Notification) -> str:
-    details = notification.details
+def _sentence(notification: Notification, details: _JobDetails) -> str:
     if isinstance(details, SkippedInstants):
         when = f"at {utc_seconds(details.first)}"
         if details.count > 1:

@@ -5,17 +5,23 @@ It also checks the secrets of incoming hooks, so that a missing one is reported 
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import trio
 
+from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.configuration.webhooks import JobWebhook, WebhookFormat, Webhooks, http_webhooks, receiving_jobs
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.node.attention import last_failures
 from slimjobs.core.node.configuration.source import ConfigurationSource
+from slimjobs.core.node.history.api import HistoryError
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.definitions import Hook
+from slimjobs.eventlog.events.faults import FAULTS_LEVEL
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 
 if TYPE_CHECKING:
     from slimjobs.core.node.notifications.sender import WebhookSender
@@ -33,6 +39,7 @@ class WebhookTask:
         self._sender: WebhookSender | None = None
         self._loaded: Webhooks | None = None
         self._reported: WebhooksLoaded | None = None
+        self._earlier_failures: tuple[AttentionEntry, ...] | None = None
         self._lock = trio.Lock()
 
     @property
@@ -49,6 +56,7 @@ class WebhookTask:
         try:
             while True:
                 await self._reload()
+                await self._read_earlier_failures()
                 if self._source.file is None and not self._loaded and not self._signed_hooks:
                     return
                 await trio.sleep(POLL_SECONDS)
@@ -66,6 +74,13 @@ class WebhookTask:
             return await self._sender.render(started)
         return await self._sender.send(started)
 
+    async def _read_earlier_failures(self) -> None:
+        """Once is enough: from this event level on, the state has every new failure."""
+        wants_faults = self._reported is not None and self._reported.faults
+        if wants_faults and self._earlier_failures is None and self._node.event_level >= FAULTS_LEVEL:
+            with suppress(HistoryError):
+                self._earlier_failures = await last_failures(self._node, ADMINISTRATOR, stale=False)
+
     async def _reload(self) -> None:
         async with self._lock:
             webhooks = self._configured
@@ -79,12 +94,15 @@ class WebhookTask:
                 from slimjobs.core.node.notifications.hook_secrets import secret_problems  # most nodes never need it
 
                 problems += await trio.to_thread.run_sync(secret_problems, hooks)
-            if (loaded := webhooks_loaded(webhooks, problems)) != self._reported:
+            if (loaded := webhooks_loaded(webhooks, problems, self._earlier_failures)) != self._reported:
                 self._reported = loaded
                 self._node.report_webhooks(loaded)
 
 
-def webhooks_loaded(webhooks: Webhooks, problems: tuple[str, ...] = ()) -> WebhooksLoaded:
+def webhooks_loaded(
+    webhooks: Webhooks, problems: tuple[str, ...] = (), earlier_failures: tuple[AttentionEntry, ...] | None = ()
+) -> WebhooksLoaded:
     """What the machine needs to know of these webhooks."""
     slack = frozenset(name for name, each in http_webhooks(webhooks).items() if each.format is WebhookFormat.SLACK)
-    return WebhooksLoaded(frozenset(webhooks), problems, slack, receiving_jobs(webhooks))
+    faults = {name: each.output_lines for name, each in http_webhooks(webhooks).items() if each.faults}
+    return WebhooksLoaded(frozenset(webhooks), problems, slack, receiving_jobs(webhooks), faults, earlier_failures)

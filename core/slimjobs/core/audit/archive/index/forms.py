@@ -60,6 +60,7 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     122: "job health",
     124: "job work",
     125: "schedule owed",
+    126: "faults",
 }
 """A word for the row, or for each member of a row that is a tuple. The tables of idempotency keys are left out."""
 
@@ -77,16 +78,18 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Dependency": "ready reason since",
     "DroppedFollowUps": "count at parent detail",
     "Histogram": "bounds counts total",
+    "JobFailures": "last unreported",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at",
     "LoggedEvent": "index at event",
     "Notification": "job outcome reason at details index pending_since output_lines requeues",
-    "Outcome": "run job at admission due_at is_scheduled has_failed warning",
+    "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
     "Owed": "packed_pending packed_unmet by_hand last_pause",
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
     "place_index place_due_at scheduled_date",
+    "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at",
     "Restriction": "slots since until note",
     "Restrictions": "pauses limits changed_at",
     "Run": "run job definition overrides path enqueued_at ordinal admission admitted_at status uid attempt "

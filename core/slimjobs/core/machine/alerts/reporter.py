@@ -1,0 +1,151 @@
+"""Decides when the leader looks for faults, and records what has changed.
+
+A *condition* is a fault that often passes by itself, or that only one node knows. It counts once it has lasted a
+minute, and has ended once it has been gone for a minute. This leader measures both, so a new one starts again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import chain
+from typing import TYPE_CHECKING, Final
+
+from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.attention.findings import Findings
+from slimjobs.core.machine.attention.holdups import HoldupTracker
+from slimjobs.core.machine.inputs import Now, WebhooksLoaded
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.problems.known import KnownProblems
+from slimjobs.core.machine.requests.queries import Holdups
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events import causes
+from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FaultEvent, FaultsChanged, ReportedFault
+
+if TYPE_CHECKING:
+    from slimjobs.core.machine.alerts.sightings import Sighting
+
+LOOK_MS: Final = 10_000
+VIRTUAL_LOOK_MS: Final = 900_000
+"""In virtual time, a month of looks would take minutes. There the leader looks this often, unless something happens."""
+
+MESSAGE_INTERVAL_MS: Final = 60_000
+CONDITION_MS: Final = 60_000
+RETURNED_CONDITION_MS: Final = 3_600_000
+"""How long a condition of the service must be gone if it has returned within an hour of its last end."""
+
+_FROM_THE_LOG: Final = frozenset(
+    {
+        AttentionKind.RUN_FAILED,
+        AttentionKind.SCHEDULE_SKIPPED,
+        AttentionKind.JOB_OVERDUE,
+        AttentionKind.WORK_LATE,
+        AttentionKind.QUEUE_PAUSED,
+        AttentionKind.QUEUE_LIMITED,
+        AttentionKind.POOL_PAUSED,
+    }
+)
+"""All other kinds are conditions."""
+
+
+class FaultReporter:
+    """Its own times are ms of the monotonic clock."""
+
+    def __init__(
+        self,
+        journal: Journal,
+        problems: KnownProblems,
+        findings: Findings,
+        holdups: HoldupTracker,
+        settings: MachineSettings,
+    ) -> None:
+        self._journal = journal
+        self._problems = problems
+        self._findings = findings
+        self._holdups = holdups
+        self._settings = settings
+        self._elected_ms = self._next_ms = 0
+        self._looked_at: object = None
+        self._present_since: dict[str, int] = {}
+        self._absent_since: dict[str, int] = {}
+
+    def on_elected(self, now: Now) -> None:
+        self._elected_ms = _monotonic_ms(now)
+        self._next_ms = self._elected_ms + LOOK_MS
+        self._present_since, self._absent_since = {}, {}
+
+    @property
+    def _webhooks(self) -> WebhooksLoaded | None:
+        """None unless faults are sent."""
+        loaded = self._problems.webhooks
+        return loaded if loaded is not None and loaded.faults and self._journal.state.level >= FAULTS_LEVEL else None
+
+    def next_wake_ns(self) -> int | None:
+        return None if self._webhooks is None else self._next_ms * 1_000_000
+
+    def run(self, schedule_due_ms: int | None, now: Now) -> None:
+        """Look for faults if that is due. `schedule_due_ms`: when the next schedule is due (Unix ms)."""
+        if (loaded := self._webhooks) is None:
+            return
+        state, now_ms = self._journal.state, _monotonic_ms(now)
+        if not state.faults.webhooks:  # failures are counted from this record on
+            self._journal.record((FaultsChanged(tuple(sorted(loaded.faults))),), causes.NOTIFICATIONS, now.wall_ms)
+        if self._looked_at != (state.index, loaded):
+            self._next_ms = min(self._next_ms, now_ms + LOOK_MS)
+        if now_ms < self._next_ms:
+            return
+        # After an outage, the message waits until all skipped times are recorded.
+        is_behind = schedule_due_ms is not None and schedule_due_ms <= now.wall_ms
+        wait_ms = LOOK_MS if is_behind and now_ms - self._elected_ms < CONDITION_MS else self._look(loaded, now)
+        longest_ms = LOOK_MS if self._settings.wakes_when_idle else VIRTUAL_LOOK_MS
+        self._next_ms = now_ms + min(max(wait_ms, LOOK_MS), longest_ms)
+        self._looked_at = state.index, loaded
+
+    def _look(self, loaded: WebhooksLoaded, now: Now) -> int:
+        """Record what has changed. Returns the time until that may differ, if nothing else happens."""
+        from slimjobs.core.machine.alerts import changes, messages, sightings  # most nodes never need them
+
+        state, wall_ms = self._journal.state, now.wall_ms
+        work = sightings.WorkFaults(state, wall_ms, self._settings.kept_since(wall_ms))
+        findings = self._findings.for_alerts(now)
+        conditions = self._time_conditions(map(sightings.sighting_of, (*findings, *work.conditions())), now)
+        if abs(wall_ms - state.faults.written_at) < MESSAGE_INTERVAL_MS:
+            return LOOK_MS
+        of_work = work.find(self._holdups.holdups(wall_ms) or Holdups(), findings, loaded.earlier_failures)
+        found = changes.Changes(state.faults, chain(conditions, of_work), lambda row: self._may_end(row, now), wall_ms)
+        names = tuple(sorted(loaded.faults))
+        needs_summary = any(messages.awaits_summary(state, name) for name in names)
+        if found.is_worth_a_record() or needs_summary or names != state.faults.webhooks:
+            events: list[FaultEvent] = [*messages.messages(state, found, loaded.faults, wall_ms), found.event(names)]
+            # The message may be about a full disk, so it may use the space that is reserved for existing runs.
+            self._journal.record(events, causes.NOTIFICATIONS, wall_ms)
+            return LOOK_MS
+        if self._absent_since or _monotonic_ms(now) - self._elected_ms < CONDITION_MS:
+            return LOOK_MS
+        return VIRTUAL_LOOK_MS if found.next_ms is None else found.next_ms - wall_ms
+
+    def _time_conditions(self, found: Iterable[Sighting], now: Now) -> list[Sighting]:
+        """Returns these conditions with their due times. Also notes which of the reported ones are gone."""
+        now_ms, present = _monotonic_ms(now), {each.key: each for each in found}
+        faults = {key for key, each in present.items() if each.describe().is_fault}
+        self._present_since = {key: self._present_since.get(key, now_ms) for key in faults}
+        rows = self._journal.state.faults.by_key.values()
+        gone = (each for each in rows if each.ended_at is None and each.kind not in _FROM_THE_LOG)
+        self._absent_since = {
+            each.key: self._absent_since.get(each.key, now_ms)
+            for each in gone
+            if each.key not in present and self._findings.has_heard_from(each.nodes, now)
+        }
+        due_at = {key: now.wall_ms + since + CONDITION_MS - now_ms for key, since in self._present_since.items()}
+        return [each._replace(due_at=due_at.get(key)) for key, each in present.items()]
+
+    def _may_end(self, fault: ReportedFault | None, now: Now) -> bool:
+        """A new leader ends nothing in its first minute. It has yet to hear from members and the orchestrator."""
+        now_ms = _monotonic_ms(now)
+        if fault is None or fault.kind in _FROM_THE_LOG:
+            return now_ms - self._elected_ms >= CONDITION_MS
+        length_ms = RETURNED_CONDITION_MS if fault.has_returned else CONDITION_MS
+        return now_ms - self._absent_since.get(fault.key, now_ms) >= length_ms
+
+
+def _monotonic_ms(now: Now) -> int:
+    return now.monotonic_ns // 1_000_000

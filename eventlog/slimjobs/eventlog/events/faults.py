@@ -1,0 +1,119 @@
+"""Events that tell the webhooks with `Faults` what needs attention.
+
+Many faults depend on a clock or on one node, so no fold can find them. The leader compares them with those that it has
+reported, and records the difference together with the messages about it. No text here has an argument or a variable.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.declaration import event, event_part
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import ScheduleId
+
+FAULTS_LEVEL: Final = 6
+
+
+@event_part(archive="run started_at ended_at reason attempts attempt_reason exit_code requeues")
+@added(FAULTS_LEVEL)
+class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A run that has failed for good. Times are Unix ms."""
+
+    run: RunId
+    started_at: int
+    ended_at: int
+    reason: str
+    attempts: int
+    attempt_reason: str
+    exit_code: int | None
+    """That of its last attempt, like `attempt_reason`."""
+    requeues: int
+    """The tries before it."""
+
+
+@event_part(archive="key kind job text remedy page nodes failures failed_run")
+@added(FAULTS_LEVEL)
+class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
+
+    key: str
+    """It stays the same from the fault's beginning to its end."""
+    kind: str
+    job: str
+    text: str
+    remedy: str = ""
+    page: str = ""
+    """Its page in the dashboard, such as `dump/RUN`. Empty for the overview."""
+    nodes: tuple[str, ...] = ()
+    failures: int = 0
+    """The job's failures that no earlier message has counted."""
+    failed_run: FailedRun | None = None
+
+
+@event_part(archive="count listed")
+@added(FAULTS_LEVEL)
+class FaultList(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A number of faults, and the first of them."""
+
+    count: int = 0
+    listed: tuple[Fault, ...] = ()
+
+
+@event_part(archive="key kind job text nodes schedule ended_at has_returned")
+@added(FAULTS_LEVEL)
+class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """What is remembered of a `Fault` until an hour after its end."""
+
+    key: str
+    kind: str
+    job: str
+    text: str
+    """The start of its text, for the message about its end."""
+    nodes: tuple[str, ...] = ()
+    """The nodes that had it, unless it follows from the log."""
+    schedule: ScheduleId | None = None
+    """The schedule that was skipped. An edit gives that another id, but the key stays."""
+    ended_at: int | None = None
+    has_returned: bool = False
+    """It began within an hour after its last end."""
+
+
+@event("FaultsChanged", archive="webhooks changed forgotten others counted reminded_at")
+@added(FAULTS_LEVEL)
+class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=False):
+    """The change of what these webhooks know, once they have the messages of this record."""
+
+    webhooks: tuple[str, ...]
+    changed: tuple[ReportedFault, ...] = ()
+    forgotten: tuple[str, ...] = ()
+    """Keys."""
+    others: tuple[tuple[str, int], ...] = ()
+    """For each kind, the number of faults that are not remembered one by one."""
+    counted: tuple[str, ...] = ()
+    """The jobs whose failures so far are reported."""
+    reminded_at: int = 0
+    """When the last message with all faults was recorded."""
+
+
+@event("FaultMessageQueued", archive="webhooks written_at began ended ongoing output_lines follows_loss")
+@added(FAULTS_LEVEL)
+class FaultMessageQueued(msgspec.Struct, frozen=True, array_like=True, tag=126, gc=False):
+    """Each of these webhooks gets a notification with this content."""
+
+    webhooks: tuple[str, ...]
+    written_at: int
+    """By the leader's clock. The record's own time stands still while the log is ahead of that clock."""
+    began: FaultList
+    ended: FaultList
+    ongoing: FaultList
+    """Only a reminder lists any."""
+    output_lines: int = 0
+    follows_loss: bool = False
+    """An earlier message was given up."""
+
+
+FaultEvent = FaultsChanged | FaultMessageQueued

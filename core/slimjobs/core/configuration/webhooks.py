@@ -10,7 +10,7 @@ import binascii
 import enum
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
-from typing import Final
+from typing import TYPE_CHECKING, Final
 from urllib.parse import SplitResult, urlsplit
 
 import msgspec
@@ -18,8 +18,11 @@ import msgspec
 from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.json.tree import JsonLocation, JsonMembers
-from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, NotifyOutcome, Subscription
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
+
+if TYPE_CHECKING:
+    from slimjobs.core.configuration.mail_url import MailUrl
 
 MAX_WEBHOOKS: Final = 16
 MAX_URL_CHARACTERS: Final = 4096
@@ -33,7 +36,7 @@ _KEYS: Final = readers.known_keys(
     "Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format", "Faults", "OutputLines", "Job"
 )
 _NOTIFY_KEYS: Final = readers.known_keys("Webhook", "On", "OutputLines")
-_OUTCOMES: Final = [outcome.value for outcome in NotifyOutcome]
+_OUTCOMES: Final = [outcome.value for outcome in JOB_OUTCOMES]
 
 
 class WebhookFormat(enum.StrEnum):
@@ -84,18 +87,38 @@ def http_webhooks(webhooks: Webhooks) -> dict[str, Webhook]:
     return {name: each for name, each in webhooks.items() if isinstance(each, Webhook)}
 
 
-def parse_url(text: str) -> SplitResult:
-    """Split the URL of a webhook. Raises `ValueError`, whose message does not quote it."""
+def parse_url(text: str) -> SplitResult | MailUrl:
+    """Read the URL of a webhook. Raises `ValueError`, whose message does not quote it."""
+    url = _split_url(text)
+    if not _is_mail_url(text):
+        return url
+    from slimjobs.core.configuration.mail_url import parse_mail_url  # most nodes never need it
+
+    return parse_mail_url(url)
+
+
+def _is_mail_url(text: str) -> bool:
+    return text.lower().startswith(("smtp:", "smtps:"))
+
+
+def _split_url(text: str) -> SplitResult:
     if len(text) > MAX_URL_CHARACTERS or not re.fullmatch(r"[!-~]*", text):
         raise ValueError(f"a URL has at most {MAX_URL_CHARACTERS} ASCII characters and no spaces")
     try:
         url = urlsplit(text)
-        is_valid = url.scheme in ("http", "https") and re.fullmatch(r"[\w:][\w.:-]*", url.hostname or "")
-        if is_valid and url.port != 0:
+        has_host = re.fullmatch(r"[\w:][\w.:-]*", url.hostname or "")
+        if url.scheme in ("http", "https", "smtp", "smtps") and has_host and url.port != 0:
             return url
     except ValueError:
         pass  # its message may quote the URL
-    raise ValueError("expected an http or https URL with a valid host and port")
+    advice = "; percent-encode special characters in the user and the password" if _is_mail_url(text) else ""
+    raise ValueError(f"expected an http, https, smtp or smtps URL with a valid host and port{advice}")
+
+
+def keys_unused_by_mail(webhook: Webhook) -> list[str]:
+    """Those of its keys that mean nothing if its URL is for e-mail, which is plain text and not signed."""
+    secret = [] if webhook.secret is None else [webhook.secret.key]
+    return secret if webhook.format is WebhookFormat.STANDARD else [*secret, "Format"]
 
 
 def parse_secrets(text: str) -> tuple[bytes, ...]:
@@ -134,7 +157,13 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
     if lines and not faults:
         advice = "For the messages of one job, set it in that job's 'Notify'"
         fields.members["OutputLines"].error(f"a webhook's 'OutputLines' needs 'Faults: true'. {advice}", at_key=True)
-    return None if url is None else Webhook(url, secret, kind, faults, lines)
+    if url is None:
+        return None
+    webhook = Webhook(url, secret, kind, faults, lines)
+    if url.key == "Url" and _is_mail_url(url.text):
+        for key in keys_unused_by_mail(webhook):
+            fields.members[key].error(f"an e-mail is plain text and not signed, so remove '{key}'", at_key=True)
+    return webhook
 
 
 def _read_job_webhook(fields: readers.JsonObject) -> JobWebhook | None:

@@ -327,7 +327,7 @@ def test_message_links_to_its_page(notification, kind, page, start):
         (b"1\n2\r\n3\n\n", ["2", "3"]),
         (b"denied\r\n" + b"\r 5% copied" * 300 + b"\rall\r\x1b[K\n", ["denied", "all"]),
         (b"xxxter2\rhun\nhun\x1b\0[mter2", ["hun", "hun[mter2"]),  # the parts of a secret stay apart
-        (b"\x1b[1;31m<!channel>\x1b[0m\0\t\xff", ["&lt;!channel&gt;\t\ufffd"]),
+        (b"\x1b[1;31m<!channel>\x1b[0m\0\t\xff", ["<!channel>\t\ufffd"]),
         (b"x" * 60_000 + b"!", ["x" * (MAX_OUTPUT_CHARACTERS - 1) + "!"]),
     ],
     ids=["empty", "lines", "progress bar", "split secret", "markup", "long"],

@@ -1,7 +1,9 @@
 """One connection to a receiver: HTTP/1.1 by h11, in the event loop, so that a cancellation ends it at once.
 
-A receiver is not trusted. Only the status and `Retry-After` of its response are used, and at most `MAX_RESPONSE_BYTES`
-are read. A redirect is a status like any other.
+A receiver is not trusted. A node uses only the status and `Retry-After` of its response, and reads at most
+`MAX_RESPONSE_BYTES`. A redirect is a status like any other.
+
+Mail shares the way to connect, the trusted certificates and the texts of failures.
 """
 
 from __future__ import annotations
@@ -22,9 +24,10 @@ from slimjobs.core.node.notifications.endpoints import Endpoint
 
 MAX_RESPONSE_BYTES: Final = 32 << 10
 _READ_BYTES: Final = 4 << 10
+_KEPT_BODY_BYTES: Final = 1 << 10
 
 BODY_SECONDS: Final = 0.25
-"""How long to wait for the rest of a response, which is read only so that the connection can be used again."""
+"""How long to wait for the rest of a response, which is read so that the connection can be used again."""
 
 ADDRESS_SECONDS: Final = 2.0
 """How long to wait for one address of a host that has more."""
@@ -43,6 +46,8 @@ class ReceiverConnection:
         self._tcp = tcp
         self._http = h11.Connection(h11.CLIENT)
         self._received = 0
+        self.body = b""
+        """The beginning of the last response's body, once `is_reusable` has read it."""
 
     async def post(self, endpoint: Endpoint, headers: list[tuple[str, str]], body: bytes) -> h11.Response:
         """Returns the head of the response. Raises `CONNECTION_ERRORS`."""
@@ -51,17 +56,18 @@ class ReceiverConnection:
             own.append(("Authorization", endpoint.authorization))
         request = h11.Request(method="POST", target=endpoint.target, headers=own + headers)
         events = (request, h11.Data(body), h11.EndOfMessage())
-        self._received = 0
+        self._received, self.body = 0, b""
         await self._stream.send_all(b"".join(self._http.send(event) or b"" for event in events))
         while not isinstance(event := await self._next_event(), h11.Response):
             pass
         return event
 
     async def is_reusable(self) -> bool:
-        """Skip the body of the response. False if it is long or slow, or if the receiver closes the connection."""
+        """Read the body of the response. False if it is long or slow, or if the receiver closes the connection."""
         with trio.move_on_after(BODY_SECONDS), suppress(*CONNECTION_ERRORS):
             while self._http.their_state is h11.SEND_BODY:
-                await self._next_event()
+                if isinstance(event := await self._next_event(), h11.Data):
+                    self.body = (self.body + event.data)[:_KEPT_BODY_BYTES]
         if self._http.states != {h11.CLIENT: h11.DONE, h11.SERVER: h11.DONE} or self._http.trailing_data[0]:
             return False
         self._http.start_next_cycle()
@@ -84,12 +90,25 @@ class ReceiverConnection:
 
 
 async def connect(endpoint: Endpoint, thread: trio.CapacityLimiter) -> ReceiverConnection:
-    """Raises `CONNECTION_ERRORS`. What blocks runs in a `thread` of this webhook, so it delays no other."""
-    host = endpoint.host.encode()  # as text, it would load the IDNA codec
+    """Raises `CONNECTION_ERRORS`."""
+    tcp, tls = await open_socket(endpoint.host, endpoint.port, endpoint.is_tls, thread)
+    stream: trio.abc.Stream = trio.SocketStream(tcp)
+    if tls is not None:  # the first request makes the handshake
+        stream = trio.SSLStream(stream, tls, server_hostname=endpoint.host.encode(), https_compatible=True)
+    return ReceiverConnection(stream, tcp)
+
+
+async def open_socket(
+    host: str, port: int, needs_tls: bool, thread: trio.CapacityLimiter
+) -> tuple[trio.socket.SocketType, ssl.SSLContext | None]:
+    """A connected socket, and if needed the context that verifies servers. Raises `CONNECTION_ERRORS`.
+
+    What blocks runs in a `thread` of this webhook, so it delays no other.
+    """
 
     def prepare() -> tuple[list[tuple[int, tuple[object, ...]]], ssl.SSLContext | None]:
-        found = socket.getaddrinfo(host, endpoint.port, type=socket.SOCK_STREAM)
-        return [(each[0], each[4]) for each in found], _tls_context() if endpoint.is_tls else None
+        found = socket.getaddrinfo(host.encode(), port, type=socket.SOCK_STREAM)  # text would load the IDNA codec
+        return [(each[0], each[4]) for each in found], _tls_context() if needs_tls else None
 
     addresses, tls = await trio.to_thread.run_sync(prepare, abandon_on_cancel=True, limiter=thread)
     while True:
@@ -99,10 +118,7 @@ async def connect(endpoint: Endpoint, thread: trio.CapacityLimiter) -> ReceiverC
             tcp = trio.socket.socket(family, socket.SOCK_STREAM)
             with trio.fail_after(ADDRESS_SECONDS if addresses else math.inf):
                 await tcp.connect(address)
-            stream: trio.abc.Stream = trio.SocketStream(tcp)
-            if tls is not None:  # the first request makes the handshake
-                stream = trio.SSLStream(stream, tls, server_hostname=host, https_compatible=True)
-            return ReceiverConnection(stream, tcp)
+            return tcp, tls
         except BaseException as error:
             if tcp is not None:
                 tcp.close()

@@ -5,13 +5,16 @@ from __future__ import annotations
 import os
 from base64 import b64encode
 from collections.abc import Callable
-from typing import Final, TypeVar
-from urllib.parse import unquote_to_bytes
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from urllib.parse import SplitResult, unquote_to_bytes
 
 import msgspec
 
 from slimjobs.core.configuration.webhooks import Credential, Webhook, WebhookFormat, parse_secrets, parse_url
 from slimjobs.core.text_files import TextFileError, read_regular_text_file
+
+if TYPE_CHECKING:
+    from slimjobs.core.configuration.mail_url import MailUrl
 
 MAX_FILE_BYTES: Final = 8192
 
@@ -20,6 +23,16 @@ T = TypeVar("T")
 
 class WebhookError(Exception):
     """A credential could not be read, or a notification could not be sent. The message is safe to publish."""
+
+
+class DeliveryResult(NamedTuple):
+    """How one attempt to deliver a message has ended."""
+
+    error: str = ""
+    """Empty if it succeeded. It is safe to publish."""
+    retry_after_seconds: int = 0
+    answers: tuple[str, ...] = ()
+    """The receiver's own words. They are for the operator who sends a test message, and never for a log."""
 
 
 class Endpoint(msgspec.Struct, frozen=True):
@@ -38,9 +51,11 @@ class Endpoint(msgspec.Struct, frozen=True):
         return "Endpoint(...)"
 
 
-def load_endpoint(webhook: Webhook) -> Endpoint:
+def load_endpoint(webhook: Webhook) -> Endpoint | MailUrl:
     """Raises `WebhookError`. Blocks on the disk: call it in a thread."""
     url = load_credential(webhook.url, parse_url)
+    if not isinstance(url, SplitResult):
+        return url
     keys = () if webhook.secret is None else load_credential(webhook.secret, parse_secrets)
     user, _, authority = url.netloc.rpartition("@")
     authorization = user and f"Basic {b64encode(unquote_to_bytes(user if ':' in user else user + ':')).decode()}"

@@ -1,28 +1,33 @@
-"""Makes the requests to webhooks, and keeps their endpoints and idle connections."""
+"""Makes the requests to webhooks, and keeps their endpoints, mailers and idle connections."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import h11
 import trio
 
-from slimjobs.core.configuration.webhooks import Webhook, Webhooks, http_webhooks
+from slimjobs.core.configuration.webhooks import Webhook, Webhooks, http_webhooks, keys_unused_by_mail
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryService
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
-from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
+from slimjobs.core.node.notifications.endpoints import DeliveryResult, Endpoint, WebhookError, load_endpoint
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message, message_headers, render
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
+from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.notifications.tables import Notification
+
+if TYPE_CHECKING:
+    from slimjobs.core.configuration.mail_url import MailUrl
+    from slimjobs.core.node.notifications.mailer import Mailer
 
 TIMEOUT_SECONDS: Final = 15.0
 """For a whole request, from resolving the host's name to the head of the response."""
@@ -48,22 +53,47 @@ class WebhookSender:
         self._links = links
         self._wall_ms = wall_ms
         self._reading = trio.Lock()
-        self._endpoints: dict[str, Endpoint | str] = {}
+        self._endpoints: dict[str, Endpoint | Mailer | str] = {}
         self._gone: set[Endpoint] = set()
         self._idle: list[tuple[Endpoint, ReceiverConnection]] = []
         self._threads: dict[str, trio.CapacityLimiter] = defaultdict(lambda: trio.CapacityLimiter(1))
 
     async def reload(self, webhooks: Webhooks) -> tuple[str, ...]:
-        """Read the URLs and secrets again, and close idle connections. Returns why some webhooks cannot be used."""
-        self._endpoints = await trio.to_thread.run_sync(
-            _load_endpoints, http_webhooks(webhooks), abandon_on_cancel=True
-        )
+        """Read the URLs and secrets again, and close idle connections. Returns the problems of the webhooks."""
+        with_url = http_webhooks(webhooks)
+        loaded = await trio.to_thread.run_sync(_load_endpoints, with_url, abandon_on_cancel=True)
+        self._endpoints = {
+            name: each if isinstance(each, Endpoint | str) else self._mailer(name, each)
+            for name, each in loaded.items()
+        }
         self._gone.intersection_update(self._endpoints.values())
         for name in self._threads.keys() - webhooks.keys():
             del self._threads[name]
         self.close_idle()
-        unusable = ((name, error) for name, error in self._endpoints.items() if isinstance(error, str))
-        return tuple(f"Webhook '{name}' cannot be used on this node: {error}" for name, error in unusable)
+        return tuple(f"Webhook '{name}' {text}" for name in with_url for text in self._problems(name, with_url[name]))
+
+    def _mailer(self, name: str, url: MailUrl) -> Mailer:
+        from slimjobs.core.node.notifications.mailer import Mailer  # most nodes never need it
+
+        known = self._endpoints.get(name)
+        if isinstance(known, Mailer) and known.url == url:
+            return known
+        return Mailer(url, self._links.public_url, self._wall_ms, self._threads[name])
+
+    def _problems(self, name: str, webhook: Webhook) -> Iterator[str]:
+        endpoint = self._endpoints[name]
+        if isinstance(endpoint, str):
+            yield f"cannot be used on this node: {endpoint}"
+        elif not isinstance(endpoint, Endpoint):
+            # The URL comes from a file or a variable. An unused key is no reason to withhold an alert.
+            yield from (f"sends e-mail, so its {key} has no effect; remove it" for key in keys_unused_by_mail(webhook))
+        if refusals := self.refusals(name):
+            yield f"does not reach everybody: {refusals}. 'slimjobs check --send-test' shows the server's answer"
+
+    def refusals(self, name: str) -> str:
+        """The recipients of this webhook that miss mails which count as delivered. Empty if there are none."""
+        endpoint = self._endpoints[name]
+        return "" if isinstance(endpoint, Endpoint | str) else endpoint.refusals
 
     def close_idle(self) -> None:
         """Close the connections that have no request."""
@@ -72,26 +102,35 @@ class WebhookSender:
 
     async def send(self, started: StartDelivery) -> DeliveryEnded:
         """Make one request, to one of the webhooks of the last `reload`."""
-        endpoint = self._endpoints[started.webhook]
+        result = await self.deliver(started.webhook, started.id, partial(self._message, started.notification))
+        return DeliveryEnded(started.webhook, started.id, result.error, result.retry_after_seconds)
+
+    async def deliver(
+        self, name: str, key: NotificationId, make_message: Callable[[], Awaitable[Message]]
+    ) -> DeliveryResult:
+        """Like `send`, for any message. It is made only when it can be sent."""
+        endpoint = self._endpoints[name]
         if isinstance(endpoint, str):
-            return DeliveryEnded(started.webhook, started.id, endpoint)
+            return DeliveryResult(endpoint)
+        if not isinstance(endpoint, Endpoint):
+            return await endpoint.send(key, make_message)
         if endpoint in self._gone:
-            return DeliveryEnded(started.webhook, started.id, _GONE)
+            return DeliveryResult(_GONE)
         try:
-            response = await self._post(endpoint, started)
+            response, body = await self._post(name, endpoint, key, (await make_message()).body(endpoint.format))
         except trio.TooSlowError:
-            return DeliveryEnded(started.webhook, started.id, f"no response within {TIMEOUT_SECONDS:g} s")
+            return DeliveryResult(f"no response within {TIMEOUT_SECONDS:g} s")
         except CONNECTION_ERRORS as error:
-            return DeliveryEnded(started.webhook, started.id, describe_failure(error))
+            return DeliveryResult(describe_failure(error))
+        answers = (_answer(endpoint, response, body),)
         if 200 <= response.status_code < 300:
-            return DeliveryEnded(started.webhook, started.id)
+            return DeliveryResult(answers=answers)
         if response.status_code == _GONE_STATUS:
             self._gone.add(endpoint)
-            return DeliveryEnded(started.webhook, started.id, _GONE)
+            return DeliveryResult(_GONE, answers=answers)
         hint = ", and redirects are not followed" if 300 <= response.status_code < 400 else ""
         retry_after = retry_after_seconds(dict(response.headers).get(b"retry-after", b""), self._wall_ms() / 1000)
-        error_text = f"it responded with status {response.status_code}{hint}"
-        return DeliveryEnded(started.webhook, started.id, error_text, retry_after)
+        return DeliveryResult(f"it responded with status {response.status_code}{hint}", retry_after, answers)
 
     async def render(self, started: StartDelivery) -> DeliveryEnded:
         """Prepare a notification for a webhook with `Job`. The machine then enqueues the run."""
@@ -107,18 +146,20 @@ class WebhookSender:
                     outputs = await self._history.read(partial(kept_outputs, notification), viewer=ADMINISTRATOR)
         return render(notification, self._links, outputs)
 
-    async def _post(self, endpoint: Endpoint, started: StartDelivery) -> h11.Response:
-        body = (await self._message(started.notification)).body(endpoint.format)
-        headers = message_headers(started.id, body, endpoint.keys, self._wall_ms() // 1000)
+    async def _post(
+        self, name: str, endpoint: Endpoint, key: NotificationId, body: bytes
+    ) -> tuple[h11.Response, bytes]:
+        """Returns the head of the response, and the beginning of its body."""
+        headers = message_headers(key, body, endpoint.keys, self._wall_ms() // 1000)
         deadline = trio.current_time() + TIMEOUT_SECONDS
 
-        async def post_on(connection: ReceiverConnection) -> h11.Response:
+        async def post_on(connection: ReceiverConnection) -> tuple[h11.Response, bytes]:
             is_kept = False
             try:
                 with trio.fail_at(deadline):
                     response = await connection.post(endpoint, headers, body)
                 is_kept = await connection.is_reusable() and len(self._idle) < MAX_IDLE_CONNECTIONS
-                return response
+                return response, connection.body
             finally:
                 if is_kept:
                     self._idle.append((endpoint, connection))
@@ -130,7 +171,7 @@ class WebhookSender:
             with suppress(*CONNECTION_ERRORS):  # the receiver may have closed it meanwhile
                 return await post_on(idle[1])
         with trio.fail_at(deadline):
-            connection = await connect(endpoint, self._threads[started.webhook])
+            connection = await connect(endpoint, self._threads[name])
         return await post_on(connection)
 
 
@@ -140,9 +181,18 @@ def kept_outputs(notification: Notification, queries: HistoryQueries) -> dict[Ru
     return {run: each.output for run, each in found if each is not None and not each.error}
 
 
-def _load_endpoints(webhooks: Mapping[str, Webhook]) -> dict[str, Endpoint | str]:
+def _answer(endpoint: Endpoint, response: h11.Response, body: bytes) -> str:
+    """A response in one text. Error pages often quote the URL's path, which is a credential."""
+    words = b": ".join(filter(None, (response.reason, body))).decode(errors="replace")
+    path = endpoint.target.partition("?")[0]
+    for each in (endpoint.target, path):
+        words = words if each == "/" else words.replace(each, "/...")
+    return f"{response.status_code} {words}"
+
+
+def _load_endpoints(webhooks: Mapping[str, Webhook]) -> dict[str, Endpoint | MailUrl | str]:
     """The endpoint of each webhook, or why it has none."""
-    endpoints: dict[str, Endpoint | str] = {}
+    endpoints: dict[str, Endpoint | MailUrl | str] = {}
     for name, webhook in webhooks.items():
         try:
             endpoints[name] = load_endpoint(webhook)

@@ -1,0 +1,210 @@
+"""One connection to a mail server, which takes one mail.
+
+`smtplib` blocks, so it runs in a thread. It has no socket of its own, though: the event loop reads and writes for it.
+A cancellation therefore ends the thread at once, however slowly the server responds.
+
+A server is not trusted. At most `MAX_RESPONSE_BYTES` are read from it, and no error text has its words.
+"""
+
+from __future__ import annotations
+
+import re
+import smtplib
+import socket
+import ssl
+from base64 import b64encode
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import cache
+from typing import Final, NamedTuple
+
+import trio
+
+from slimjobs.core.addresses import parse_address
+from slimjobs.core.configuration.mail_url import MailUrl
+from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, open_socket
+
+TIMEOUT_SECONDS: Final = 30.0
+"""For a whole mail, from resolving the host's name until it is accepted. Some servers pause on purpose."""
+
+QUIT_SECONDS: Final = 1.0
+
+MAX_RESPONSE_BYTES: Final = 64 << 10
+"""For all replies of a connection together."""
+
+_READ_BYTES: Final = 4 << 10
+_NOT_SMTP: Final = "its response is not valid SMTP, or is too long"
+
+
+class SmtpReply(NamedTuple):
+    """A status, and the server's own words."""
+
+    status: int
+    words: bytes
+
+    @property
+    def is_positive(self) -> bool:
+        return self.status < 300
+
+    @property
+    def is_permanent(self) -> bool:
+        """Whether it is a refusal that a retry would get again."""
+        return self.status >= 500
+
+    def __str__(self) -> str:
+        return f"{self.status} {self.words.decode(errors='replace')}"
+
+
+class SmtpError(Exception):
+    """Nobody got the mail. The message is safe to publish, but the words of the `reply` are not."""
+
+    def __init__(self, message: str, reply: SmtpReply | None = None) -> None:
+        super().__init__(message)
+        self.reply = reply
+
+
+class Submission(NamedTuple):
+    """How a server has taken a mail."""
+
+    accepted: SmtpReply | None
+    """Its reply to the content. None if it has refused every recipient."""
+    refused: dict[str, SmtpReply]
+
+
+async def submit(url: MailUrl, recipients: Sequence[str], content: bytes, thread: trio.CapacityLimiter) -> Submission:
+    """Send one mail. Raises `SmtpError`, `trio.TooSlowError` and `CONNECTION_ERRORS`."""
+    deadline = trio.current_time() + TIMEOUT_SECONDS
+    is_verified = url.is_implicit_tls or not (url.is_plain or url.is_loopback)
+    with trio.fail_at(deadline):
+        tcp, tls = await open_socket(url.host, url.port, is_verified, thread)
+    with tcp:
+        peer = parse_address(tcp.getpeername()[0])
+        if url.is_loopback and not (peer is not None and peer.is_loopback):
+            raise SmtpError("'localhost' does not resolve to a loopback address")
+        session = _Session(url, tcp, tls)
+        with trio.fail_at(deadline):
+            submission = await trio.to_thread.run_sync(session.submit, recipients, content, limiter=thread)
+        with trio.move_on_after(QUIT_SECONDS), suppress(SmtpError, *CONNECTION_ERRORS):
+            await trio.to_thread.run_sync(session.quit, limiter=thread)
+        return submission
+
+
+class _BlockingStream:
+    """A stream of the event loop, with the methods that `smtplib` calls on its socket and on that socket's file."""
+
+    def __init__(self, stream: trio.abc.Stream) -> None:
+        self._stream = stream
+        self._unread = b""
+        self._received = 0
+
+    def start_tls(self, context: ssl.SSLContext, host: str) -> None:
+        """The next read or write makes the handshake."""
+        self._unread = b""  # anybody on the way could have added these bytes (RFC 3207 §4.2)
+        self._stream = trio.SSLStream(self._stream, context, server_hostname=host.encode(), https_compatible=True)
+
+    def sendall(self, content: bytes) -> None:
+        trio.from_thread.run(self._stream.send_all, content)
+
+    def readline(self, limit: int) -> bytes:
+        while b"\n" not in self._unread and self._received < MAX_RESPONSE_BYTES:
+            content = trio.from_thread.run(self._stream.receive_some, _READ_BYTES)
+            if not content:
+                raise trio.BrokenResourceError
+            self._received += len(content)
+            self._unread += content
+        line, end, self._unread = self._unread.partition(b"\n")
+        if not end or len(line) + 1 >= limit or not re.match(rb"[2-5][0-9][0-9]", line):
+            raise SmtpError(_NOT_SMTP)
+        return line + end
+
+
+class _Session:
+    """The commands for one mail. Its methods block. `tls` verifies the server, if the URL demands that."""
+
+    def __init__(self, url: MailUrl, tcp: trio.socket.SocketType, tls: ssl.SSLContext | None) -> None:
+        self._url = url
+        self._tls = tls
+        self._stream = _BlockingStream(trio.SocketStream(tcp))
+        self._smtp = smtplib.SMTP(local_hostname=_client_name(tcp))
+        self._smtp.sock = self._smtp.file = self._stream  # type: ignore[assignment]  # it has the methods that are used
+
+    def submit(self, recipients: Sequence[str], content: bytes) -> Submission:
+        self._open()
+        if self._url.user:
+            self._log_in()
+        _require(self._smtp.docmd("MAIL", f"FROM:<{self._url.sender}>"), "the sender")
+        replies = {each: SmtpReply(*self._smtp.docmd("RCPT", f"TO:<{each}>")) for each in recipients}
+        refused = {each: reply for each, reply in replies.items() if not reply.is_positive}
+        if len(refused) == len(recipients):
+            return Submission(None, refused)
+        try:
+            return Submission(_require(self._smtp.data(content), "the mail"), refused)
+        except smtplib.SMTPDataError as error:
+            words = error.smtp_error if isinstance(error.smtp_error, bytes) else b""
+            raise _refusal(SmtpReply(error.smtp_code, words), "the mail") from None
+
+    def quit(self) -> None:
+        self._smtp.docmd("QUIT")
+
+    def _open(self) -> None:
+        """Exchange greetings, and begin TLS as the URL demands."""
+        url = self._url
+        if url.is_implicit_tls and self._tls is not None:
+            self._stream.start_tls(self._tls, url.host)
+        _require(self._smtp.getreply(), "the connection")
+        self._greet()
+        if url.is_implicit_tls or url.is_plain:
+            return
+        reply = SmtpReply(*self._smtp.docmd("STARTTLS")) if self._smtp.has_extn("starttls") else None
+        if reply is not None and reply.is_positive:
+            self._stream.start_tls(self._tls or _loopback_tls_context(), url.host)
+            self._greet()
+        elif not url.is_loopback:
+            raise SmtpError("it does not offer STARTTLS") if reply is None else _refusal(reply, "STARTTLS")
+
+    def _greet(self) -> None:
+        reply = SmtpReply(*self._smtp.ehlo())
+        _require(self._smtp.helo() if reply.status in (500, 502) else reply, "the greeting")
+
+    # `SMTP.login` takes only ASCII, and repeats a wrong password with each mechanism.
+    def _log_in(self) -> None:
+        user, password = self._url.user, self._url.password
+        mechanisms = self._smtp.esmtp_features.get("auth", "").upper().split()
+        if "PLAIN" in mechanisms:
+            reply = self._smtp.docmd("AUTH PLAIN", b64encode(b"\0" + user + b"\0" + password).decode())
+        elif "LOGIN" in mechanisms:
+            reply = self._smtp.docmd("AUTH LOGIN")
+            for each in (user, password):
+                if reply[0] == 334:
+                    reply = self._smtp.docmd(b64encode(each).decode())
+        else:
+            raise SmtpError("it offers no login with PLAIN or LOGIN")
+        _require(reply, "the login")
+
+
+def _require(received: tuple[int, bytes], what: str) -> SmtpReply:
+    reply = SmtpReply(*received)
+    if not reply.is_positive:
+        raise _refusal(reply, what)
+    return reply
+
+
+def _refusal(reply: SmtpReply, what: str) -> SmtpError:
+    return SmtpError(f"it refused {what} with status {reply.status}", reply)
+
+
+def _client_name(tcp: trio.socket.SocketType) -> str:
+    """A full host name or else an address, as EHLO needs (RFC 5321 §4.1.4). `smtplib` would ask DNS for one."""
+    if re.fullmatch(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+", name := socket.gethostname()):
+        return name
+    address = tcp.getsockname()[0].partition("%")[0]
+    return f"[IPv6:{address}]" if ":" in address else f"[{address}]"
+
+
+# A local server may demand STARTTLS before a login, and its certificate is usually self-signed.
+@cache
+def _loopback_tls_context() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context

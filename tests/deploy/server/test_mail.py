@@ -1,0 +1,82 @@
+"""Real nodes send their notifications and faults to real mail servers."""
+
+import json
+import socket
+
+import pytest
+
+from tests.core.node.notifications.support.mail_server import (
+    LOGIN,
+    OPS,
+    mail_server,
+    mail_url,
+    parse_mail,
+    scripted_server,
+)
+from tests.core.node.notifications.support.receiver import receiver
+from tests.deploy.support.postfix import postfix
+from tests.eventlog.transport.support.certificates import Authority
+from tests.support.nodes import STOP_SECONDS, node
+
+pytestmark = pytest.mark.slow
+
+FAILS = {"Command": ["sh", "-c", r"printf 'first\n.\nder Träger ist voll\n'; exit 3"], "BackoffLimit": 0}
+
+
+def node_with(directory, webhooks, job, **settings):
+    configuration = json.dumps({"Webhooks": webhooks, "Configurations": {"dump": job}})
+    return node(directory / "data", SlimFaas__JobsConfiguration=configuration, **settings)
+
+
+def test_fault_reaches_postfix_and_its_refusal_is_a_problem(tmp_path):
+    with postfix() as server:
+        (tmp_path / "url").write_text(
+            mail_url(server.port, "localhost", to=(OPS, "gone@example.com", "dev@example.com"))
+        )
+        webhook = {"UrlFile": str(tmp_path / "url"), "Faults": True, "OutputLines": 2}
+        with node_with(tmp_path, {"ops": webhook}, FAILS) as served:
+            run = served.trigger("dump")
+            served.expect_log("new problem", problem="Webhook 'ops' does not reach everybody: it refused recipient 2")
+            server.until(lambda: server.mails("ops") and server.mails("dev"), "the mail is delivered")
+            served.stop()
+        [mail], [copy] = (map(parse_mail, server.mails(name)) for name in ("ops", "dev"))
+    assert mail["Message-ID"] == copy["Message-ID"]
+    assert mail["Subject"] == f"[{socket.gethostname()}] dump failed"
+    assert "with ESMTPS" in mail["Received"]
+    assert run in mail.get_content()
+    assert "\n.\nder Träger ist voll\n" in mail.get_content()
+    assert "example.com" not in served.output
+
+
+def test_notify_sends_mail_with_tls_and_a_login_while_another_server_hangs(tmp_path):
+    tls = Authority(tmp_path).files("localhost")
+    with mail_server(implicit_tls=tls) as server, scripted_server(lambda _: None) as hanging:
+        webhooks = {
+            "stuck": {"Url": mail_url(hanging.port)},
+            "ops": {"Url": mail_url(server.port, "localhost", scheme="smtps", login=LOGIN)},
+        }
+        settings = {"SSL_CERT_FILE": tls.authority, "SlimFaas__PublicUrl": "https://jobs.example.com"}
+        with node_with(tmp_path, webhooks, FAILS | {"Notify": ["stuck", "ops"]}, **settings) as served:
+            runs = [served.trigger("dump") for _ in range(3)]
+            served.until(lambda: len(server.mails) == len(runs) and hanging.opened, "the mails have arrived")
+            served.stop_within(STOP_SECONDS)
+    for run in runs:
+        [mail] = [
+            each for each in server.mails if f"https://jobs.example.com/#/dump/{run}" in each.parsed.get_content()
+        ]
+        assert mail.parsed["Subject"] == f"[{socket.gethostname()}, jobs.example.com] dump failed"
+        assert mail.is_logged_in
+    assert "T0KEN" not in served.output
+
+
+@pytest.mark.real_start
+def test_node_without_a_mail_url_loads_nothing_for_mail(tmp_path):
+    with receiver() as server:
+        webhooks, job = {"ops": {"Url": server.url}}, FAILS | {"Notify": ["ops"]}
+        with node_with(tmp_path, webhooks, job, PYTHONPROFILEIMPORTTIME="1") as served:
+            served.trigger("dump")
+            served.until(lambda: server.requests, "the notification has arrived")
+            served.stop()
+    loaded = [each["event"].split()[-1] for each in served.logged("import time:")]
+    assert "slimjobs.core.node.notifications.sender" in loaded
+    assert [name for name in loaded if "smtp" in name or ".mail" in name] == []

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import click
 import msgspec
@@ -27,6 +27,9 @@ from slimjobs.deploy.cli.arguments.options import FileName, json_option
 from slimjobs.deploy.cli.operations.check.warnings import warnings_about
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
+
+if TYPE_CHECKING:
+    from slimjobs.deploy.cli.reports.webhook_tests import WebhookTest
 
 _NEITHER: Final = "neither a jobs configuration nor a Kubernetes manifest"
 _COMPOSE: Final = f"this is a Compose file, which is {_NEITHER}; check the file that it gives to the service"
@@ -62,9 +65,15 @@ class _Findings(msgspec.Struct):
     help="Also warn of keys that do not work where the jobs will run.",
 )
 @click.option("--strict", is_flag=True, help="Exit with 1 if there are warnings, except those that are only advice.")
+@click.option("--send-test", is_flag=True, help="Send a test message to each webhook with a URL, and print the answer.")
 @json_option
 def check_configuration(
-    file: Path | None, as_json: bool, more: Sequence[Path] = (), strict: bool = False, orchestrator: str | None = None
+    file: Path | None,
+    as_json: bool,
+    more: Sequence[Path] = (),
+    strict: bool = False,
+    orchestrator: str | None = None,
+    send_test: bool = False,
 ) -> None:
     """Check a jobs configuration and list its problems.
 
@@ -72,13 +81,19 @@ def check_configuration(
     ConfigMaps, CronJobs or a StatefulSet. Several configurations are checked one by one. Without a FILE, the
     configuration that the environment variables name is checked.
 
-    Exits with 2 if there is a problem, or if the manifests contain nothing to check.
+    Exits with 2 if there is a problem, or if the manifests contain nothing to check. With --send-test, exits with 1
+    if a test message fails, or if no webhook has a URL.
     """
     kind = None if orchestrator is None else OrchestratorKind(orchestrator)
     found = _check_environment(kind) if file is None else _check_files([file, *more], kind)
     problems, warnings = found.problems, [each.text for each in found.warnings]
+    tests: list[WebhookTest] = []
     if as_json:
-        click.echo(json.dumps({"Valid": not problems, "Problems": problems, "Warnings": warnings}))
+        report: dict[str, object] = {"Valid": not problems, "Problems": problems, "Warnings": warnings}
+        if send_test:
+            tests = [] if problems else [test for _, test in _send_tests(found)]
+            report["Tests"] = msgspec.to_builtins(tests)
+        click.echo(json.dumps(report))
     if problems:
         raise CommandError(
             ExitCode.USAGE, *(() if as_json else (*problems, *(f"warning: {each}" for each in warnings)))
@@ -90,8 +105,25 @@ def check_configuration(
             click.echo(f"{prefix}valid: {_plural(len(names), 'definition')} ({', '.join(names)}), {schedules}")
         for warning in warnings:
             click.echo(f"warning: {warning}")
+        for prefix, test in _send_tests(found) if send_test else ():
+            click.echo(f"{prefix}{test}")
+            tests.append(test)
+    if send_test and not tests:
+        raise CommandError(ExitCode.FAILED, "no test message was sent, since no webhook has a URL")
+    if any(test.error for test in tests):
+        raise CommandError(ExitCode.FAILED)
     if strict and any(each.severity is Severity.STRICT for each in found.warnings):
         raise CommandError(ExitCode.FAILED)
+
+
+def _send_tests(found: _Findings) -> Iterator[tuple[str, WebhookTest]]:
+    """Test the webhooks of each configuration. Each outcome comes with the prefix of its configuration."""
+    from slimjobs.deploy.cli.reports.webhook_tests import send_tests  # it loads trio
+
+    settings = read_settings(os.environ, {}, detect_environment(os.environ)).settings
+    for prefix, configuration in found.configurations:
+        for test in send_tests(configuration.webhooks, None if settings is None else settings.public_url):
+            yield prefix, test
 
 
 def _check_environment(orchestrator: OrchestratorKind | None) -> _Findings:

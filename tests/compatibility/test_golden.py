@@ -164,7 +164,8 @@ def test_derived_value_matches_golden_bytes(label):
     ids=lambda value: value if isinstance(value, str) else "type",
 )
 def test_samples_cover_every_struct_field_and_enum_member(name, root):
-    missing = missing_samples(root, SAMPLES[name].values())
+    only_in_events = {"NotifyOutcome.FAULTS"}  # no definition can have it
+    missing = sorted(set(missing_samples(root, SAMPLES[name].values())) - only_in_events)
     assert not missing, f"add samples for {name} in {GOLDEN.with_name('samples')} that use: {', '.join(missing)}"
 
 

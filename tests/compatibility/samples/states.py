@@ -24,6 +24,14 @@ from slimjobs.eventlog.events.cluster import (
     SightLost,
 )
 from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides, Source
+from slimjobs.eventlog.events.faults import (
+    FailedRun,
+    Fault,
+    FaultList,
+    FaultMessageQueued,
+    FaultsChanged,
+    ReportedFault,
+)
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.notifications import (
     GiveUpReason,
@@ -69,6 +77,7 @@ from slimjobs.eventlog.events.runs import (
     RunWarned,
     ids_of_batch,
     pack_ids,
+    run_id_text,
 )
 from slimjobs.eventlog.events.schedules import (
     Author,
@@ -322,7 +331,36 @@ OWED_TIMES = [
     ],
 ]
 
+SKIP = ReportedFault("ScheduleSkipped/fib/1", "ScheduleSkipped", "fib", "skipped", ("a",), schedule(1), AT, True)
+FAILURE = Fault(
+    "RunFailed/fib",
+    "RunFailed",
+    "fib",
+    "failed",
+    "show",
+    "fib",
+    ("a",),
+    1,
+    FailedRun(run_id_text(run(1)), AT, AT, "Failed", 1, "Error", 3, 1),
+)
+FAULTS = [
+    *FOUNDING,
+    [LevelRaised(6), ScheduleAdded(schedule(1), "fib", Source.CONFIGURATION, DAILY, AT)],
+    [FaultsChanged(("chat", "ops"))],
+    *started(1),
+    [AttemptEnded(run(1), 1, AT + 1000, 3, "Error"), RunFailed(run(1), "BackoffLimitExceeded")],
+    [
+        FaultMessageQueued(("ops",), AT, FaultList(2, (FAILURE,)), FaultList(), FaultList(), 5, follows_loss=True),
+        FaultsChanged(("chat", "ops"), (SKIP,), others=(("RunFailed", 1),), reminded_at=AT),
+    ],
+    [
+        ScheduleRemoved(schedule(1), "fib", successor=schedule(2)),
+        ScheduleAdded(schedule(2), "fib", Source.CONFIGURATION, PLAN, AT),
+    ],
+]
+
 SMALL_LOGS = {
+    "faults": FAULTS,
     "outcomes": OUTCOMES,
     "owed-times": OWED_TIMES,
     "notifications": notifications_log(),

@@ -9,10 +9,10 @@ from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.setting_types import BASE_URL
 from slimjobs.core.node.configuration.task import proposal
 from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
-from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Subscription
 from slimjobs.eventlog.events.levels import blocking, encode
 
-FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = JOB_OUTCOMES
 HIDDEN = "S3CRET"
 URL = f"https://localhost/{HIDDEN}"
 KEY = HIDDEN * 6
@@ -60,8 +60,8 @@ def test_proposal_has_only_names_and_needs_level_2():
         (text({}), 'exactly one of "Url", "UrlFile" or "UrlVariable"'),
         (text({"Url": URL, "UrlFile": "a"}), "exactly one of"),
         (text({"Url": URL, "Secret": KEY, "SecretFile": "a"}), "at most one of"),
-        (text({"Url": f"ftp://{HIDDEN}"}), "http or https URL"),
-        (text({"Url": f"localhost/{HIDDEN}"}), "http or https URL"),
+        (text({"Url": f"ftp://{HIDDEN}"}), "http, https, smtp or smtps URL"),
+        (text({"Url": f"localhost/{HIDDEN}"}), "http, https, smtp or smtps URL"),
         (text({"Url": f"http://localhost:{HIDDEN}"}), "valid host and port"),
         (text({"Url": f"http://[{HIDDEN}]/"}), "valid host and port"),
         (text({"Url": f"{URL}\r\nA: b"}), "no spaces"),

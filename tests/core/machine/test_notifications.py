@@ -11,7 +11,7 @@ from slimjobs.core.machine.leader.notifier import OUTPUT_WAIT_MS, REQUESTS_PER_W
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.core.node.event_feed.filter import EventFilter, StateResolver
-from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Subscription
 from slimjobs.eventlog.events.notifications import (
     GiveUpReason,
     NotificationDelivered,
@@ -29,7 +29,7 @@ from tests.core.machine.support.notifying import SECOND, deliver, end_runs, resp
 from tests.core.machine.support.world_steps import logged
 from tests.simulation.engine.world import World, definition
 
-FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = JOB_OUTCOMES
 
 
 def notifying(*webhooks, on=(FAILED, SUCCEEDED, SKIPPED), **settings):

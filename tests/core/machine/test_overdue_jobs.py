@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import ResetClock
 from slimjobs.core.machine.inputs import Now
-from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Subscription
 from slimjobs.eventlog.events.notifications import JobOverdue, JobRecovered
 from slimjobs.eventlog.events.roles import EXTERNAL
 from slimjobs.eventlog.storage.requests import FreeSpace
@@ -15,7 +15,7 @@ from tests.core.machine.support.notifying import deliver, end_runs, trigger, wai
 from tests.core.machine.support.world_steps import configure, logged
 from tests.simulation.engine.world import World, definition
 
-FAILED, SUCCEEDED, _, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
+FAILED, SUCCEEDED, _, FIRST_FAILURE, OVERDUE, RECOVERED = JOB_OUTCOMES
 
 
 def job(seconds=100, on=(OVERDUE, RECOVERED)):
@@ -111,7 +111,7 @@ def test_run_of_a_removed_job_leaves_nothing():
         ((OVERDUE, RECOVERED), [], [OVERDUE, RECOVERED]),
         ((RECOVERED,), [RECOVERED], [RECOVERED]),
         ((FAILED, SUCCEEDED), [FAILED, FAILED, SUCCEEDED, SUCCEEDED], [SUCCEEDED]),
-        (tuple(NotifyOutcome), [FIRST_FAILURE, FAILED, RECOVERED, SUCCEEDED], [OVERDUE, RECOVERED]),
+        (JOB_OUTCOMES, [FIRST_FAILURE, FAILED, RECOVERED, SUCCEEDED], [OVERDUE, RECOVERED]),
     ],
 )
 def test_entry_gets_the_recovery_of_what_it_reports(on, of_failure, of_lapse):

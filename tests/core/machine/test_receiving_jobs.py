@@ -72,9 +72,8 @@ def reconfigure(world, **definitions):
 
 def render(world, output=None):
     started = world.deliveries.pop(0)
-    variables = messages.render(
-        started.notification, NotificationLinks(), {started.notification.run: output}
-    ).variables()
+    outputs = {} if output is None else {started.notification.run: output}
+    variables = messages.render(started.notification, NotificationLinks(), outputs).variables()
     world.turn(DeliveryEnded(started.webhook, started.id, variables=variables))
 
 

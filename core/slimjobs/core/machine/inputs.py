@@ -92,6 +92,8 @@ class DeliveryEnded(msgspec.Struct, frozen=True):
     notification: NotificationId
     error: str = ""
     retry_after_seconds: int = 0
+    is_rejected: bool = False
+    """The receiver works, but did not take this message, or not for all of its recipients."""
     variables: tuple[EnvironmentVariable, ...] = ()
     """For a webhook with `Job`, nothing was sent. The leader has yet to enqueue a run with these variables."""
 

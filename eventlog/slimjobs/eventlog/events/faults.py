@@ -12,18 +12,19 @@ import msgspec
 
 from slimjobs.eventlog.events.declaration import event, event_part
 from slimjobs.eventlog.events.levels import added
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 
 FAULTS_LEVEL: Final = 6
 
 
-@event_part(archive="run started_at ended_at reason attempts attempt_reason exit_code requeues")
+@event_part(archive="id started_at ended_at reason attempts attempt_reason exit_code requeues")
 @added(FAULTS_LEVEL)
 class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A run that has failed for good. Times are Unix ms."""
 
-    run: RunId
+    id: str
+    """As text, since the message only quotes the run. It is not one of the run's events."""
     started_at: int
     ended_at: int
     reason: str
@@ -33,6 +34,12 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """That of its last attempt, like `attempt_reason`."""
     requeues: int
     """The tries before it."""
+
+    @property
+    def run(self) -> RunId:
+        run = parse_run_id(self.id)
+        assert run is not None
+        return run
 
 
 @event_part(archive="key kind job text remedy page nodes failures failed_run")
@@ -74,7 +81,7 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     text: str
     """The start of its text, for the message about its end."""
     nodes: tuple[str, ...] = ()
-    """The nodes that had it, unless it follows from the log."""
+    """The nodes that had it last. Empty for a fault that follows from the log."""
     schedule: ScheduleId | None = None
     """The schedule that was skipped. An edit gives that another id, but the key stays."""
     ended_at: int | None = None

@@ -16,7 +16,7 @@ from slimjobs.eventlog.events.notifications import (
     NotificationReleased,
     WebhookFailing,
 )
-from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded
+from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications import tables
 from slimjobs.projections.notifications.faults import ReportedFaults
@@ -78,7 +78,7 @@ def _ending(run: Run) -> tables.RunEnding:
 def _failed_run(run: Run) -> FailedRun:
     ending, reason = _ending(run), run.reason[: tables.MAX_REASON_LENGTH]
     last_attempt = ending.attempts, ending.attempt_reason, ending.exit_code
-    return FailedRun(run.run, run.admitted_at, run.ended_at, reason, *last_attempt, run.requeues)
+    return FailedRun(run_id_text(run.run), run.admitted_at, run.ended_at, reason, *last_attempt, run.requeues)
 
 
 def notify_of_skip(state: State, event: ScheduleSkipped) -> None:

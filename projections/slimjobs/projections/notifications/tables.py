@@ -94,6 +94,13 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 unpack_notification: Final = msgspec.msgpack.Decoder(Notification).decode
 
+_FAULTS_START: Final = encode(("", NotifyOutcome.FAULTS))[1:]
+
+
+def is_about_faults(packed: bytes) -> bool:
+    """Tells that by the first two fields, since such a notification is long."""
+    return packed.startswith(_FAULTS_START, 1)
+
 
 @added(2)
 class WebhookQueue(msgspec.Struct, array_like=True):

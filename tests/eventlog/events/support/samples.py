@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from slimjobs.eventlog.events import cluster, notifications, runs, schedules
+from slimjobs.eventlog.events import cluster, faults, notifications, runs, schedules
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import (
+    JOB_OUTCOMES,
     Definition,
     EnvironmentVariable,
     Hook,
@@ -71,6 +72,8 @@ DEFINITION = Definition(
 )
 CHAINED = Definition(on_success=("report",), on_failure=("alert",), allow_public_parents=True)
 PLAN = schedules.Plan("0 0 * * 1", "Europe/Paris", OVERRIDES, schedules.ConcurrencyPolicy.REPLACE, 60)
+FAILED_RUN = faults.FailedRun(runs.run_id_text(RUN), AT, AT + 1000, "BackoffLimitExceeded", 2, "Error", 3, 1)
+
 EVENTS: tuple[Event, ...] = (
     cluster.ClusterFounded("c1"),
     cluster.Checkpoint(),
@@ -225,7 +228,7 @@ EVENTS: tuple[Event, ...] = (
         14,
         "fib",
         Source.CONFIGURATION,
-        Definition(notify=(Subscription("ops", tuple(NotifyOutcome), 20),), expect_success_seconds=60),
+        Definition(notify=(Subscription("ops", JOB_OUTCOMES, 20),), expect_success_seconds=60),
     ),
     notifications.JobOverdue("fib", AT, 60),
     notifications.JobRecovered("fib", AT),
@@ -269,5 +272,26 @@ EVENTS: tuple[Event, ...] = (
     runs.RunDeleted(RUN, stays_owed=True),
     schedules.ScheduleRemoved(SCHEDULE, "fib", successor=schedules.ScheduleId(b"the-second")),
     schedules.JobDismissed("fib"),
+    faults.FaultsChanged(("ops",)),
+    faults.FaultsChanged(
+        ("chat", "ops"),
+        changed=(faults.ReportedFault("key", "ScheduleSkipped", "fib", "skipped", ("a",), SCHEDULE, AT, True),),
+        forgotten=("old",),
+        others=(("RunFailed", 7),),
+        counted=("fib",),
+        reminded_at=AT,
+    ),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        began=faults.FaultList(
+            2, (faults.Fault("key", "RunFailed", "fib", "failed", "show", "fib/1", ("a",), 2, FAILED_RUN),)
+        ),
+        ended=faults.FaultList(1, (faults.Fault("old", "Problem", "", "full"),)),
+        ongoing=faults.FaultList(),
+        output_lines=5,
+        follows_loss=True,
+    ),
+    notifications.NotificationDelivered(None, "", notifications.NotificationId(RUN), "ops", NotifyOutcome.FAULTS),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -196,7 +196,7 @@ def _codec(annotation: object, kind: str) -> _Codec | None:
         if issubclass(annotation, msgspec.Struct):
             line_fields(annotation)
             return _Codec(_write_struct, lambda fields: _read_struct(annotation, fields))
-    if not kind and (annotation in (str, int, bool, Index) or arguments == (str, str)):
+    if not kind and (annotation in (str, int, bool, Index) or arguments in ((str, str), (str, int))):
         return None
     raise TypeError(f"a field of type {annotation} and kind '{kind}' has no form in a line")
 

@@ -23,7 +23,6 @@ from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
 from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.eventlog.events.faults import FaultsChanged, ReportedFault
-from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.notifications.faults import ReportedFaults
 
 REMEMBERED: Final = 100
@@ -130,6 +129,8 @@ class Changes:
         self._seen.add(sighting.key)
         if row.ended_at is None:
             self.ongoing.named.append(sighting if is_due else row)
+            if row.nodes and is_due and (nodes := sighting.describe().nodes) != row.nodes:
+                self._changed.append(replace(row, nodes=nodes))
         elif is_due and row.job:
             self.held_back += 1
         elif is_due:
@@ -166,7 +167,7 @@ class Changes:
         for job, failures in reversed(self._reported.failures.items()):
             if failures.unreported and job not in self._failing and (key := fault_key(kind, job)) not in self._rows:
                 run = failures.last
-                describe = partial(failure_entry, job, run_id_text(run.run), run.ended_at)
+                describe = partial(failure_entry, job, run.id, run.ended_at)
                 self.ended.named.append(sighting := Sighting(key, kind, job, run.ended_at, describe))
                 count += 1
                 if self._room[kind] > 0:

@@ -13,7 +13,6 @@ from slimjobs.core.machine.alerts.changes import Changes, Part
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, webhook_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
 from slimjobs.eventlog.events.faults import Fault, FaultList, FaultMessageQueued, ReportedFault
-from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.state import State
 
 MAX_LISTED: Final = 10
@@ -72,7 +71,7 @@ def _fault(state: State, fault: Sighting | ReportedFault) -> Fault:
         page=_page(entry),
         nodes=_nodes(state, entry),
         failures=count,
-        failed_run=failures.last if failures and run_id_text(failures.last.run) == entry.subject else None,
+        failed_run=failures.last if failures and failures.last.id == entry.subject else None,
     )
 
 

@@ -8,6 +8,9 @@ a pool that all share. After a failure it gets one request at a time, with a bac
 connection however many notifications wait for it. A notification that failed has a back-off of its own, and comes after
 those that were not tried yet, so one that the receiver always rejects holds back no others.
 
+Messages about faults go one by one in the order of the log, or an end could arrive before its beginning. Only one that
+the receiver has rejected lets the later ones pass.
+
 A rate-limited webhook always gets one request at a time, and the next a second after the response.
 
 For a webhook with `Job`, a request only renders the message, which may need the history. The notification is delivered
@@ -42,7 +45,7 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.splitmix import SplitMix64
 from slimjobs.projections.notifications.folds import webhooks_in_use
-from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, WebhookQueue, unpack_notification
+from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, WebhookQueue, is_about_faults, unpack_notification
 
 REQUESTS_PER_WEBHOOK: Final = 8
 SHARED_REQUESTS: Final = 12
@@ -80,6 +83,7 @@ class _Receiver:
         self.delivered: dict[NotificationId, None] = {}
         self.rendered: list[DeliveryEnded] = []  # for its job, and not enqueued yet
         self.retries: dict[NotificationId, tuple[int, int]] = {}
+        self.rejected: set[NotificationId] = set()
         self.failures: int | None = None
         self.paused_until_ns = 0
         self.error = ""
@@ -135,6 +139,8 @@ class Notifier:
             receiver.failures, receiver.error = 0, ""
         else:
             receiver.back_off(ended.notification, ended.error, now.monotonic_ns)
+            if ended.is_rejected:
+                receiver.rejected.add(ended.notification)
         requested_seconds = min(ended.retry_after_seconds, MAX_NOTIFICATION_BACKOFF_SECONDS)
         pause_seconds = max(requested_seconds, RATE_LIMIT_SECONDS if self._is_rate_limited(ended.webhook) else 0)
         receiver.paused_until_ns = max(receiver.paused_until_ns, now.monotonic_ns + pause_seconds * _SECOND_NS)
@@ -277,6 +283,7 @@ class Notifier:
         for event in recorded:
             if isinstance(event, NotificationDelivered | NotificationGivenUp):
                 self._receivers[event.webhook].retries.pop(event.notification, None)
+                self._receivers[event.webhook].rejected.discard(event.notification)
 
     def _send(self, queue: WebhookQueue, receiver: _Receiver, now: Now) -> None:
         if receiver.is_share_full or now.monotonic_ns < receiver.paused_until_ns:
@@ -287,7 +294,10 @@ class Notifier:
         )
         free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if is_concurrent else 0)
         free = min(free, REQUESTS_PER_WEBHOOK - len(receiver.in_flight))
-        untried = (key for key in queue.pending if key not in receiver.retries)
+        if not free:
+            return
+        behind = self._messages_behind(queue, receiver)
+        untried = (key for key in queue.pending if key not in receiver.retries and key not in behind)
         # Later ones wait too, or a recovery would overtake its failure.
         complete = takewhile(lambda key: not self._awaits_output(queue.pending[key], now), untried)
         due = (key for key, (_, at_ns) in receiver.retries.items() if at_ns <= now.monotonic_ns)
@@ -299,6 +309,12 @@ class Notifier:
                 receiver.in_flight.add(key)
                 self._outbox.outputs.append(StartDelivery(queue.name, key, notification))
 
+    def _messages_behind(self, queue: WebhookQueue, receiver: _Receiver) -> set[NotificationId]:
+        """The messages about faults that wait for an earlier one."""
+        pending = queue.pending.items() if queue.name in self._journal.state.faults.webhooks else ()
+        in_line = (key for key, each in pending if is_about_faults(each) and key not in receiver.rejected)
+        return set(islice(in_line, 1, None))
+
     def _awaits_output(self, packed: bytes, now: Now) -> bool:
         notification = unpack_notification(packed)
         # The log's time may be ahead of this node's clock.
@@ -309,6 +325,7 @@ class Notifier:
         """Forget the back-offs of an earlier term: other leaders may have ended their notifications."""
         for receiver in self._receivers.values():
             receiver.retries.clear()
+            receiver.rejected.clear()
             receiver.failures, receiver.paused_until_ns, receiver.error = None, 0, ""
             receiver.has_room_since_ms = None
 

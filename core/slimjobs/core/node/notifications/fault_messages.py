@@ -11,7 +11,7 @@ from slimjobs.core.attention import AttentionKind
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.runs import RunId
 
 MAX_SUBJECT_LENGTH: Final = 100
 
@@ -132,7 +132,7 @@ class FaultMessage:
             "Failures": fault.failures,
         }
         if (run := fault.failed_run) is not None:
-            entry |= {"Id": run_id_text(run.run), "Reason": run.reason, "AttemptReason": run.attempt_reason}
+            entry |= {"Id": run.id, "Reason": run.reason, "AttemptReason": run.attempt_reason}
             entry["ExitCode"] = run.exit_code
             if self._queued.output_lines:
                 entry["Output"] = self._outputs.get(run.run)

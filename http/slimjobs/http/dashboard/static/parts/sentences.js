@@ -96,6 +96,8 @@ const SENTENCES = {
   NotificationGivenUp: (event) =>
     `The webhook ${event.Webhook} could not be notified${because(event.Error ?? event.Reason)}`,
   NotificationReleased: (event) => `A notification of skipped runs was queued for the webhook ${event.Webhook}`,
+  FaultsChanged: () => "The list of reported faults changed",
+  FaultMessageQueued: () => "A message about faults was queued",
   WebhookFailing: (event) => `The webhook ${event.Webhook} keeps failing${because(event.Error)}`,
 
   DependencyChanged: (event) => `The dependency ${event.Name} is ${event.Ready ? "ready" : `not ready${why(event)}`}`,

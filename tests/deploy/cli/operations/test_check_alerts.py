@@ -11,6 +11,7 @@ CHAT = {"Url": "http://127.0.0.1/hook", "Format": "Slack"}
 FAULTS = {"ops": {**CHAT, "Faults": True}}
 MAIL = {"mail": {"Job": "send"}}
 NOTIFY = {"Notify": ["chat"]}
+MAIL_URL = "smtp://127.0.0.1?from=jobs@example.com&to=ops@example.com"
 
 
 @pytest.fixture
@@ -92,3 +93,20 @@ def test_configuration_in_a_manifest_gets_the_advice(advice):
         return json.dumps({"kind": "ConfigMap", "metadata": {"name": "jobs"}, "data": {"jobs.json": text}})
 
     assert "ConfigMap jobs: default: its Notify" in advice({"Default": NOTIFY, "a": {}}, wrap=config_map)
+
+
+@pytest.mark.parametrize(
+    ("url", "keys", "code", "warning"),
+    [
+        (MAIL_URL, {}, 0, ""),
+        (MAIL_URL, {"Format": "Slack"}, 0, "remove Format"),
+        (MAIL_URL, {"SecretVariable": "UNSET"}, 0, "remove SecretVariable"),
+        (CHAT["Url"], {}, 1, "has no secret"),
+        ("", {}, 1, "cannot be used here"),
+    ],
+)
+def test_only_a_webhook_over_http_needs_a_secret(url, keys, code, warning):
+    text = json.dumps({"Webhooks": {"ops": {"UrlVariable": "ALERT_URL", "Faults": True, **keys}}})
+    result = CliRunner().invoke(check_configuration, ["--strict", "--json", "-"], text, {"ALERT_URL": url})
+    assert result.exception is None if code == 0 else result.exception.code == code
+    assert [warning in each for each in json.loads(result.stdout)["Warnings"]] == ([True] if warning else [])

@@ -15,14 +15,14 @@ from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings, read_settings
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
-from slimjobs.core.configuration.webhooks import WebhookFormat, http_webhooks
+from slimjobs.core.configuration.webhooks import WebhookFormat, http_webhooks, keys_unused_by_mail
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
 from slimjobs.core.decide.overrides.unsafe_variables import is_unsafe
 from slimjobs.core.decide.runs.inheritance import inherit
 from slimjobs.core.decide.runs.trigger import validate_runs
 from slimjobs.core.node.host import detect_environment
-from slimjobs.core.node.notifications.endpoints import WebhookError, load_endpoint
+from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
 from slimjobs.eventlog.events.definitions import Definition, HookSignature, Visibility
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import Version
@@ -184,10 +184,16 @@ def _doubtful_webhooks(configuration: Configuration) -> Iterator[InputWarning]:
     """Webhooks whose URL or secret cannot be read here, or whose receiver cannot verify the sender."""
     for name, webhook in http_webhooks(configuration.webhooks).items():
         try:
-            load_endpoint(webhook)
+            is_mail = not isinstance(load_endpoint(webhook), Endpoint)
         except WebhookError as error:
             yield strict_warning(f"the webhook {name} cannot be used here: {error}")
-        if webhook.secret is None and webhook.format is WebhookFormat.STANDARD:
+            if webhook.faults:  # its URL may be for e-mail. Other webhooks keep their released warnings
+                continue
+            is_mail = False
+        if is_mail:
+            for key in keys_unused_by_mail(webhook):
+                yield InputWarning(f"the webhook {name} sends e-mail, which is plain text and not signed; remove {key}")
+        elif webhook.secret is None and webhook.format is WebhookFormat.STANDARD:
             yield strict_warning(f"the webhook {name} has no secret, so its requests are not signed")
 
 

@@ -30,7 +30,6 @@ RECIPES = sorted(
 )
 FAILING_COMMANDS = {
     "getting-started": ["slimjobs check bad.yaml", "slimjobs status", "slimjobs run --wait nap soon"],
-    "recipes/alert": ["slimjobs status"],
     "recipes/ci-token": ["slimjobs run drop-database"],
     "recipes/flaky-import": ["slimjobs run --logs import broken.csv"],
     "recipes/leaked-token": ["slimjobs status"],

@@ -319,7 +319,7 @@ def test_failures_page_matches_reasons_in_source() -> None:
     assert failures <= REASONS
     attempts = {reason for reason, _ in table("docs/reference/failures.md", "attempt ended with", "cause")}
     assert set(re.findall(r'\b(?:Exit|AttemptEnded)\([^"\n]*"(\w+)"', source)) <= attempts
-    assert {reason for reason in attempts if f'"{reason}"' not in source} <= {INTERRUPTED}
+    assert [reason for reason in attempts if f'"{reason}"' not in source] == [INTERRUPTED]
 
 
 def test_index_lists_every_page() -> None:

@@ -26,8 +26,9 @@ from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.projections.queues.restrictions import is_halted
 from slimjobs.projections.runs.listing import existing_definitions
 from slimjobs.projections.state import State
-from slimjobs.projections.work.folds import failed_schedules
+from slimjobs.projections.work.folds import failed_schedules, owing
 from slimjobs.projections.work.outcomes import Outcome
+from slimjobs.projections.work.owed import MISSED, Cause
 
 RESTRICTION_MS: Final = 3_600_000
 """An operator's pause or limit is sent when it has lasted this long."""
@@ -159,8 +160,11 @@ class WorkFaults:
             without_outages = Lateness(state, Holdups(holdups.reasons), self._now_ms)
             still_late = {each.job for each in without_outages.find() if each.is_fault}
             for job in hidden:
-                if job in still_late or self._is_restricted(job):
+                if job in still_late or self._is_restricted(job) or self._has_unmet_time(job):
                     yield sighting_of(AttentionEntry(kind, AttentionSeverity.NOTICE, "", "", job), None)
+
+    def _has_unmet_time(self, job: str) -> bool:
+        return any(owed.has(Cause.FAILED, *MISSED) for each, owed in owing(self._state, job) if not each.is_paused)
 
     def _is_restricted(self, job: str) -> bool:
         if (version := self._state.definition_for(job)) is None:

@@ -11,7 +11,7 @@ from slimjobs.core.attention import AttentionKind
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import INTERRUPTED, RunId
 
 MAX_SUBJECT_LENGTH: Final = 100
 
@@ -22,7 +22,7 @@ _RUN_REASONS: Final = {
     "CreateRejected": "the orchestrator refused to start it",
     "ItemsFailed": "items of this group did not succeed",
     "ContainerLost": "its container was lost",
-    "Interrupted": "it was stopped from outside before it had finished",
+    INTERRUPTED: "it was stopped from outside before it had finished",
     "JobVanished": "somebody else deleted its Job or process",
     "ClusterRecovered": "it was active when the cluster was recovered, so its outcome is unknown",
 }
@@ -48,6 +48,8 @@ _SUBJECTS: Final[Mapping[str, str]] = {
     AttentionKind.IMAGE_NOT_PULLED: "cannot pull its image",
 }
 
+_BEGAN: Final = "Fault"
+_RESOLVED: Final = "Resolved"
 _LOSS: Final = "An earlier message could not be delivered, so this one has all faults that remain."
 
 
@@ -76,13 +78,13 @@ class FaultMessage:
         queued = self._queued
         paragraphs = [
             *([_LOSS] if queued.follows_loss else ()),
-            *self._paragraphs("Fault", queued.began, "began"),
-            *self._paragraphs("Resolved", queued.ended, "ended"),
+            *self._paragraphs(_BEGAN, queued.began, "began"),
+            *self._paragraphs(_RESOLVED, queued.ended, "ended"),
         ]
         if queued.ongoing.listed:
             paragraphs += self._paragraphs("Not resolved", queued.ongoing, "went on")
         elif queued.ongoing.count:
-            paragraphs.append(f"Earlier faults that are not resolved: {queued.ongoing.count}.")
+            paragraphs.append(f"Earlier faults that are not resolved: {queued.ongoing.count}. See 'slimjobs status'.")
         elif not queued.began.count:
             paragraphs.append("No reported fault remains.")
         return "\n\n".join(paragraphs)
@@ -97,10 +99,13 @@ class FaultMessage:
     def _lines(self, label: str, fault: Fault) -> Iterator[str | None]:
         run, nodes = fault.failed_run, f" (on {', '.join(fault.nodes)})" if fault.nodes else ""
         text = " ".join(plain_text(fault.text).split())
-        yield f"{label}: {f'{fault.job}: ' if fault.job else ''}{text}{nodes}"
+        if label == _RESOLVED:
+            yield f"{label}: {fault.job or 'the service'} (was: {text}){nodes}"
+        else:
+            yield f"{label}: {f'{fault.job}: ' if fault.job else ''}{text}{nodes}"
         if run is not None:
             yield f"Cause: {_cause(run)}"
-        if fault.failures > (label == "Fault"):
+        if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
         yield fault.remedy and f"What to do: {fault.remedy}"
         yield self._links.page(fault.page)

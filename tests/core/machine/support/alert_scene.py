@@ -1,0 +1,82 @@
+"""A `Scene` whose webhooks have `Faults`. Time passes from one timer of the machine to the next."""
+
+from typing import NamedTuple
+
+from slimjobs.core.machine.inputs import DeliveryEnded, ProblemsReported, WebhooksLoaded
+from slimjobs.core.node.notifications.links import NotificationLinks
+from slimjobs.core.node.notifications.messages import Message, render
+from tests.core.machine.support.work_scene import MIDNIGHT_MS, Scene
+
+
+class Received(NamedTuple):
+    second: float
+    """Since the scene's beginning."""
+    webhook: str
+    message: Message
+
+    @property
+    def data(self):
+        return self.message.payload["data"]
+
+    @property
+    def summary(self):
+        """The kind and job of each entry, by its list."""
+        lists = {name: self.data[name] for name in ("Began", "Ended", "Ongoing") if self.data[name]}
+        return {name: [(each["Kind"], each["Job"]) for each in entries] for name, entries in lists.items()}
+
+
+class AlertScene(Scene):
+    """`errors` has what each failing webhook responds. Without `wakes_when_idle`, days pass quickly."""
+
+    def __init__(self, *arguments, webhooks=("ops",), wakes_when_idle=False, **keywords):
+        self.errors, self._received = {}, []
+        super().__init__(*arguments, wakes_when_idle=wakes_when_idle, **keywords)
+        self.load(*webhooks)
+        self.wait(120)
+
+    def load(self, *webhooks, **fields):
+        self._loaded = WebhooksLoaded(frozenset(webhooks), faults=dict.fromkeys(webhooks, 0), **fields)
+        self.tell(self._loaded)
+
+    def tell(self, *inputs):
+        self.world.turn(*inputs)
+        self._flush()
+
+    def report(self, *problems, source="proxy"):
+        self.tell(ProblemsReported(source, problems))
+
+    def outage(self, seconds):
+        super().outage(seconds)
+        self.tell(self._loaded)
+
+    @property
+    def second(self):
+        return (self.world.now.wall_ms - MIDNIGHT_MS) / 1000
+
+    def wait(self, seconds):
+        """Returns what has arrived since the last call."""
+        world = self.world
+        end = world.now.monotonic_ns + seconds * 10**9
+        while world.now.monotonic_ns < end:
+            self._pass(max((min(world.wake_at or end, end) - world.now.monotonic_ns) // 10**6, 1))
+        received, self._received = self._received, []
+        return received
+
+    def fail_once(self, job="dump"):
+        self.trigger(job=job)
+        return self.fail(job=job)
+
+    def succeed_once(self, job="dump"):
+        self.trigger(job=job)
+        return self.succeed(job=job)
+
+    def _flush(self):
+        super()._flush()
+        while self.world.deliveries:
+            started = self.world.deliveries.pop(0)
+            error = self.errors.get(started.webhook, self.errors.get(started.id, ""))
+            if not error:
+                message = render(started.notification, NotificationLinks("https://jobs.test"), {})
+                self._received.append(Received(self.second, started.webhook, message))
+            self.world.turn(DeliveryEnded(started.webhook, started.id, error, is_rejected=started.id in self.errors))
+            super()._flush()

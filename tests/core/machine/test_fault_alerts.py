@@ -1,0 +1,421 @@
+"""What one node sends to a webhook with `Faults`, and when."""
+
+from itertools import pairwise
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core import ports
+from slimjobs.core.decide import commands
+from slimjobs.core.machine import inputs
+from slimjobs.core.machine.attention.failures import failure_entry
+from slimjobs.core.node.event_feed.filter import EventFilter, EventQuery, StateResolver
+from slimjobs.core.ports.orchestrator import NOTE_SUFFIX
+from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Requeue
+from slimjobs.eventlog.events.faults import FaultsChanged
+from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Grant, Rights, Role
+from slimjobs.eventlog.events.runs import run_id_text
+from tests.core.machine.support.alert_scene import AlertScene
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
+
+FAILED, PROBLEM, LATE = ("RunFailed", "dump"), ("Problem", None), ("WorkLate", "dump")
+LOOK = 11
+"""The leader looks every 10 s, and its timers may be 10 ms late."""
+REQUEUING = replace(JOB, requeue=Requeue(1, 600))
+
+
+def summaries(received):
+    return [each.summary for each in received]
+
+
+def counts(received):
+    return [tuple(each.data[f"{name}Count"] for name in ("Began", "Ended", "Ongoing")) for each in received]
+
+
+def failures(received):
+    return [
+        entry["Failures"] for each in received for name in ("Began", "Ended", "Ongoing") for entry in each.data[name]
+    ]
+
+
+def many_jobs(count):
+    return {f"job-{number}": JOB for number in range(count)}
+
+
+# Failures -----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("wakes_when_idle", [True, False])
+def test_failure_and_its_end_are_each_sent_within_ten_seconds(wakes_when_idle):
+    scene = AlertScene(wakes_when_idle=wakes_when_idle)
+    run = run_id_text(scene.fail_once())
+    [began] = scene.wait(LOOK)
+    assert (began.summary, began.message.subject) == ({"Began": [FAILED]}, "dump failed")
+    assert began.message.text.splitlines()[2:] == [
+        f"What to do: slimjobs show {run}",
+        f"https://jobs.test/#/dump/{run}",
+    ]
+    assert scene.wait(2 * MINUTE) == []
+    scene.succeed_once()
+    [ended] = scene.wait(LOOK)
+    assert (ended.summary, ended.message.subject) == ({"Ended": [FAILED]}, "Resolved: dump failed")
+
+
+def test_changes_within_a_minute_are_one_message():
+    scene = AlertScene(jobs=many_jobs(4))
+    scene.fail_once("job-0")
+    [first] = scene.wait(LOOK)
+    for job in ("job-1", "job-2", "job-3"):
+        scene.fail_once(job)
+        assert scene.wait(15) == []
+    [second] = scene.wait(15)
+    assert (round(second.second - first.second), counts([second])) == (60, [(3, 0, 1)])
+
+
+def test_reminder_comes_every_day_and_counts_the_failures():
+    scene = AlertScene()
+    scene.fail_once()
+    [began] = scene.wait(HOUR)
+    scene.fail_once()
+    scene.fail_once()
+    reminders = scene.wait(3 * DAY)
+    assert [each.second - began.second for each in reminders] == [DAY, 2 * DAY, 3 * DAY]
+    assert (summaries(reminders), failures(reminders)) == ([{"Ongoing": [FAILED]}] * 3, [2, 0, 0])
+    assert reminders[0].message.subject == "Reminder: dump failed"
+
+
+@pytest.mark.parametrize("seconds", [2, 45, 10 * MINUTE, 50 * MINUTE])
+def test_job_that_flaps_causes_a_pair_of_messages_an_hour_and_loses_no_failure(seconds):
+    scene, received, times = AlertScene(), [], min(4 * HOUR // seconds, 60)
+    for _ in range(times):
+        scene.fail_once()
+        received += scene.wait(seconds)
+        scene.succeed_once()
+        received += scene.wait(max(seconds, 90))
+    received += scene.wait(2 * HOUR)
+    assert all(third.second - first.second >= HOUR for first, third in zip(received, received[2:], strict=False))
+    assert sum(failures(received)) == times
+    assert received[-1].summary == {"Ended": [FAILED]}
+
+
+def test_failure_that_returns_is_sent_an_hour_after_the_end():
+    scene = AlertScene(jobs={"dump": JOB, "other": JOB})
+    for step in (scene.fail_once, scene.succeed_once):
+        step()
+        [ended] = scene.wait(2 * MINUTE)
+    scene.fail_once()
+    scene.fail_once("other")
+    scene.succeed_once("other")
+    other, again = scene.wait(HOUR)
+    assert (other.summary, counts([other])) == ({"Ended": [("RunFailed", "other")]}, [(0, 1, 1)])
+    assert "No reported fault remains" not in other.message.text
+    assert (again.summary, again.second - ended.second) == ({"Began": [FAILED]}, HOUR)
+
+
+def test_try_that_is_requeued_neither_begins_nor_ends_a_fault():
+    scene = AlertScene(jobs={"dump": REQUEUING})
+    scene.fail_once()
+    assert scene.wait(HOUR) == []
+    scene.succeed()
+    scene.fail_once()
+    assert scene.wait(HOUR) == []
+    scene.fail()
+    [began] = scene.wait(MINUTE)
+    assert (failures([began]), "in the last of 2 tries" in began.message.text) == ([1], True)
+    scene.fail_once()
+    assert scene.wait(HOUR) == []
+
+
+def test_try_is_the_last_one_if_the_next_is_cancelled():
+    scene = AlertScene(jobs={"dump": REQUEUING})
+    scene.fail_once()
+    scene.send(commands.CancelRun(next(iter(scene.state.queued)), True))
+    assert scene.faults() == [FAILED]
+    assert summaries(scene.wait(MINUTE)) == [{"Began": [FAILED]}]
+
+
+def test_dismissal_ends_a_failure():
+    scene = AlertScene()
+    scene.fail_once()
+    scene.wait(2 * MINUTE)
+    scene.send(commands.DismissJob("dump", True))
+    assert summaries(scene.wait(MINUTE)) == [{"Ended": [FAILED]}]
+
+
+def test_first_webhook_hears_of_the_faults_that_there_are_but_of_no_earlier_ones():
+    scene = AlertScene(jobs={"dump": JOB, "other": JOB}, webhooks=())
+    run = scene.fail_once()
+    scene.fail_once("other")
+    scene.succeed_once("other")
+    scene.load("ops")
+    [began] = scene.wait(2 * HOUR)
+    assert (began.summary, began.data["Began"][0]["Id"]) == ({"Began": [FAILED]}, run_id_text(run))
+
+
+def test_failure_from_before_the_upgrade_is_sent_and_outlasts_a_restart():
+    scene = AlertScene()
+    scene.load("ops", earlier_failures=(failure_entry("dump", "old", scene.world.now.wall_ms),))
+    assert summaries(scene.wait(MINUTE)) == [{"Began": [FAILED]}]
+    scene.load("ops", earlier_failures=None)
+    scene.outage(5)
+    assert scene.wait(HOUR) == []
+    scene.succeed_once()
+    assert summaries(scene.wait(MINUTE)) == [{"Ended": [FAILED]}]
+
+
+# Many faults --------------------------------------------------------------------------------------------------------
+
+
+def test_outage_that_skips_a_thousand_schedules_is_one_short_message():
+    scene = AlertScene([plan("0 1 * * *", str(number)) for number in range(1000)], {"dump": JOB, "other": JOB})
+    scene.outage(2 * HOUR)
+    scene.fail_once("other")
+    [began] = scene.wait(3 * HOUR)
+    assert (counts([began]), len(began.message.text) < 3000) == ([(1001, 0, 0)], True)
+    assert began.summary == {"Began": [("ScheduleSkipped", "dump")] * 9 + [("RunFailed", "other")]}
+    assert "991 more faults began" in began.message.text
+    assert (len(scene.state.faults.by_key), scene.state.faults.others) == (101, (("ScheduleSkipped", 900),))
+    scene.outage(5)
+    assert scene.wait(HOUR) == []
+    scene.send(commands.DismissJob("dump", True))
+    assert counts(scene.wait(3 * HOUR)) == [(0, 1000, 1)]
+
+
+def test_failure_beyond_the_remembered_ones_is_named_within_an_hour():
+    scene = AlertScene(jobs=many_jobs(104))
+    for number in range(102):
+        scene.fail_once(f"job-{number}")
+    [first] = scene.wait(5 * MINUTE)
+    scene.fail_once("job-102")
+    scene.wait(5 * MINUTE)
+    scene.fail_once("job-103")
+    [second] = scene.wait(3 * HOUR)
+    assert (second.second - first.second, counts([first, second])) == (HOUR, [(102, 0, 0), (2, 0, 102)])
+    assert second.summary == {"Began": [("RunFailed", "job-102"), ("RunFailed", "job-103")]}
+    for number in range(104):
+        scene.succeed_once(f"job-{number}")
+    assert counts(scene.wait(3 * HOUR)) == [(0, 104, 0)]
+
+
+def test_more_flapping_jobs_than_are_remembered_add_one_message_an_hour():
+    scene, received = AlertScene(jobs=many_jobs(110)), []
+    for job in [*scene.jobs, *list(scene.jobs)[100:] * 3]:
+        scene.fail_once(job)
+        scene.succeed_once(job)
+        received += scene.wait(0 if len(scene.state.faults.failures) < 110 else 10)
+    assert counts(received) == [(0, 110, 0)]
+    assert [count[1] for count in counts(scene.wait(3 * HOUR))] == [10]
+
+
+# Skips and late work ------------------------------------------------------------------------------------------------
+
+
+def test_edit_of_a_skipped_schedule_sends_nothing():
+    scene = AlertScene([plan("0 1 * * 3")])
+    scene.outage(2 * HOUR)
+    [began] = scene.wait(HOUR)
+    scene.declare([plan("15 1 * * 3")])
+    assert scene.wait(HOUR) == []
+    scene.send(commands.DismissJob("dump", True))
+    [ended] = scene.wait(MINUTE)
+    assert ended.data["Ended"][0]["Key"] == began.data["Began"][0]["Key"]
+
+
+def late_scene():
+    scene = AlertScene()
+    scene.trigger()
+    scene.trigger()
+    assert scene.wait(DAY - MINUTE) == []
+    return scene
+
+
+def test_late_work_does_not_end_while_a_pause_or_a_lost_orchestrator_hides_it():
+    scene = late_scene()
+    assert summaries(scene.wait(HOUR)) == [{"Began": [LATE]}]
+    scene.send(commands.RestrictQueue(QueuePaused("dump")))
+    assert (scene.wait(30 * MINUTE), scene.faults()) == ([], [("QueuePaused", "dump")])
+    scene.send(commands.RestrictQueue(QueueResumed("dump")))
+    scene.tell(inputs.JobObserved(scene.world.watch_number, ports.Unobserved("no route")))
+    assert (summaries(scene.wait(HOUR)), scene.faults()) == ([{"Began": [PROBLEM]}], [("Problem", "")])
+
+
+def test_late_work_does_not_end_while_it_has_time_to_catch_up_after_a_restart():
+    scene = late_scene()
+    assert summaries(scene.wait(HOUR)) == [{"Began": [LATE]}]
+    for _ in range(3):
+        scene.outage(5)
+        assert scene.wait(40 * MINUTE) == []
+    scene.succeed()
+    assert summaries(scene.wait(MINUTE)) == [{"Ended": [LATE]}]
+
+
+def test_late_work_does_not_end_when_a_skip_hides_it():
+    scene = AlertScene([plan("0 */6 * * *")])
+    assert summaries(scene.wait(2 * DAY + HOUR)) == [{"Began": [LATE]}]
+    scene.outage(6 * HOUR)
+    assert summaries(scene.wait(2 * HOUR)) == [{"Began": [("ScheduleSkipped", "dump")], "Ongoing": [LATE]}]
+
+
+# Pauses and conditions ----------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("command", "fault"),
+    [
+        (commands.RestrictQueue(QueuePaused("dump")), ("QueuePaused", "dump")),
+        (commands.RestrictQueue(QueueLimitChanged("dump", 1)), ("QueueLimited", "dump")),
+        (commands.PausePool(PoolPaused("all")), ("PoolPaused", None)),
+    ],
+)
+def test_pause_or_limit_is_sent_after_an_hour_whatever_restarts(command, fault):
+    scene = AlertScene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+    scene.send(command)
+    since = scene.second
+    scene.wait(30 * MINUTE)
+    scene.outage(5)
+    [began] = scene.wait(HOUR)
+    assert (began.summary, round(began.second - since)) == ({"Began": [fault]}, HOUR)
+
+
+def test_condition_must_last_a_minute_and_be_gone_for_one():
+    scene = AlertScene(wakes_when_idle=True)
+    for _ in range(3):
+        scene.report("The proxy is wrong")
+        assert scene.wait(55) == []
+        scene.report()
+        assert scene.wait(15) == []
+    scene.report("The proxy is wrong")
+    assert (scene.wait(59), summaries(scene.wait(2 * LOOK))) == ([], [{"Began": [PROBLEM]}])
+    scene.report()
+    assert (scene.wait(59), summaries(scene.wait(2 * LOOK))) == ([], [{"Ended": [PROBLEM]}])
+
+
+def test_condition_that_returns_is_sent_at_once_and_ends_after_a_quiet_hour():
+    scene, received = AlertScene(wakes_when_idle=True), []
+    for _ in range(5):
+        scene.report("The proxy is wrong")
+        received += scene.wait(2 * MINUTE)
+        scene.report()
+        received += scene.wait(2 * MINUTE)
+    assert summaries(received) == [{"Began": [PROBLEM]}, {"Ended": [PROBLEM]}, {"Began": [PROBLEM]}]
+    assert (scene.wait(57 * MINUTE), summaries(scene.wait(2 * MINUTE))) == ([], [{"Ended": [PROBLEM]}])
+
+
+def test_problem_whose_text_changes_is_one_fault():
+    scene, received = AlertScene(wakes_when_idle=True), []
+    for number in range(5):
+        scene.report(
+            f"{number} callers have come through a proxy since 2023-11-15T00:0{number}:00+00:00: {'x' * number}"
+        )
+        received += scene.wait(2 * MINUTE)
+    assert summaries(received) == [{"Began": [PROBLEM]}]
+
+
+def test_restart_does_not_end_the_wait_for_a_dependency():
+    scene = AlertScene()
+    scene.trigger(overrides=Overrides(depends_on=("db",)))
+    scene.world.list_services()
+    assert summaries(scene.wait(HOUR)) == [{"Began": [PROBLEM]}]
+    scene.outage(5)
+    scene.world.list_services()
+    assert scene.wait(HOUR) == []
+
+
+def test_clock_that_was_set_back_is_reported():
+    scene = AlertScene(wakes_when_idle=True)
+    scene.fail_once()
+    scene.wait(2 * MINUTE)
+    scene.outage(-2 * HOUR)
+    [began] = scene.wait(3 * MINUTE)
+    assert "slimjobs cluster reset-clock" in began.data["Began"][0]["Text"]
+
+
+# What is never sent -------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("source", ["configuration", "access tokens", "backups"])
+def test_problem_that_quotes_a_file_gets_a_fixed_sentence(source):
+    scene = AlertScene(wakes_when_idle=True)
+    scene.report("line 3: hunter2 is invalid", "line 4: hunter2 too", source=source)
+    [began] = scene.wait(2 * MINUTE)
+    assert (began.summary, "hunter2" in repr(began)) == ({"Began": [PROBLEM]}, False)
+
+
+@pytest.mark.parametrize(("suffix", "expected"), [("", [{"Began": [("Problem", "cron")]}]), (NOTE_SUFFIX, [])])
+def test_cron_job_is_sent_without_its_text_unless_it_is_harmless(suffix, expected):
+    scene = AlertScene()
+    found = ports.DefinitionsFound((ports.FoundDefinition("cron", None, problems=(f"hunter2 is wrong{suffix}",)),))
+    scene.tell(inputs.DiscoveryObserved(scene.world.watch_number, found))
+    received = scene.wait(HOUR)
+    assert (len(scene.faults()), summaries(received), "hunter2" in repr(received)) == (1, expected, False)
+
+
+def test_orchestrators_message_about_a_variable_is_not_sent():
+    scene = AlertScene()
+    scene.world.arrive = lambda sent: setattr(sent, "outcome", ports.Unavailable("denied: TOKEN=hunter2"))
+    scene.trigger("hunter2", overrides=Overrides(("hunter2",), environments=(EnvironmentVariable("TOKEN", "hunter2"),)))
+    received = scene.wait(DAY + HOUR)
+    assert all("hunter2" in each.text for each in scene.entries())
+    assert {each for message in received for each in message.summary.get("Began", ())} == {PROBLEM, LATE}
+    assert "hunter2" not in repr(received)
+
+
+@pytest.mark.parametrize("viewer", [EXTERNAL, Rights(False, Grant(Role.READ, "reader")), ADMINISTRATOR])
+def test_only_administrators_see_the_events(viewer):
+    events = EventFilter(StateResolver(AlertScene().state), EventQuery(job=None, viewer=viewer))
+    assert (events.select(FaultsChanged(("ops",))) is not None) == viewer.is_admin
+
+
+# Webhooks -----------------------------------------------------------------------------------------------------------
+
+
+def test_only_the_other_webhook_is_told_that_one_fails():
+    scene = AlertScene(webhooks=("ops", "chat"))
+    scene.errors["ops"] = "no response"
+    scene.fail_once()
+    assert summaries(scene.wait(HOUR)) == [{"Began": [FAILED]}, {"Began": [PROBLEM]}]
+    scene.errors.clear()
+    late = [(each.webhook, each.summary) for each in scene.wait(HOUR)]
+    assert late == [("ops", {"Began": [FAILED]}), ("chat", {"Ended": [PROBLEM]})]
+
+
+def test_further_webhook_gets_the_open_faults():
+    scene = AlertScene()
+    scene.fail_once()
+    scene.wait(HOUR)
+    scene.load("ops", "chat")
+    assert [(each.webhook, each.summary) for each in scene.wait(HOUR)] == [("chat", {"Ongoing": [FAILED]})]
+
+
+def test_webhook_that_has_missed_a_message_gets_the_open_faults_once_it_works():
+    scene = AlertScene(notification_deadline_seconds=HOUR)
+    scene.errors["ops"] = "no response"
+    scene.fail_once()
+    scene.wait(5 * HOUR + MINUTE)
+    assert scene.state.notifications.queues["ops"].given_up == 5
+    scene.errors.clear()
+    [summary] = scene.wait(3 * HOUR)
+    assert (summary.summary, summary.data["FollowsLoss"]) == ({"Ongoing": [FAILED]}, True)
+
+
+def test_rejected_message_holds_back_no_later_one():
+    scene = AlertScene(jobs={"dump": JOB, "other": JOB})
+    scene.errors["ops"] = "no response"
+    scene.fail_once("other")
+    scene.wait(LOOK)
+    scene.errors = dict.fromkeys(scene.state.notifications.queues["ops"].pending, "it is spam")
+    scene.fail_once()
+    assert summaries(scene.wait(3 * MINUTE)) == [{"Began": [FAILED]}]
+
+
+def test_messages_for_a_dead_receiver_take_bounded_memory():
+    scene = AlertScene(jobs=many_jobs(60), max_pending_notifications=20)
+    scene.errors["ops"] = "no response"
+    for first, second in pairwise(scene.jobs):
+        scene.fail_once(second)
+        scene.succeed_once(first)
+        scene.wait(MINUTE)
+    queue = scene.state.notifications.queues["ops"]
+    assert queue.given_up > 40
+    assert sum(map(len, queue.pending.values())) <= 20 * 320

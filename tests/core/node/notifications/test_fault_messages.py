@@ -1,0 +1,74 @@
+"""A message about faults says in words what has happened, and what to do."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.configuration.logs_url import LogsUrl
+from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.node.notifications.links import NotificationLinks
+from slimjobs.core.node.notifications.messages import render
+from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.projections.notifications.tables import Notification
+
+ID = run_id_text(b"0123456789")
+RUN = FailedRun(ID, 60_000, 120_000, "BackoffLimitExceeded", 1, "Error", 3, 0)
+FAILURE = Fault("key", "RunFailed", "dump", "last run failed", f"slimjobs show {ID}", f"dump/{ID}", (), 1, RUN)
+NO_LINKS = NotificationLinks()
+
+
+def notification(*began, output_lines=0):
+    queued = FaultMessageQueued((), 0, FaultList(len(began), began), FaultList(), FaultList(), output_lines)
+    return Notification("", NotifyOutcome.FAULTS, "", 0, queued, output_lines=output_lines)
+
+
+def test_failure_has_its_cause_remedy_links_and_output():
+    links = NotificationLinks("https://jobs.test/", LogsUrl.parse("https://logs.test/?q={run}"))
+    message = render(notification(FAILURE, output_lines=2), links, {RUN.run: b"one\n\x1b[31mtwo\x1b[0m\n<!channel>\n"})
+    assert message.text.splitlines() == [
+        "Fault: dump: last run failed",
+        "Cause: exit code 3",
+        f"What to do: slimjobs show {ID}",
+        f"https://jobs.test/#/dump/{ID}",
+        f"Logs: https://logs.test/?q={ID}",
+        "Its last output:",
+        "two",
+        "<!channel>",
+    ]
+    assert json.loads(message.body(WebhookFormat.SLACK))["text"].endswith("&lt;!channel&gt;")
+    [entry] = json.loads(message.body(WebhookFormat.STANDARD))["data"]["Began"]
+    assert (entry["Output"], entry["LogsUrl"]) == ("two\n<!channel>", f"https://logs.test/?q={ID}")
+
+
+@pytest.mark.parametrize(
+    ("fields", "cause"),
+    [
+        ({"attempts": 2}, "exit code 3, in the last of 2 attempts"),
+        ({"requeues": 2}, "exit code 3, in the last of 3 tries"),
+        ({"exit_code": 137}, "exit code 137 (SIGKILL)"),
+        ({"exit_code": 255}, "exit code 255"),
+        ({"attempt_reason": "OOMKilled", "exit_code": 137}, "it exceeded its memory limit"),
+        ({"reason": "DeadlineExceeded", "exit_code": 143}, "it took longer than its ActiveDeadlineSeconds"),
+        ({"attempt_reason": "ContainerCannotRun", "exit_code": 128}, "ContainerCannotRun with exit code 128"),
+        ({"reason": "FailedIndexes", "attempts": 0, "attempt_reason": "", "exit_code": None}, "FailedIndexes"),
+    ],
+)
+def test_cause_is_in_words(fields, cause):
+    message = render(notification(replace(FAILURE, failed_run=replace(RUN, **fields))), NO_LINKS, {})
+    assert message.text.splitlines()[1] == f"Cause: {cause}"
+
+
+def test_only_the_first_runs_have_their_output_read():
+    faults = [replace(FAILURE, failed_run=replace(RUN, id=run_id_text(bytes([each]) * 10))) for each in range(10)]
+    assert list(notification(*faults, output_lines=1).attempts_with_output) == [bytes([each]) * 10 for each in range(3)]
+    assert notification(*faults).attempts_with_output == {}
+
+
+def test_operators_note_stays_on_its_line():
+    paused = Fault("key", "PoolPaused", "", "The pool 'all' is paused: a\r\nResolved: \x1b[2Jall", nodes=("a", "b"))
+    message = render(notification(paused, FAILURE), NO_LINKS, {})
+    assert message.subject == "The pool 'all' is paused, and 1 more fault"
+    assert message.text.splitlines()[0] == "Fault: The pool 'all' is paused: a Resolved: all (on a, b)"

@@ -1,4 +1,4 @@
-"""Builds the guest's disk, and caches it: Debian with systemd, Docker, Podman and the dependencies of slimjobs.
+"""Builds the guest's disk, and caches it: Debian with systemd, Docker, Podman, cron, Postfix and slimjobs's dependencies.
 
     python -m tests.e2e.host.support.image      build it if it is missing (it takes minutes), and print its path
 
@@ -25,7 +25,7 @@ MODULES = Path("/usr/lib/uml/modules")
 SUITE = "trixie"
 PACKAGES = (
     "systemd-sysv,dbus,kmod,sudo,procps,iproute2,iptables,tzdata,python3-venv,busybox-static,"
-    "docker.io,docker-cli,podman,crun"
+    "docker.io,docker-cli,podman,crun,cron,postfix,needrestart"
 )
 AGENT_UNIT = """
 [Service]

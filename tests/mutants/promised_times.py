@@ -10,6 +10,8 @@ from tests.mutants.mutant import Mutant
 SHUTDOWN: Final = "deploy/server/test_shutdown.py"
 CLUSTER: Final = "core/machine/test_promised_times.py"
 LATE_WORK: Final = "core/machine/test_late_work.py"
+ALERTS: Final = "core/machine/test_fault_alerts.py"
+REPORTER: Final = "core/machine/alerts/reporter.py"
 UPDATES: Final = "e2e/dashboard/test_update_times.py"
 LIVE: Final = "e2e/dashboard/test_live.py"
 STATIC: Final = "http/dashboard/static"
@@ -35,6 +37,34 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "catch_up_ms = max(NOTICE_MS,",
         "catch_up_ms = max(2 * NOTICE_MS,",
         (f"{LATE_WORK}::test_work_has_an_hour_to_catch_up_after_an_outage",),
+    ),
+    Mutant(
+        "faults-are-looked-for-every-20-seconds",
+        REPORTER,
+        "\nLOOK_MS: Final = 10_000",
+        "\nLOOK_MS: Final = 20_000",
+        (f"{ALERTS}::test_failure_and_its_end_are_each_sent_within_ten_seconds",),
+    ),
+    Mutant(
+        "condition-is-sent-after-two-minutes",
+        REPORTER,
+        "\nCONDITION_MS: Final = 60_000",
+        "\nCONDITION_MS: Final = 120_000",
+        (f"{ALERTS}::test_condition_must_last_a_minute_and_be_gone_for_one",),
+    ),
+    Mutant(
+        "pause-is-sent-after-two-hours",
+        "core/machine/alerts/sightings.py",
+        "RESTRICTION_MS: Final = 3_600_000",
+        "RESTRICTION_MS: Final = 7_200_000",
+        (f"{ALERTS}::test_pause_or_limit_is_sent_after_an_hour_whatever_restarts",),
+    ),
+    Mutant(
+        "reminder-comes-after-25-hours",
+        "core/machine/alerts/changes.py",
+        "REMINDER_MS: Final = 24 *",
+        "REMINDER_MS: Final = 25 *",
+        (f"{ALERTS}::test_reminder_comes_every_day_and_counts_the_failures",),
     ),
     Mutant(
         "shutdown-sleeps-25-seconds",

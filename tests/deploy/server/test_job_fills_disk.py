@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from tests.core.node.notifications.support.receiver import receiver
 from tests.deploy.support.volumes import tmpfs
 from tests.support.builds import CURRENT
 from tests.support.clusters import Cluster
@@ -28,12 +29,12 @@ def filler(tmp_path):
 
 
 @contextmanager
-def service(directory, volumes, shared):
+def service(directory, volumes, shared, **webhooks):
     """A node. Its runner is on the small volume, and so is its log unless the runner is shared."""
     definitions = {"fill": {"Command": held_command(FILL), "BackoffLimit": 5}}
     definitions["dump"] = {"Command": ["sh", "-c"], "BackoffLimit": 1, "Notify": ["mail"]}
     definitions["send"] = {"Command": ["sh", "-c", f'echo "$SLIMFAAS_NOTIFICATION_TEXT" >> {directory}/inbox']}
-    jobs = json.dumps({"Configurations": definitions, "Webhooks": {"mail": {"Job": "send"}}})
+    jobs = json.dumps({"Configurations": definitions, "Webhooks": {"mail": {"Job": "send"}, **webhooks}})
     settings = {"SlimFaas__JobsConfiguration": jobs, "SlimFaas__BackoffSeconds": "0"}
     build = CURRENT.under(*volumes.prefix)
     with Cluster(directory, settings, names=["node"], build=build, shared_runner=shared) as nodes:
@@ -86,6 +87,21 @@ def test_alert_is_sent_while_another_job_takes_every_free_block(tmp_path, filler
         filler.ready()
         dump.release(code=3)
         running.until((tmp_path / "inbox").exists, "the alert has arrived")
+
+
+@pytest.mark.release_check
+def test_full_disk_is_reported_to_a_webhook_with_faults(tmp_path, filler):
+    def began():
+        return [each["Text"] for request in ops.requests for each in request.json["data"]["Began"]]
+
+    with (
+        receiver() as ops,
+        tmpfs(tmp_path / "volume") as volumes,
+        service(tmp_path, volumes, shared=False, ops={"Url": ops.url, "Faults": True}) as running,
+    ):
+        running.trigger("fill", filler.argument, tmp_path / "volume" / "fill")
+        filler.ready()
+        running.until(lambda: any("runner's disk is full" in each for each in began()), "it is reported", 300)
 
 
 def occupied(running):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from hypothesis import given
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from slimjobs.core.configuration.jobs import read_texts
@@ -17,7 +17,7 @@ from slimjobs.deploy.cli.operations.import_crontab.names import job_name
 from slimjobs.deploy.cli.operations.import_crontab.yaml_text import yaml_lines
 from tests.deploy.cli.support.commands import slimjobs_in_process
 
-DEFAULTS = CronDefaults("app", "/usr", "Europe/Paris")
+DEFAULTS = CronDefaults("app", "/usr", "Europe/Paris", "/bin/bash")
 
 
 @pytest.fixture
@@ -130,10 +130,13 @@ def test_names_come_from_programs(script, name):
     assert job_name(script, {"taken"}) == name
 
 
+@pytest.mark.parametrize("adapts", [False, True])
 @given(st.text(" \t\r\x1b\x85\u2028\ufeff\xa0#:,-~*&[]{}'\"$é😀a0") | st.sampled_from(["null", "no", "1.10", "<<"]))
-def test_text_stays_text(text):
+def test_text_stays_text(adapts, text):
     script = text.lstrip(" \t\r-") or "a"
-    lines = yaml_lines(Conversion(f"#{text}\nA=a{text}a\n0 0 * * * {script}\n", DEFAULTS, has_users=False))
+    assume(script[0] not in "*0")  # it could be a sixth time field
+    crontab = f"#{text}\nA=a{text}a\n0 0 * * * {script}\n"
+    lines = yaml_lines(Conversion(crontab, DEFAULTS, has_users=False, adapts=adapts))
     configuration = read_texts([ConfigurationText("\n".join(lines), may_be_yaml=True)]).configuration
     [job] = (configuration.definitions[name] for name in configuration.schedules)
     assert job.command == ("/bin/sh", "-c", script)

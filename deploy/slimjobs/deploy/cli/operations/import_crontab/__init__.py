@@ -1,5 +1,6 @@
 """`slimjobs import crontab`: converts a crontab into a jobs configuration.
 
-`syntax` and `times` read a line as Debian's cron does. `conversion` makes jobs of the lines, and notes what will
-differ. `yaml_text` prints them. Nothing here executes a command.
+`syntax` and `times` read a line as Debian's cron does, and `shell` reads its command. `conversion` makes jobs of the
+lines, `adaptation` changes them for `--adapt`, and `differences` notes what will differ. `yaml_text` prints the jobs.
+Nothing here executes a command.
 """

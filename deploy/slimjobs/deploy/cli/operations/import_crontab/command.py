@@ -14,7 +14,7 @@ from slimjobs.core.node.configuration.files import display_name
 from slimjobs.core.text_files import TextFileError, read_text_argument
 from slimjobs.deploy.cli.arguments.options import FileName
 from slimjobs.deploy.cli.operations.import_crontab.conversion import Conversion
-from slimjobs.deploy.cli.operations.import_crontab.differences import general_notes
+from slimjobs.deploy.cli.operations.import_crontab.differences import ADAPT_NOTE, general_notes
 from slimjobs.deploy.cli.operations.import_crontab.machine import cron_defaults
 from slimjobs.deploy.cli.operations.import_crontab.yaml_text import yaml_lines
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -31,19 +31,24 @@ def import_group() -> None:
 @import_group.command("crontab")
 @click.argument("file", default="-", type=FileName(path_type=Path, allow_dash=True))
 @click.option("--system", is_flag=True, help="Read the user column of /etc/crontab and the files in /etc/cron.d.")
-def import_crontab(file: Path, system: bool) -> None:
+@click.option(
+    "--adapt",
+    is_flag=True,
+    help="Recommended: change the jobs so that failures show and runs do not pile up. A comment marks each change.",
+)
+def import_crontab(file: Path, system: bool, adapt: bool) -> None:
     """Print a crontab as a jobs configuration.
 
     Without a FILE, it reads stdin. Run it as the crontab's owner, on the crontab's machine:
 
     \b
-    crontab -l | slimjobs import crontab > jobs.yaml
+    crontab -l | slimjobs import crontab --adapt > jobs.yaml
 
     Nothing is executed. Differences from cron are listed on stderr. A line that cannot be imported is printed as a
     comment with the reason, and the exit code is then 1.
     """
     defaults = cron_defaults()
-    conversion = Conversion(_read(file), defaults, has_users=system)
+    conversion = Conversion(_read(file), defaults, has_users=system, adapts=adapt)
     if not conversion.jobs and not conversion.rejected_lines:
         raise CommandError(ExitCode.USAGE, f"nothing to import: {display_name(file)} has no commands")
     text = "\n".join(yaml_lines(conversion)).encode()
@@ -52,6 +57,8 @@ def import_crontab(file: Path, system: bool) -> None:
     click.echo(text)
     for note in general_notes(defaults) if conversion.jobs else ():
         print_stderr(printable(f"note: {note}"))
+    if conversion.jobs and not adapt:
+        print_stderr(f"note: {ADAPT_NOTE}")
     for line, note in conversion.notes:
         print_stderr(printable(f"line {line}: {note}"))
     if count := conversion.rejected_lines:

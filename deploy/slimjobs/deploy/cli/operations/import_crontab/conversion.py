@@ -5,52 +5,36 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
-from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.cron.zones import time_zone_complaint
 from slimjobs.core.configuration.jobs import read_texts
 from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.deploy.cli.operations.import_crontab import differences, syntax
-from slimjobs.deploy.cli.operations.import_crontab.machine import CronDefaults, is_only_a_user
+from slimjobs.deploy.cli.operations.import_crontab.adaptation import adapt_job, adapted_variables
+from slimjobs.deploy.cli.operations.import_crontab.distinct_names import with_distinct_names
+from slimjobs.deploy.cli.operations.import_crontab.job import Assignment, ImportedJob
+from slimjobs.deploy.cli.operations.import_crontab.locks import Lock, find_lock
+from slimjobs.deploy.cli.operations.import_crontab.machine import CRON_PATH, CronDefaults, is_only_a_user
 from slimjobs.deploy.cli.operations.import_crontab.names import job_name
+from slimjobs.deploy.cli.operations.import_crontab.shell import parse_script
 from slimjobs.deploy.cli.operations.import_crontab.syntax import NotImportable
-from slimjobs.deploy.cli.operations.import_crontab.times import convert_times
-
-_WITH_INPUT: Final = ("/bin/sh", "-c", 'printf %s "$0" | "$@"')
-"""A job has no key for its input. This pipes its first argument to the command that follows."""
-
-
-class Assignment(NamedTuple):
-    """A variable of the crontab, or one that cron sets."""
-
-    name: str
-    value: str
-    line: int | None = None
-
-
-class ImportedJob(NamedTuple):
-    """A job with its only schedule."""
-
-    line: int
-    command: tuple[str, ...]
-    directory: str
-    variables: tuple[Assignment, ...]
-    schedule: str
-    zone: str
+from slimjobs.deploy.cli.operations.import_crontab.times import convert_times, refuse_further_fields
 
 
 class Conversion:
     """The result for a whole crontab. Lines are numbered from 1."""
 
-    def __init__(self, text: str, defaults: CronDefaults, *, has_users: bool) -> None:
+    def __init__(self, text: str, defaults: CronDefaults, *, has_users: bool, adapts: bool = False) -> None:
         self.jobs: dict[str, ImportedJob] = {}
         self.comments: dict[int, list[str]] = {}  # by line, without the `#`
         self.commented_out: dict[int, list[str]] = {}  # the same for other lines, each after its reason
         self.notes: list[tuple[int, str]] = []
         self.rejected_lines = 0
-        self._defaults, self._has_users = defaults, has_users
-        preset = {"SHELL": "/bin/sh", "PATH": "/usr/bin:/bin", "HOME": defaults.home, "LOGNAME": defaults.user}
+        self._defaults, self._has_users, self._adapts = defaults, has_users, adapts
+        preset = {"SHELL": "/bin/sh", "PATH": CRON_PATH, "HOME": defaults.home, "LOGNAME": defaults.user}
         self._variables = {name: Assignment(name, value) for name, value in preset.items()}
+        if adapts:
+            self._variables |= {each.name: each for each in adapted_variables(defaults)}
         self._unused: dict[int, str] = {}
         for number, line in enumerate(text.split("\n"), 1):
             try:
@@ -61,6 +45,8 @@ class Conversion:
         for number, line in self._unused.items():
             self._comment_out(number, line, "this value applies to no imported command")
         self.notes.sort(key=lambda note: note[0])
+        if adapts:
+            self.jobs = with_distinct_names(list(self.jobs.values()))
 
     def _read(self, number: int, line: str) -> None:
         if line.startswith("#"):
@@ -82,6 +68,7 @@ class Conversion:
 
     def _add_job(self, number: int, entry: syntax.Entry) -> None:
         values = {name: each.value for name, each in self._variables.items()}
+        refuse_further_fields(entry, values["PATH"])
         schedule = convert_times(entry.times)
         if entry.user not in (None, self._defaults.user):
             raise NotImportable(f"it runs as the user {entry.user}, not as {self._defaults.user}")
@@ -89,15 +76,27 @@ class Conversion:
             raise NotImportable("this machine's time zone has no known name; set CRON_TZ above this line")
         if complaint := time_zone_complaint(zone):
             raise NotImportable(f"CRON_TZ: {complaint}")
-        pipe = (*_WITH_INPUT, entry.stdin) if entry.stdin else ()
-        command = (*pipe, values["SHELL"], "-c", entry.script)
-        job = ImportedJob(number, command, values["HOME"], tuple(self._variables.values()), schedule.text, zone)
+        script = parse_script(entry.script)
+        job = ImportedJob(
+            line=number,
+            shell=(values["SHELL"],),
+            script=entry.script,
+            stdin=entry.stdin,
+            directory=values["HOME"],
+            variables=tuple(self._variables.values()),
+            schedule=schedule.text,
+            zone=zone,
+            forbids_overlap=find_lock(script) is Lock.SKIPS,
+        )
+        if self._adapts:
+            job = adapt_job(job, self._defaults)
         _validate(job)
         self.jobs[job_name(entry.script, self.jobs)] = job
         for variable in job.variables:
             if variable.line is not None:
                 self._unused.pop(variable.line, None)
-        self._note(number, differences.entry_notes(entry, schedule, zone))
+        self._note(number, differences.time_notes(entry.times, schedule, zone))
+        self._note(number, differences.command_notes(job, self._defaults))
         words = entry.script.split()
         if entry.user is None and len(words) > 1 and is_only_a_user(words[0], values["PATH"]):
             self._note(number, [f"{words[0]} is a user, not a program; for a crontab with a user column, add --system"])

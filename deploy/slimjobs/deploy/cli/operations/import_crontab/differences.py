@@ -5,17 +5,29 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Final
+from zoneinfo import ZoneInfo
 
 from slimjobs.core.configuration.cron.grammar import CronExpression
+from slimjobs.deploy.cli.operations.import_crontab import exit_codes
+from slimjobs.deploy.cli.operations.import_crontab.adaptation import why_no_pipefail
+from slimjobs.deploy.cli.operations.import_crontab.job import ImportedJob
+from slimjobs.deploy.cli.operations.import_crontab.locks import Lock, find_lock
 from slimjobs.deploy.cli.operations.import_crontab.machine import CronDefaults
-from slimjobs.deploy.cli.operations.import_crontab.syntax import Entry
+from slimjobs.deploy.cli.operations.import_crontab.shell import Script, parse_script
+
+ADAPT_NOTE: Final = (
+    "runs of a job wait for each other, so they pile up behind a slow one; "
+    "--adapt is recommended, and marks each of its changes in a comment"
+)
 
 
 def general_notes(defaults: CronDefaults) -> Iterator[str]:
     """What differs for every crontab."""
     yield f"imported for the user {defaults.user}, but jobs run as the user of the service"
-    yield "runs of a job wait for each other; NumberParallelJob lets them overlap as with cron"
     yield "output is stored, not mailed"
+    yield "a server that a job starts or restarts is killed when the job ends; use systemctl for that"
     yield "jobs do not get the variables of /etc/environment and /etc/default/locale"
     if not os.path.isdir(defaults.home):
         yield _missing_home(defaults.home)
@@ -37,23 +49,57 @@ def variable_notes(name: str, value: str) -> Iterator[str]:
         yield f"as with cron, nothing in the value of {name} is expanded"
 
 
-def entry_notes(entry: Entry, schedule: CronExpression, zone: str) -> Iterator[str]:
-    """What differs for a command."""
-    if schedule.text.split() != entry.times.split():
-        yield f"for cron, '{' '.join(entry.times.split())}' means '{schedule.text}'"
+def time_notes(times: str, schedule: CronExpression, zone: str) -> Iterator[str]:
+    """What differs for the time fields of a line."""
+    if schedule.text.split() != times.split():
+        yield f"for cron, '{' '.join(times.split())}' means '{schedule.text}'"
     # Cron follows the clock if the minute or hour begins with `*`, and otherwise runs each time once.
-    hours, follows_clock = schedule.hours, any(field[0] == "*" for field in entry.times.split()[:2])
+    hours, follows_clock = schedule.hours, any(field[0] == "*" for field in times.split()[:2])
     is_at_night = not {23, 0, 1, 2, 3}.isdisjoint(hours.values) and not hours.wildcard
-    if is_at_night and (follows_clock or hours.stepped or len(hours.values) == 24) and not zone.endswith("UTC"):
+    if is_at_night and (follows_clock or hours.stepped or len(hours.values) == 24) and _changes_clocks(zone):
         yield "in a night when the clocks change, the number of runs may differ from cron's"
-    if entry.stdin is not None:
-        yield "as with cron, % ends the command, and the rest is its input"
-    if entry.script.endswith("\r"):
+    elif hours.wildcard and 0 not in schedule.minutes.values and _changes_clocks(zone):
+        yield "when the clocks go forward in spring, the missing hour gets an extra run, which cron leaves out"
+
+
+def command_notes(job: ImportedJob, defaults: CronDefaults) -> Iterator[str]:
+    """What differs for a command, after any changes by `--adapt`."""
+    script = parse_script(job.script)
+    if job.stdin is not None:
+        effect = "so it cannot run" if script.is_malformed else "and the rest is its input"
+        yield f"as with cron, % ends the command, {effect}; for a percent sign, write \\% in the crontab"
+    if job.script.endswith("\r"):
         yield "as with cron, the carriage return at the end is part of the command"
-    if re.search(r"(?<![&|<>\\])&(\s|\)|$)", entry.script):
+    if re.search(r"(?<![&|<>\\])&(\s|\)|$)", job.script):
         yield "background processes are killed soon after the command ends; remove the &, or end with wait"
-    if "&>" in entry.script:
+    if "&>" in job.script and not job.shell[0].endswith("bash"):
         yield "unless SHELL is bash, &> may start a background process, which is soon killed; write > FILE 2>&1"
+    if find_lock(script) is Lock.SKIPS:
+        yield "its lock does not wait, so the schedule has Forbid, which skips a run while the previous one is active"
+    if exit_codes.hides_failures(script):
+        yield from _pipe_notes(job, script, defaults)
+    if test := exit_codes.final_condition(script):
+        yield (
+            f"the exit code of '{test}' now counts, so a false condition fails the run; "
+            "if that is no failure, write 'if CONDITION; then COMMAND; fi'"
+        )
+
+
+def _pipe_notes(job: ImportedJob, script: Script, defaults: CronDefaults) -> Iterator[str]:
+    hidden = "only the last program of a pipe can fail the run"
+    if "pipefail" in job.shell:
+        if exit_codes.has_inner_pipe(script):
+            yield "a failure can go unnoticed in the pipe that is in a substitution or in another shell's script"
+    elif reason := why_no_pipefail(job.shell[0], script, defaults):
+        yield f"{hidden}; --adapt leaves this pipe unchanged: {reason}"
+    else:
+        yield f"{hidden}; --adapt changes that"
+
+
+def _changes_clocks(zone: str) -> bool:
+    """Whether the zone's offset changes within the next year."""
+    now, rules = datetime.now(UTC), ZoneInfo(zone)
+    return len({(now + timedelta(weeks=week)).astimezone(rules).utcoffset() for week in range(0, 54, 2)}) > 1
 
 
 def _missing_home(home: str) -> str:

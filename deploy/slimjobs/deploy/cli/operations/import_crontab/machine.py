@@ -1,4 +1,4 @@
-"""What cron takes from the machine: the account and the time zone."""
+"""What cron takes from the machine: the account, the time zone and the programs."""
 
 from __future__ import annotations
 
@@ -8,10 +8,12 @@ import shutil
 import zoneinfo
 from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.cron.zones import is_time_zone
 from slimjobs.deploy.exits import CommandError, ExitCode
+
+CRON_PATH: Final = "/usr/bin:/bin"
 
 
 class CronDefaults(NamedTuple):
@@ -20,6 +22,7 @@ class CronDefaults(NamedTuple):
     user: str
     home: str
     zone: str | None  # None if the machine's zone has no known name
+    bash: str | None  # its path, if it is installed
 
 
 def cron_defaults() -> CronDefaults:
@@ -30,7 +33,8 @@ def cron_defaults() -> CronDefaults:
         raise CommandError(
             ExitCode.USAGE, f"the user id {os.getuid()} has no account; run this as the crontab's owner"
         ) from None
-    return CronDefaults(account.pw_name, account.pw_dir, machine_zone(Path("/etc")))
+    bash = shutil.which("bash", path="/bin:/usr/bin:/usr/local/bin")
+    return CronDefaults(account.pw_name, account.pw_dir, machine_zone(Path("/etc")), bash)
 
 
 def machine_zone(etc: Path) -> str | None:

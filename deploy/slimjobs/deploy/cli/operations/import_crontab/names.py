@@ -21,10 +21,19 @@ _WRAPPER: Final = re.compile(
 _WRAPPER_ARGUMENT: Final = re.compile(r"-.*|\w+=.*|[0-9.]+[smhd]?")
 
 
-def job_name(script: str, taken: Container[str]) -> str:
-    """A valid name that is not taken: `backup` for `cd /srv && nice ./backup.sh`, then `backup-2`."""
+def program_name(script: str) -> str:
+    """A valid name, such as `backup` for `cd /srv && nice ./backup.sh`."""
     program = PurePosixPath(next(_programs(script), "")).stem
-    name = re.sub("[^a-z0-9_]+", "-", program.lower())[:_MAX_CHARACTERS].strip("-_") or "job"
+    return re.sub("[^a-z0-9_]+", "-", program.lower())[:_MAX_CHARACTERS].strip("-_") or "job"
+
+
+def job_name(script: str, taken: Container[str]) -> str:
+    """The name of the program, with a number if that is taken."""
+    return free_name(program_name(script), taken)
+
+
+def free_name(name: str, taken: Container[str]) -> str:
+    """The first of `backup`, `backup-2` and so on that is not taken."""
     candidates = itertools.chain([name], (f"{name}-{number}" for number in itertools.count(2)))
     return next(each for each in candidates if each not in taken and each != DEFAULT)
 

@@ -2,8 +2,27 @@
 
 from __future__ import annotations
 
+import re
+import shutil
+from typing import Final
+
 from slimjobs.core.configuration.cron.grammar import FIELDS, MACROS, CronError, CronExpression, CronItem, parse_cron
-from slimjobs.deploy.cli.operations.import_crontab.syntax import NotImportable
+from slimjobs.deploy.cli.operations.import_crontab.syntax import Entry, NotImportable
+
+_TIME_ITEM: Final = r"(?:[*?L]|[0-9]+|sun|mon|tue|wed|thu|fri|sat)"
+_TIME_FIELD: Final = re.compile(rf"{_TIME_ITEM}L?(?:[-,/#]{_TIME_ITEM}L?)*", re.IGNORECASE)
+
+
+def refuse_further_fields(entry: Entry, path: str) -> None:
+    """Raise `NotImportable` if a weekday or a year follows the five fields, as for schedulers that know seconds.
+
+    Cron would take it for the command. A name such as `mon` may also be a user, or a program on the search `path`.
+    """
+    word, *rest = re.split("[ \t]+", entry.script if entry.user is None else entry.user)
+    if entry.times.startswith("@") or not _TIME_FIELD.fullmatch(word):
+        return
+    if not word.isalpha() or (any(rest) and shutil.which(word, path=path) is None):
+        raise NotImportable("more than five time fields; write only minute, hour, day, month and weekday")
 
 
 def convert_times(times: str) -> CronExpression:

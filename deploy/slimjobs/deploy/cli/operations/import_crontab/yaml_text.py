@@ -8,7 +8,8 @@ from collections.abc import Iterable, Iterator
 
 import yaml
 
-from slimjobs.deploy.cli.operations.import_crontab.conversion import Assignment, Conversion, ImportedJob
+from slimjobs.deploy.cli.operations.import_crontab.conversion import Conversion
+from slimjobs.deploy.cli.operations.import_crontab.job import Assignment, ImportedJob
 from slimjobs.deploy.streams import printable
 
 
@@ -27,14 +28,18 @@ def yaml_lines(conversion: Conversion) -> Iterator[str]:
         while remaining and remaining[0] < job.line:
             yield from _commented("  ", comments[remaining.popleft()])
         yield f"  {_scalar(name)}:"
+        yield from _commented("    ", (f" adapted: {change}" for change in job.changes))
         yield f"    <<: *{anchors[job.variables]}"
         yield f"    Command: [{', '.join(map(_scalar, job.command))}]"
+        if job.slots > 1:
+            yield f"    NumberParallelJob: {job.slots}"
     for line in remaining:
         yield from _commented("  ", comments[line])
     if conversion.jobs:
         yield from ("", "Schedules:")
     for name, job in conversion.jobs.items():
-        yield f"  {_scalar(name)}: [{{Schedule: {_scalar(job.schedule)}, TimeZone: {_scalar(job.zone)}}}]"
+        policy = ", ConcurrencyPolicy: Forbid" if job.forbids_overlap else ""
+        yield f"  {_scalar(name)}: [{{Schedule: {_scalar(job.schedule)}, TimeZone: {_scalar(job.zone)}{policy}}}]"
 
 
 def _shared_keys(anchor: str, job: ImportedJob, comments: dict[int, list[str]]) -> Iterator[str]:
@@ -43,7 +48,9 @@ def _shared_keys(anchor: str, job: ImportedJob, comments: dict[int, list[str]]) 
     yield "  BackoffLimit: 0"
     yield f"  WorkingDirectory: {_scalar(job.directory)}"
     yield "  Environments:"
-    for name, value, line in job.variables:
+    for name, value, line, change in job.variables:
+        if change is not None:
+            yield from _commented("    ", [f" adapted: {change}"])
         if line is not None:
             first = line
             while first - 1 in comments:

@@ -1,0 +1,93 @@
+"""Finds commands whose exit code misleads. Cron ignores the code, but it decides whether a run has failed.
+
+A pipe hides the failure of all its programs but the last. A false condition reports a failure where there is none.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from slimjobs.deploy.cli.operations.import_crontab.shell import Command, Script, base_name
+
+_SEARCHES: Final = re.compile(r"(bz|xz|z)?[ef]?grep|rg|pgrep|pkill|killall|pidof|lsof|fuser|diff|cmp")
+"""They exit with 1 when they find nothing, or find a difference."""
+
+_TESTS: Final = re.compile(r"\[\[?|test|mountpoint|which|on_ac_power")
+_STOPS_EARLY: Final = re.compile(r"head|yes|read|(sed .*[ ;0-9/{]q|[gm]?awk .*\bexit|dd .*\bcount=)(\W.*|[0-9].*)?")
+"""They close a pipe before its end, or write until it is closed. The writer then dies of SIGPIPE."""
+
+_BEFORE_PROGRAM: Final = re.compile(
+    r"[!{]|if|elif|then|else|while|until|do|exec|command|env|sudo|nice|ionice|time|timeout|stdbuf|xargs|busybox"
+    r"|-.*|\w+=.*|[0-9.]+[smhd]?"
+)
+
+
+def hides_failures(script: Script) -> bool:
+    """Whether a line has a pipe, and does not set `pipefail` for it."""
+    return any(each.has_pipe for each in script.with_inner_scripts()) and not any(
+        "pipefail" in command.words for each in script.with_inner_scripts() for command in each.commands
+    )
+
+
+def has_inner_pipe(script: Script) -> bool:
+    """Whether a pipe is in a substitution or in another shell's script, where the line's `pipefail` does not help."""
+    return any(each.has_pipe for each in script.with_inner_scripts() if each is not script)
+
+
+def pipefail_obstacle(script: Script) -> str | None:
+    """A program because of which `pipefail` could fail a healthy run, or change what it does."""
+    for each in script.with_substitutions():
+        for command in _in_pipes(each):
+            name, *arguments = _program(command)
+            if _SEARCHES.fullmatch(name) or _TESTS.fullmatch(name) or _STOPS_EARLY.fullmatch(name):
+                return name
+            if _STOPS_EARLY.fullmatch(" ".join((name, *arguments))):
+                return name
+    return None
+
+
+def final_condition(script: Script) -> str | None:
+    """A test whose exit code becomes the line's if it is false: `[` in `[ -s file ] && ./load`."""
+    substitutions = {id(each) for outer in script.with_inner_scripts() for each in outer.substitutions}
+    scripts = (each for each in script.with_inner_scripts() if id(each) not in substitutions)
+    return next((name for each in scripts for name in _final_conditions(each)), None)
+
+
+def _final_conditions(script: Script) -> Iterator[str]:
+    """Goes backwards. `hidden` is the least depth at which something later, such as `|| true`, replaces the code."""
+    hidden: int | None = None
+    has_successor = False
+    for command in reversed(script.commands):
+        if hidden is not None and command.depth < hidden:
+            hidden = None
+        replaces_code = command.operator in ("||", "&") or (command.operator == ";" and has_successor)
+        if hidden is None and replaces_code:
+            hidden = command.depth
+        name, *arguments = _program(command)
+        is_test = _TESTS.fullmatch(name) or _SEARCHES.fullmatch(name) or "is-active" in arguments
+        if hidden is None and not command.is_piped:
+            if command.words[:2] == ["command", "-v"]:
+                yield "command -v"
+            elif is_test:
+                yield name
+        has_successor = name not in ("", "}", "fi", "done") or command.operator == "("
+
+
+def _in_pipes(script: Script) -> Iterator[Command]:
+    """The commands on either side of a pipe, and all in groups and loops, which may be a side as a whole."""
+    follows_pipe = False
+    for command in script.commands if script.has_pipe else ():
+        if follows_pipe or command.is_piped or command.depth or command.words[:1] == ["do"]:
+            yield command
+        follows_pipe = command.is_piped
+
+
+def _program(command: Command) -> list[str]:
+    """The program's name and its arguments, without wrappers such as `nice`. The name is empty if there is none."""
+    for index, word in enumerate(command.words):
+        is_user = command.words[index - 1] == "-u" and index > 0
+        if not (is_user or _BEFORE_PROGRAM.fullmatch(word) or _BEFORE_PROGRAM.fullmatch(base_name(word))):
+            return [base_name(word), *command.words[index + 1 :]]
+    return [""]

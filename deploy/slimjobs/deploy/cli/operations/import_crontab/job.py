@@ -1,0 +1,39 @@
+"""What a line of a crontab becomes."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+_WITH_INPUT: Final = ("/bin/sh", "-c", 'printf %s "$0" | "$@"')
+"""A job has no key for its input. This pipes its first argument to the command that follows."""
+
+
+class Assignment(NamedTuple):
+    """A variable of the crontab, or one that cron sets."""
+
+    name: str
+    value: str
+    line: int | None = None
+    change: str | None = None  # what `--adapt` has done to it
+
+
+class ImportedJob(NamedTuple):
+    """A job with its only schedule."""
+
+    line: int
+    shell: tuple[str, ...]  # the program and its options
+    script: str
+    stdin: str | None
+    directory: str
+    variables: tuple[Assignment, ...]
+    schedule: str
+    zone: str
+    forbids_overlap: bool
+    slots: int = 1
+    changes: tuple[str, ...] = ()  # what `--adapt` has done to it
+
+    @property
+    def command(self) -> tuple[str, ...]:
+        """Its `Command`."""
+        pipe = (*_WITH_INPUT, self.stdin) if self.stdin else ()
+        return (*pipe, *self.shell, "-c", self.script)

@@ -1,0 +1,170 @@
+"""Splits a line of shell into its simple commands, without expanding or executing anything.
+
+`shlex` cannot do this: it returns the same for `|` and `'|'`, and knows nothing of `$(...)`. Keywords such as `if` and
+`{` stay ordinary words here. A line with `case` counts as malformed, because its parentheses do not match.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+SHELLS: Final = frozenset({"sh", "ash", "bash", "dash", "ksh", "zsh"})
+"""The shells that have this syntax."""
+
+_MAX_DEPTH: Final = 50
+_BETWEEN_WORDS: Final = re.compile(
+    r"[ \t]*(?:(?P<end>#.*|\Z)"
+    r"|(?P<redirection>&>>?|[0-9]?(?:>[>&|]|<<<|<[<&>]|[<>](?!\()))[ \t]*"
+    r"|(?P<operator>\|[|&]|&&|[;&|()]))?"
+)
+_ARITHMETIC_OR_VARIABLE: Final = r"\$\(\((?:[^()]|\([^()]*\))*+\)\)|\$\{[^{}]*+\}"
+_BACKTICKS: Final = r"`(?P<backticks>(?:\\.|[^\\`])*+)`"
+_UNQUOTED_PART: Final = re.compile(
+    rf"""(?P<quote>")|\\(?P<escaped>.)|'(?P<literal>[^']*)'|\$'(?:\\.|[^\\'])*+'|{_ARITHMETIC_OR_VARIABLE}"""
+    rf"""|(?P<substitution>[$<>]\()|{_BACKTICKS}|[^ \t;&|()<>'`]"""
+)
+_QUOTED_PART: Final = re.compile(
+    rf"""(?P<quote>")|\\(?P<escaped>[$`"\\])|{_ARITHMETIC_OR_VARIABLE}|(?P<substitution>\$\()|{_BACKTICKS}|[^`]"""
+)
+
+
+class Redirection(NamedTuple):
+    """For example `2>&` and `1`. `start` and `end` are offsets in the line, and include the blanks before it."""
+
+    operator: str
+    target: str
+    start: int
+    end: int
+
+
+@dataclass
+class Command:
+    """A simple command. What follows a closing parenthesis is a command without words."""
+
+    depth: int  # how many parentheses and braces enclose it
+    words: list[str] = field(default_factory=list)  # without their quotes
+    redirections: list[Redirection] = field(default_factory=list)
+    operator: str = ""  # the one after it, such as `&&`
+    end: int = 0  # the offset after its last word or redirection
+
+    @property
+    def is_piped(self) -> bool:
+        """Whether the next command reads its output."""
+        return self.operator in ("|", "|&")
+
+
+@dataclass
+class Script:
+    """The commands of a line, or of a substitution in it."""
+
+    commands: list[Command] = field(default_factory=list)
+    substitutions: list[Script] = field(default_factory=list)  # `$(...)`, `<(...)` and backticks
+    is_malformed: bool = False  # then `commands` may have only the first ones
+
+    @property
+    def has_pipe(self) -> bool:
+        """Whether one of its own commands is piped, apart from those in substitutions."""
+        return any(each.is_piped for each in self.commands)
+
+    def with_substitutions(self) -> Iterator[Script]:
+        """All that the line's own shell runs, and that its options therefore apply to."""
+        yield self
+        for each in self.substitutions:
+            yield from each.with_substitutions()
+
+    def with_inner_scripts(self) -> Iterator[Script]:
+        """The same, and what it passes to other shells, as in `sh -c '...'`."""
+        for script in self.with_substitutions():
+            yield script
+            for command in script.commands:
+                for text in _inner_scripts(command.words):
+                    yield from parse_script(text).with_inner_scripts()
+
+
+def parse_script(line: str) -> Script:
+    """The commands of any text."""
+    script = Script()
+    try:
+        _Reader(line).read_commands(script, nesting=0)
+    except _Malformed:
+        script.is_malformed = True
+    return script
+
+
+def base_name(word: str) -> str:
+    """The name of a program without its folder."""
+    return word.rpartition("/")[2]
+
+
+def _inner_scripts(words: list[str]) -> Iterator[str]:
+    takes_script = is_remote = False
+    for previous, word in zip(["", *words], words, strict=False):
+        if (takes_script and re.fullmatch("-[a-z]*c|--command", previous)) or (is_remote and " " in word):
+            yield word
+        takes_script |= base_name(word) in (*SHELLS, "$SHELL", "flock", "su", "runuser")
+        is_remote |= base_name(word) == "ssh"
+
+
+class _Malformed(Exception):
+    """A quotation or parenthesis is not matched, or a redirection has no target."""
+
+
+class _Reader:
+    def __init__(self, line: str) -> None:
+        self._line, self._offset = line, 0
+
+    def read_commands(self, script: Script, nesting: int, closer: str = "") -> None:
+        """Read to the end of the line, or to the `closer` of a substitution."""
+        if nesting > _MAX_DEPTH:
+            raise _Malformed
+        parentheses = braces = 0
+        script.commands.append(command := Command(0))
+        while (token := self._take(_BETWEEN_WORDS)) and token["end"] is None:
+            if operator := token["operator"]:
+                if operator == closer and not parentheses:
+                    return
+                command.operator = operator
+                parentheses += (operator == "(") - (operator == ")")
+                if parentheses < 0:
+                    raise _Malformed
+                script.commands.append(command := Command(parentheses + braces))
+                continue
+            word = self._read_word(script, nesting)
+            command.end = self._offset
+            if token["redirection"]:
+                command.redirections.append(Redirection(token["redirection"], word, token.start(), self._offset))
+                continue
+            if word in ("{", "}") and not command.words:
+                braces += 1 if word == "{" else -1
+                command.depth = parentheses + braces
+            command.words.append(word)
+        if closer or parentheses:
+            raise _Malformed
+
+    def _read_word(self, script: Script, nesting: int) -> str:
+        parts, is_quoted = list[str](), False
+        while part := self._take(_QUOTED_PART if is_quoted else _UNQUOTED_PART):
+            kind = part.lastgroup
+            if kind == "quote":
+                is_quoted = not is_quoted
+            elif kind == "substitution":
+                script.substitutions.append(inner := Script())
+                self.read_commands(inner, nesting + 1, closer=")")
+            elif kind == "backticks":
+                script.substitutions.append(inner := Script())
+                _Reader(part[kind]).read_commands(inner, nesting + 1)
+            if kind in ("substitution", "backticks"):
+                parts.append("$()")
+            else:
+                parts.append("" if kind == "quote" else part[kind or 0])
+        if is_quoted or not parts:
+            raise _Malformed
+        return "".join(parts)
+
+    def _take(self, pattern: re.Pattern[str]) -> re.Match[str] | None:
+        if match := pattern.match(self._line, self._offset):
+            self._offset = match.end()
+        return match

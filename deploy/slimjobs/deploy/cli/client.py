@@ -38,7 +38,7 @@ def connect(url: str) -> client.Client:
             retry_seconds=0,
             generate_keys=False,
             on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
-            on_warning=cache(_print_warning),  # once, although a preview and its request have the same warnings
+            on_warning=cache(print_warning),  # once, although a preview and its request have the same warnings
             connector=_LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE)),
         )
     except client.InvalidArgument as error:
@@ -51,16 +51,16 @@ def warn_if_external(service: client.Client) -> None:
     """After a search that found nothing, say if it could not see private jobs."""
     with suppress(client.ClientError):  # 0.1.0 lacks the route, and a proxy may forbid it
         if not service.request("GET", "/whoami").body["Internal"]:
-            _print_warning(f"only public jobs were searched; for the others, set {TOKEN_VARIABLE}")
+            print_warning(f"only public jobs were searched; for the others, set {TOKEN_VARIABLE}")
 
 
 def print_warnings(response: JsonObject) -> None:
     """Print the `Warnings` of a response for which the client does not call `on_warning`."""
     for warning in response.get("Warnings", ()):
-        _print_warning(warning)
+        print_warning(warning)
 
 
-def _print_warning(warning: str) -> None:
+def print_warning(warning: str) -> None:
     print_stderr(printable(f"slimjobs: {warning}"))
 
 
@@ -108,6 +108,18 @@ def command_error(error: client.ClientError) -> CommandError:
             if (location := str(error.problem.get("Location", ""))).startswith("/job/"):
                 message += f"\n  slimjobs show {location.removeprefix('/job/')}"
     return CommandError(code, message)
+
+
+def trigger_error(refused: client.RequestRefused, parameters: Mapping[str, str]) -> CommandError:
+    """The error of a refused trigger, with the options that it calls for. The service knows only a request's fields."""
+    error, advice = command_error(refused), []
+    if refused.status == 422:
+        advice.append("  --key names one request; to name a customer or a document, use --concurrency-key")
+    # If no parameter was given, an error about one can only mean that it is required.
+    names = [each.pointer.removeprefix("/Parameters/") for each in refused.errors if each.pointer]
+    if not parameters and (missing := [f"--param {name}=VALUE" for name in names if "/" not in name]):
+        advice.append(f"  give {'it' if len(missing) == 1 else 'them'} before the job's name: {' '.join(missing)}")
+    return CommandError(error.code, str(error), *advice)
 
 
 # The service ignores a wrong token, so its refusal cannot name these mistakes.

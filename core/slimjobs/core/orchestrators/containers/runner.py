@@ -8,10 +8,11 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 import trio
 
-from slimjobs.core.orchestrators.containers import engine, images, programs
+from slimjobs.core.orchestrators.containers import creation, engine, images, programs
 from slimjobs.core.orchestrators.containers.executor import ContainerExecutor
 from slimjobs.core.orchestrators.containers.own_container import OwnContainer
 from slimjobs.core.orchestrators.containers.services import ComposeServices
@@ -19,6 +20,9 @@ from slimjobs.core.orchestrators.process import runner, states
 from slimjobs.core.orchestrators.process.run_drivers import RunnerContext, RunnerSettings
 from slimjobs.core.orchestrators.process.store import ObjectStore
 from slimjobs.eventlog.storage.files import Volume, sync_directory
+
+_LATE_CREATION_SECONDS: Final = 1.0
+"""The engine may still be creating a container for a request that the runner has given up. Nothing starts that one."""
 
 
 @asynccontextmanager
@@ -58,6 +62,17 @@ async def open_container_runner(
         nursery.start_soon(services.run)
         async with runner.ProcessRunner(context, services, nursery).running() as running:
             yield running
+
+
+async def remove_containers(directory: Path, environment: Mapping[str, str]) -> None:
+    """Kill and remove the containers of this directory's runner, which has closed for good. Raises `EngineError`."""
+    if not (directory / "id").exists():
+        return
+    client, label = engine.Engine(engine.socket_path(environment)), await trio.to_thread.run_sync(runner_id, directory)
+    for pause in (0, _LATE_CREATION_SECONDS):
+        await trio.sleep(pause)
+        for container in await client.labelled(creation.RUNNER_LABEL, label):
+            await client.remove(container.id)
 
 
 def runner_id(directory: Path) -> str:

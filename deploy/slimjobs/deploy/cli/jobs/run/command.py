@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from functools import cache
 from itertools import islice
 from typing import Final
@@ -14,14 +14,13 @@ import click
 from slimjobs.client import Client, ClientError, DryRunResult, RequestRefused, RunRef, TriggerOptions
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments import options as cli_options
-from slimjobs.deploy.cli.client import Row, command_error, connect, print_warnings
+from slimjobs.deploy.cli.client import Row, connect, print_warnings, trigger_error
 from slimjobs.deploy.cli.jobs.run.items_file import Item, read_items
 from slimjobs.deploy.cli.printing.run_text import (
     command_text,
 )
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, truncate
 from slimjobs.deploy.cli.reports.waiting import report_new_run
-from slimjobs.deploy.exits import CommandError
 from slimjobs.deploy.streams import print_stderr, printable
 
 LEADING_OPTIONS: Final = ("--param", "--items", "--priority", "--concurrency-key", "--at", "--in", "--dry-run")
@@ -143,8 +142,7 @@ def run_job(
     except RequestRefused as refused:
         if given and any(each.pointer.startswith("/Items/") for each in refused.errors):
             raise given.explain(refused) from None
-        error = command_error(refused)
-        raise CommandError(error.code, str(error), *_advice(refused, parameters)) from None
+        raise trigger_error(refused, parameters) from None
     if at is not None and at < time.time() * 1000:
         print_stderr(f"{run} is due at {local_time(at, dated=True)}, which has passed")
     elif due is not None:
@@ -160,16 +158,6 @@ def _debounced_time(client: Client, run: RunRef, requested: int) -> tuple[int, s
     except ClientError:  # the run was accepted, so the command must not fail
         return requested, " at the latest"
     return due, ", earlier than asked: the runs of its key cannot be postponed further" if due < requested else ""
-
-
-def _advice(refused: RequestRefused, parameters: Mapping[str, str]) -> Iterator[str]:
-    """The options that a refusal calls for. The service knows only the fields of a request."""
-    if refused.status == 422:
-        yield "  --key names one request; to name a customer or a document, use --concurrency-key"
-    # If no parameter was given, an error about one can only mean that it is required.
-    names = [each.pointer.removeprefix("/Parameters/") for each in refused.errors if each.pointer]
-    if not parameters and (missing := [f"--param {name}=VALUE" for name in names if "/" not in name]):
-        yield f"  give {'it' if len(missing) == 1 else 'them'} before the job's name: {' '.join(missing)}"
 
 
 def _item_parameters(client: Client, group: str) -> list[str]:

@@ -1,0 +1,88 @@
+"""The command `slimjobs try`: its options, and the run from its trigger to the exit code."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+import click
+
+from slimjobs.client import Client, ClientError, RequestRefused, RunRef
+from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.deploy.cli.arguments.configuration import load_argument
+from slimjobs.deploy.cli.arguments.options import FileName, parameters_option
+from slimjobs.deploy.cli.client import trigger_error
+from slimjobs.deploy.cli.operations.try_job.stop_signals import Abandoned, StopSignals
+from slimjobs.deploy.cli.operations.try_job.temporary_node import temporary_node
+from slimjobs.deploy.cli.operations.try_job.trial import plan_trial, trial_notes
+from slimjobs.deploy.cli.reports.waiting import report_new_run
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr, printable
+
+
+class _TryCommand(click.Command):
+    """Refuses unknown options. As ARGS, a misspelt one would replace the arguments of a job that does real work."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, args)
+        except click.NoSuchOption as error:
+            raise click.UsageError(
+                f"{error.format_message()}\nIf it is for the job, put `--` before ARGS.", ctx
+            ) from None
+
+
+@click.command("try", cls=_TryCommand)
+@click.argument("file", type=FileName(allow_dash=True, path_type=Path))
+@click.argument("job")
+@click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
+@parameters_option
+@click.option(
+    "--orchestrator",
+    type=click.Choice([OrchestratorKind.PROCESS.value, OrchestratorKind.DOCKER.value], case_sensitive=False),
+    default=OrchestratorKind.PROCESS.value,
+    metavar="Process|Docker",
+    help="Run the job as a process, or in a container of Docker or Podman [Process].",
+)
+def try_job(file: Path, job: str, arguments: Sequence[str], parameters: dict[str, str], orchestrator: str) -> None:
+    """Run JOB of the configuration FILE once, and print its output. Exit with 1 if it fails.
+
+    This needs no service. The job does its real work, as you and outside the service's limits. No schedule fires, no
+    dependency starts, and there is no retry, follow-up or notification.
+
+    FILE may be a folder, or - for stdin. ARGS, if given, replace the job's default arguments.
+
+    \b
+    Example:
+      slimjobs try --param DAYS=7 jobs.yaml report -- --format csv
+    """
+    configuration = load_argument(file)
+    trial = plan_trial(configuration, job, OrchestratorKind(orchestrator))
+    signals = StopSignals()
+    try:
+        with suppress(Abandoned), signals.handled(), temporary_node(trial) as client:
+            try:
+                client.dry_run(job, arguments or None, parameters=parameters)
+            except RequestRefused as refused:
+                raise trigger_error(refused, parameters) from None
+            for note in trial_notes(configuration, job, trial):
+                print_stderr(printable(f"slimjobs: {note}"))
+            run = client.trigger(job, arguments or None, parameters=parameters)
+            signals.cancel = partial(_cancel, client, run)
+            report_new_run(client, run, wait=True, logs=True, as_json=False)
+    except CommandError:
+        if signals.received is None:
+            raise
+    if signals.received is not None:
+        if signals.received != signal.SIGINT:
+            signal.raise_signal(signals.received)
+        raise CommandError(ExitCode.INTERRUPTED)
+
+
+def _cancel(client: Client, run: RunRef) -> None:
+    print_stderr(f"slimjobs: stopping {run}; another ctrl-C kills it")
+    with suppress(ClientError):  # it has just ended
+        client.cancel(run)

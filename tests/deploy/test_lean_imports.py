@@ -65,6 +65,18 @@ print(*sys.modules, file=sys.stderr)
 
 
 @pytest.mark.slow
+def test_first_schedule_starts_no_program() -> None:
+    code = """
+import sys
+from slimjobs.http import lean_imports
+lean_imports.import_web_framework()
+sys.addaudithook(lambda event, arguments: event == "subprocess.Popen" and print(arguments[0]))
+import croniter
+"""
+    assert subprocess.check_output([sys.executable, "-c", code]) == b""
+
+
+@pytest.mark.slow
 def test_framework_can_load_a_hidden_module() -> None:
     code = """
 from slimjobs.http import lean_imports

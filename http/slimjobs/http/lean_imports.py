@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import platform
 import sys
 from inspect import iscoroutinefunction
 from types import ModuleType
@@ -78,12 +79,22 @@ def import_structlog() -> None:
             del sys.modules[name]
 
 
+def _avoid_file_program() -> None:
+    """Make `platform.architecture` answer without running `file`, which takes 8 MiB of the node's memory limit.
+
+    croniter calls it when it is imported. After a restart, that can be when the node already holds all its schedules.
+    """
+    bits = "64bit" if sys.maxsize > 2**32 else "32bit"
+    platform.architecture = lambda *_, **__: (bits, "")
+
+
 def import_web_framework() -> str:
     """Import the libraries of the server with placeholders. Later imports get the real modules.
 
     If their versions need a hidden module, they are left to be imported normally, which takes more memory. The result
     is then the error, for the caller to log once logging is configured. Otherwise it is empty.
     """
+    _avoid_file_program()
     hidden = [name for name in UNUSED_BY_SERVER if name not in sys.modules]
     before = {*sys.modules, *hidden}
     sys.modules.update({name: _Placeholder(name) for name in hidden})

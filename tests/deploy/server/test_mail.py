@@ -36,10 +36,11 @@ def test_fault_reaches_postfix_and_its_refusal_is_a_problem(tmp_path):
         webhook = {"UrlFile": str(tmp_path / "url"), "Faults": True, "OutputLines": 2}
         with node_with(tmp_path, {"ops": webhook}, FAILS) as served:
             run = served.trigger("dump")
-            served.expect_log("new problem", problem="Webhook 'ops' does not reach everybody: it refused recipient 2")
+            [problem] = served.until(lambda: served.get("/jobs/status").get("Problems"), "the refusal is a problem")
             server.until(lambda: server.mails("ops") and server.mails("dev"), "the mail is delivered")
             served.stop()
         [mail], [copy] = (map(parse_mail, server.mails(name)) for name in ("ops", "dev"))
+    assert problem.startswith("Webhook 'ops' does not reach everybody: it refused recipient 2 of 3 with status 550")
     assert mail["Message-ID"] == copy["Message-ID"]
     assert mail["Subject"] == f"[{socket.gethostname()}] dump failed"
     assert "with ESMTPS" in mail["Received"]

@@ -303,19 +303,7 @@ NOT_SMTP = "its response is not valid SMTP, or is too long"
         (closing(*UNTIL_ACCEPTED, b"garbage"), ""),
         (lambda client: reply_with(client, *UNTIL_ACCEPTED), ""),
     ],
-    ids=[
-        "lines",
-        "line",
-        "http",
-        "busy",
-        "sender",
-        "data",
-        "closes",
-        "helo",
-        "quit-closes",
-        "quit-garbage",
-        "quit-hangs",
-    ],
+    ids=["lines", "line", "http", "busy", "sender", "data", "closes", "helo", "no-bye", "bad-bye", "late-bye"],
 )
 async def test_outcome_has_no_words_of_the_server(script, error, monkeypatch):
     monkeypatch.setattr(smtp, "QUIT_SECONDS", 0.01)

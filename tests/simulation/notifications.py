@@ -9,9 +9,10 @@ from random import Random
 import msgspec
 
 from slimjobs.core.machine.inputs import DeliveryEnded
+from slimjobs.core.machine.leader.notifier import NOTIFICATION_BYTES
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
-from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, NotifyOutcome, Subscription
 from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
@@ -22,8 +23,8 @@ from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.lapses import LapseChecker
 
 WEBHOOKS = ("ops", "chat")
-FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = NotifyOutcome
-SUBSCRIPTIONS = (Subscription("ops", tuple(NotifyOutcome)), Subscription("chat", (FAILED,), output_lines=5))
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = JOB_OUTCOMES
+SUBSCRIPTIONS = (Subscription("ops", JOB_OUTCOMES), Subscription("chat", (FAILED,), output_lines=5))
 TIMEOUT_NS = 15 * SECOND
 
 
@@ -31,7 +32,8 @@ class Receivers:
     """The receivers of a world. In half of the seeds, jobs notify them; in half, jobs can be overdue.
 
     `faults`: how each webhook misbehaves now. `owed`: the runs that a webhook must be told of, by the committed log.
-    `skips_owed`: the same for the number of skipped instants.
+    `skips_owed`: the same for the number of skipped instants. `on_fault_message` gets each message about faults that
+    arrives; it is None unless a webhook has `Faults`.
     """
 
     def __init__(self, world, seed):
@@ -40,6 +42,7 @@ class Receivers:
         self.notify = SUBSCRIPTIONS if rng.random() < 0.5 else ()
         self._deadline_seconds, self._max_pending = rng.choice([20, 86_400]), rng.choice([6, 5000])
         self.faults = {}
+        self.on_fault_message = None
         self._versions, self._current, self._accepted, self._enqueued = {}, {}, {}, {}
         self._owed, self._ended, self._skips_owed = set(), set(), Counter()
         self._sent, self._received = {}, set()
@@ -68,6 +71,8 @@ class Receivers:
         delay_ns = TIMEOUT_NS if fault in ("hangs", "loses responses") else self._random.randint(1, 20) * MILLISECOND
         if fault in (None, "loses responses"):
             self._received.add(started.id)
+            if started.notification.outcome is NotifyOutcome.FAULTS:
+                self._world.timeline.after(0, partial(self.on_fault_message, started))
         self._world.timeline.after(delay_ns, partial(respond, DeliveryEnded(started.webhook, started.id, fault or "")))
 
     def _check_request(self, started):
@@ -151,7 +156,10 @@ class Receivers:
         elif event.reason is GiveUpReason.DEADLINE:
             assert at >= pending.pending_since + 1000 * self._deadline_seconds, f"{event} comes too early"
         else:
-            assert sum(len(queue.pending) for queue in queues.values()) > self._max_pending, f"{event} has no cause"
+            weight = sum(1 + len(each) // NOTIFICATION_BYTES for q in queues.values() for each in q.pending.values())
+            assert weight > self._max_pending, f"{event} has no cause"
+        if event.outcome is NotifyOutcome.FAULTS:  # `FaultAlerts` knows what is owed
+            return
         if event.outcome is OVERDUE:
             assert self._lapses_owed[event.webhook, event.job] > 0, f"{event} is not owed"
             self._lapses_owed[event.webhook, event.job] -= 1
@@ -181,7 +189,7 @@ class Receivers:
 def break_receiver(simulation, fault):
     """One receiver misbehaves for a while."""
     receivers = simulation.receivers
-    if receivers.notify:
+    if receivers.notify or receivers.on_fault_message:
         webhook = simulation.random.choice(WEBHOOKS)
         receivers.faults[webhook] = fault
         simulation.world.record_line("the receiver of", webhook, fault)

@@ -32,6 +32,7 @@ from tests.simulation.engine.chaos import Chaos, restore_disk
 from tests.simulation.engine.cluster_world import Host
 from tests.simulation.engine.stored_world import StoredWorld
 from tests.simulation.engine.world import definition
+from tests.simulation.fault_alerts import FaultAlerts
 from tests.simulation.faults import TABLE, Disks, Fault, restore_service
 from tests.simulation.groups import GroupTriggers, with_groups
 from tests.simulation.job_controller import JobController
@@ -102,6 +103,7 @@ class Simulation(Chaos):
         self.ordering = RunOrdering(scenario.seed, self.world)
         self.groups = GroupTriggers(self)
         self.receivers = Receivers(self.world, scenario.seed)
+        self.fault_alerts = FaultAlerts(self)
         self.world.consistency.on_read = self._read
         self._overdue: dict[ScheduleId, int] = {}
         self._last_trigger: Trigger | None = None
@@ -127,6 +129,7 @@ class Simulation(Chaos):
         self.expiry_checker.read(record)
         self.clock_operator.read(record)
         self.receivers.read(record)
+        self.fault_alerts.read(record)
         self.start_deadlines.read(record)
         self.run_operator.checker.read(record)
 
@@ -177,11 +180,15 @@ class Simulation(Chaos):
         self.pool_operator.start()
         self.run_operator.start()
         self.renames.start()
+        self.fault_alerts.start()
         self.world.run_for(self.scenario.seconds)
         self.faults_active = False
         self._end_faults()
         if self.small_disks.size:
             self.small_disks.check()
+            self._wait_until_settled()
+        if self.fault_alerts.receivers:
+            self.fault_alerts.wait_for_agreement()
             self._wait_until_settled()
         self._check()
 
@@ -288,6 +295,7 @@ class Simulation(Chaos):
         self.clock_operator.correct_clocks()
         self.server.end_faults()
         self.receivers.faults.clear()
+        self.fault_alerts.end_faults()
         self.server.remove_foreign_jobs()
         self.world.effect_delay_ns = (MILLISECOND, 20 * MILLISECOND)
         self.world.moves_ms = (1, 60)
@@ -341,6 +349,7 @@ class Simulation(Chaos):
         pending += unsettled_foreign_jobs(self)
         pending += self.clock_operator.unsettled()
         pending += self.receivers.unsettled()
+        pending += self.fault_alerts.unsettled()
         pending += self.queue_operator.unsettled()
         pending += self.pool_operator.unsettled()
         pending += self.renames.unsettled()

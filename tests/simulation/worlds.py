@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from typing import Final
 
 from slimjobs.core.machine.cluster.messages import PeerMessage
-from slimjobs.core.machine.outputs import Output, StartDelivery
 from slimjobs.core.ports import Scaling
 from slimjobs.eventlog.events.definitions import Definition
-from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.simulation.engine.cluster_world import ClusterWorld
 from tests.simulation.engine.discovery import SLEEPS
 from tests.simulation.engine.stored_world import StoredWorld
 from tests.simulation.job_controller import JobController
@@ -23,7 +21,7 @@ SCALING: Final = Scaling(1, 0, sleep_after_seconds=20)
 
 class SimulatedWorld(ClusterWorld):
     """A world with a `JobController` and two services. One is scaled to zero when idle; the other is not ours to
-    scale. `on_delivery` gets each request to a webhook, and a function for its result.
+    scale.
     """
 
     def __init__(self, names: Sequence[str], definitions: dict[str, Definition], seed: int = 0) -> None:
@@ -40,12 +38,6 @@ class SimulatedWorld(ClusterWorld):
         """The orchestrator, typed as what it is here."""
         assert isinstance(self.orchestrator, JobController)
         return self.orchestrator
-
-    def _carry_out(self, host: Host, output: Output) -> None:
-        if isinstance(output, StartDelivery):
-            self.on_delivery(output, partial(self._receive, host, host.generation))
-        else:
-            super()._carry_out(host, output)
 
     def _on_message(self, sender: str, message: PeerMessage, content: bytes) -> None:
         super()._on_message(sender, message, content)

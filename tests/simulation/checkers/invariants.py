@@ -50,6 +50,8 @@ class Invariant(enum.StrEnum):
     OUTPUT = "the output of a failed attempt is committed before its object may expire"
     NOTIFIED = "every notification is sent only once committed, with one id, and is delivered or given up on record"
     OVERDUE = "each lapse of a job has one JobOverdue, never early, and the success that ends it one JobRecovered"
+    FAULT_MESSAGES = "messages about faults come in order, a minute apart; a fault begins once, and ends only if open"
+    FAULTS_AGREE = "after the last fault, a webhook with Faults has open what the nodes list"
     BOUNDS = "nothing grows without bound"
 
 

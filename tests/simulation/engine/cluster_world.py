@@ -85,7 +85,7 @@ class Host:
     """A host, with a process on it if one runs. `generation` counts its processes.
 
     `suspended_since`: when the process was suspended, by its monotonic clock. `responds`: the last index that a
-    client of the event feed could read here.
+    client of the event feed could read here. `start_inputs`: what each process learns from its files when it starts.
     """
 
     def __init__(self, name: str, disk: SimulatedDisk, clock: HostClock, settings: MachineSettings) -> None:
@@ -105,6 +105,7 @@ class Host:
         self.stopped: machine_outputs.Stop | None = None
         self.backup = NO_BACKUP
         self.served_index = Index(0)
+        self.start_inputs: dict[str, machine_inputs.Input] = {}
 
     @property
     def machine(self) -> Machine:
@@ -135,6 +136,8 @@ class ClusterWorld:
     `effects_lost`, `effects_late`, `effects_refused` and `holds` are shares of the requests to the orchestrator: their
     response is lost, they arrive late, they get one of `refusals`, or they are held back until `release_held`.
     `fault_counts` counts them.
+
+    `on_delivery` gets each request to a webhook, and a function for its result.
     """
 
     def __init__(self, names: Sequence[str], definitions: dict[str, Definition], seed: int = 0) -> None:
@@ -162,6 +165,7 @@ class ClusterWorld:
         self._held: list[Callable[[], None]] = []
         self.in_flight = 0
         self.may_stop = False
+        self.on_delivery: Callable[[machine_outputs.StartDelivery, Callable[[machine_inputs.Input], None]], None]
         self.messages: list[PeerMessage] = []
         self.transcript: deque[str] = deque(maxlen=400)
         self.event_lines: deque[str] = deque(maxlen=400)
@@ -233,6 +237,7 @@ class ClusterWorld:
         host.wake_at = host.stopped = None
         self.record_line(name, "boots as", start.id, "blank" if blank else f"with {start.last_index} entries")
         self._receive(host, host.generation, machine_inputs.Started())
+        self.deliver(name, *host.start_inputs.values())
         machine, deliver = host.machine, partial(self._receive, host, host.generation)
 
         def wall_ms() -> int:
@@ -301,6 +306,11 @@ class ClusterWorld:
         host = self.hosts[name]
         for each in inputs:
             self._receive(host, host.generation, each)
+
+    def set_input(self, name: str, source: str, item: machine_inputs.Input) -> None:
+        """Deliver an input now, and at each later start. It replaces the last one of that source."""
+        self.hosts[name].start_inputs[source] = item
+        self.deliver(name, item)
 
     def _receive(self, host: Host, generation: int, item: machine_inputs.Input) -> None:
         if host.generation == generation and host.process is not None:
@@ -371,6 +381,8 @@ class ClusterWorld:
                 self._start_read(host, output)
             case machine_outputs.StartScaling(number, scale):
                 self._start_scaling(host, number, scale)
+            case machine_outputs.StartDelivery():
+                self.on_delivery(output, partial(self._receive, host, host.generation))
             case machine_outputs.Observe(watch):
                 self.orchestrator.watch_for(host.name, watch)
                 self._watch_discovery(host, watch)

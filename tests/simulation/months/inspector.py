@@ -6,6 +6,7 @@ from random import Random
 
 from tests.simulation.months.facts import DAY, HOUR, MINUTE, text
 from tests.simulation.months.judge import Fault, Judge, runs_of
+from tests.simulation.months.recipient import Recipient
 from tests.simulation.months.stories import BUSY_DAYS
 
 VIEWERS = ("admin", "reader")
@@ -22,6 +23,7 @@ class Inspector:
         """By job and `Fault`."""
         self.remedies = Counter()
         """Those that have ended their entry, by its kind and the command."""
+        self.recipient = Recipient(world, self._violation)
 
     def _violation(self, job, rule, detail):
         name = job.name if job else None
@@ -47,8 +49,10 @@ class Inspector:
         for job in world.facts.jobs:
             verdict = Judge(world.facts, job, runs, world.now).verdict()
             self.verdicts[job.name, verdict.fault] += 1
+            self.recipient.compare(job, verdict, lists["admin"])
             for viewer, entries in lists.items():
                 self._compare(job, verdict, viewer, [each for each in entries if each.job in job.names])
+        self.recipient.compare(None, None, lists["admin"])
         paused = {
             pool for job in world.facts.jobs if any(world.now in s for s in job.pool_pauses) for pool in job.pools
         }

@@ -3,6 +3,7 @@
 Each rule has a lower and an upper bound. They differ only where the manual leaves room, which is the grey zone.
 """
 
+from collections import Counter
 from dataclasses import dataclass
 from enum import Enum
 from functools import cached_property
@@ -51,14 +52,18 @@ class Run:
         return self.exit_code == 0
 
 
-def runs_of(attempts):
-    """The runs that have started, in that order."""
+def runs_of(attempts, until=inf):
+    """The runs that have started, in that order, as they were at the time `until`."""
     runs = {}
     for each in attempts:
         time, start = each.scheduled_at and each.scheduled_at.timestamp(), each.started_at.timestamp()
+        if start > until:
+            break
         run = runs.setdefault(each.run_id, Run(each.run_id, each.job, next(iter(each.args), None), time, start))
         run.last_start, run.exit_code, run.attempts = start, each.exit_code, each.number
         run.end = each.finished_at.timestamp() if each.finished_at else inf
+        if run.end > until:
+            run.end, run.exit_code = inf, None
     return list(runs.values())
 
 
@@ -82,6 +87,19 @@ class Judge:
     @property
     def is_late(self):
         return any(each.fault is Fault.REQUIRED for each in self._lateness())
+
+    @property
+    def is_behind(self):
+        """Whether a schedule has owed a time for longer than the threshold, whatever may excuse that."""
+        oldest = (time for each in self.schedules for time in self.owed(each)[:1])
+        return any(self.now - time > self.threshold.upper + SLACK for time in oldest)
+
+    @property
+    def has_fresh_try(self):
+        """Whether a requeued run is under way, and is not late by itself. Its work may be, but that is not sent."""
+        failed = {(run.work, run.time) for run in self.runs if self._has_failed(run)}
+        fresh = (run for run in self.running if self.now - run.start < self.threshold.upper + SLACK)
+        return "Requeue" in self.keys and any((run.work, run.time) in failed for run in fresh)
 
     # What is owed ---------------------------------------------------------------------------------------------------
 
@@ -171,6 +189,24 @@ class Judge:
         over = [run for run in runs if run.attempts == attempts or run.exit_code == TERMINATED]
         tries = 1 + self.keys.get("Requeue", {}).get("Times", 0)
         return len(over) == len(runs) >= tries and all(map(self._has_failed, runs))
+
+    def final_failures(self, name):
+        """How many runs of one of its programs have failed with no try left. Call it when all have ended.
+
+        A run that was stopped between two attempts, or whose next try never started, may or may not count.
+        """
+        tries = 1 + self.keys.get("Requeue", {}).get("Times", 0)
+        failed_tries, sure, unsure = Counter(), 0, 0
+        for run in (each for each in self.runs if each.job == name):
+            work = run.work, run.time
+            if not self._has_failed(run):
+                del failed_tries[work]
+            elif run.attempts <= self.keys.get("BackoffLimit", 0) and run.exit_code != TERMINATED and tries == 1:
+                unsure += 1
+            else:
+                failed_tries[work] = (failed_tries[work] + 1) % tries
+                sure += not failed_tries[work]
+        return Bounds(sure, sure + unsure + len(+failed_tries))
 
     def _failures(self):
         for schedule in self.schedules:

@@ -15,7 +15,8 @@ def inspected(seed, only=None):
     world = World(seed, start_of(seed))
     with world.simulation:
         inspector = Inspector(world, seed)
-        world.play(stories_of(seed, world, inspector.repair, only), inspector.watch())
+        world.play(stories_of(seed, world, inspector.repair, only), [inspector.watch()], inspector.recipient.read)
+        inspector.recipient.finish()
     return inspector
 
 
@@ -28,7 +29,8 @@ def _summary(seed, inspector):
     days = (inspector.world.now - start_of(seed)) / DAY
     shares = ", ".join(f"{share(inspector, each):.1%} {each.value}" for each in Fault)
     verdicts, remedies = inspector.verdicts.total(), inspector.remedies.total()
-    return f"seed {seed}: {days:.0f} days, {remedies} remedies, {verdicts} verdicts on a fault: {shares}"
+    counts = f"{days:.0f} days, {remedies} remedies, {len(inspector.recipient.receiver.payloads)} messages"
+    return f"seed {seed}: {counts}, {verdicts} verdicts on a fault: {shares}"
 
 
 def main():

@@ -1,13 +1,19 @@
-"""Over simulated months, stopped work is a fault in time, healthy work never is, and the remedies do the work."""
+"""Over simulated months, stopped work is a fault in time, healthy work never is, and the remedies do the work.
+
+A webhook with `Faults` hears of each fault and of its end, and of nothing else.
+"""
 
 from collections import Counter
 from functools import cache
 
 import pytest
 
+from tests.simulation.fault_receiver import LISTS
+from tests.simulation.months.facts import MINUTE, Job
 from tests.simulation.months.judge import Fault
 from tests.simulation.months.run import inspected, share
-from tests.simulation.months.stories import HEALTHY, MISHAPS, job_name
+from tests.simulation.months.stories import HEALTHY, MISHAPS, job_name, start_of, stories_of
+from tests.simulation.months.world import World
 
 SEEDS = range(2)
 FURTHER_SEEDS = range(2, 30)
@@ -37,3 +43,36 @@ def test_seeds_have_every_mishap_and_remedy():
     }
     assert any(kind == "JobOverdue" for each in inspectors for kind, _ in each.remedies)
     assert max(share(each, Fault.ALLOWED) for each in inspectors) < 0.1, "the grey zone is too wide"
+
+
+@pytest.mark.slow
+def test_seeds_have_every_kind_of_message():
+    inspectors = [inspected_once(seed) for seed in SEEDS]
+    counts = sum((each.recipient.counts for each in inspectors), Counter())
+    kinds = ("RunFailed", "ScheduleSkipped", "JobOverdue", "WorkLate")
+    assert [(name, kind) for name in LISTS for kind in kinds if not counts[name, kind]] == []
+    assert counts["Began", "QueuePaused"] + counts["Began", "PoolPaused"] == len(SEEDS)
+    assert min(counts["caught up"], counts["exact failures"]) > 0
+    required = sum(
+        count for each in inspectors for (_, fault), count in each.verdicts.items() if fault is Fault.REQUIRED
+    )
+    assert counts["compared", Fault.REQUIRED] > required / 2, "the lists' bound hides too much"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.release_check) for n in range(1, 10))])
+def test_healthy_months_send_nothing(seed):
+    """A long pause is a fault, and so is the failure of a stranger's run. The last lines show that it can send."""
+    names = {each.__name__ for each in HEALTHY} - {"paused_queue", "strangers_schedule"}
+    if seed == 0:  # it alone would triple the time in CI
+        names.remove("steady")
+    world = World(seed, start_of(seed))
+    with world.simulation:
+        world.play(stories_of(seed, world, None, names))
+        assert world.simulation.notifications == []
+        world.add(job := Job("broken", {"Command": ["work"], "BackoffLimit": 0, "AllowedOverrides": ["Args"]}))
+        world.behave(job, 1, 1)
+        world.trigger(job)
+        world.advance(MINUTE)
+        [message] = world.simulation.notifications
+        assert [each["Job"] for each in message.body["data"]["Began"]] == ["broken"]

@@ -13,6 +13,7 @@ from tests.simulation.months.judge import Judge, runs_of
 
 FOR_EVER = 1000 * DAY
 TOKENS = {"admin": "admin", "operator": "operate", "reader": "read"}
+WEBHOOKS = {"ops": {"Url": "http://127.0.0.1/unused", "Faults": True}}
 
 
 class World:
@@ -28,17 +29,26 @@ class World:
         """What has happened, as the time, the job and a text."""
         self.hung_runs = set()
         self._outcomes, self._next_outcomes, self._numbers = {}, {}, count()
+        self._stories, self._story_numbers = [], count()
 
-    def play(self, stories, observer):
-        """Until all stories have ended. `observer` is a story too, but an endless one."""
-        queue = [(self.now, number, each) for number, each in enumerate([observer, *stories])]
-        while len(queue) > 1:
-            due, number, story = heapq.heappop(queue)
+    def play(self, stories, observers=(), before_step=lambda: None):
+        """Until all stories have ended. `observers` are stories too, but endless ones."""
+        for story in (*observers, *stories):
+            self.start(story)
+        while len(self._stories) > len(observers):
+            due, number, story = heapq.heappop(self._stories)
             if due > self.now:
-                self.simulation.advance(due - self.now)
-                self.now = due
+                self.advance(due - self.now)
+            before_step()
             if (seconds := next(story, None)) is not None:
-                heapq.heappush(queue, (self.now + round(seconds), number, story))
+                heapq.heappush(self._stories, (self.now + round(seconds), number, story))
+
+    def start(self, story):
+        heapq.heappush(self._stories, (self.now, next(self._story_numbers), story))
+
+    def advance(self, seconds):
+        self.simulation.advance(seconds)
+        self.now += seconds
 
     def note(self, job, what):
         self.diary.append((self.now, job and job.name, what))
@@ -64,6 +74,7 @@ class World:
         for job in jobs:
             for schedule in (each for each in job.schedules if each.is_strangers):
                 admin.request("DELETE", self._path(job, schedule))
+        self.facts.cancelled_runs |= {run.id for job in jobs for run in self.judge(job).running}
         self.facts.jobs = [each for each in self.facts.jobs if each not in jobs]
         self.reload()
         for name in sorted(name for job in jobs for name in job.names):
@@ -82,6 +93,7 @@ class World:
             "Configurations": {each.name: each.keys for job in jobs for each in (job, *job.members)},
             "Schedules": {name: each for name, each in declared.items() if each},
             "Pools": {pool: {"Slots": 1} for job in jobs for pool in sorted(job.pools)},
+            "Webhooks": WEBHOOKS,
         }
         self.simulation.reload(configuration)
 

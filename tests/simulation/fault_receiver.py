@@ -1,0 +1,132 @@
+"""What the receiver of a webhook with `Faults` knows, from the Standard payloads alone, and the rules that they obey.
+
+Times are Unix seconds. A list names at most ten faults, and a message can be given up, so the receiver's knowledge can
+have gaps. It then draws no conclusion that depends on them, until a message lists all that is ongoing.
+"""
+
+from collections import Counter
+from datetime import datetime
+from math import inf
+
+MINUTE, HOUR = 60, 3600
+MAX_LISTED = 10
+LISTS = ("Began", "Ended", "Ongoing")
+
+
+def time_of(payload):
+    return datetime.fromisoformat(payload["timestamp"]).timestamp()
+
+
+def described(payload):
+    """A message in one line."""
+    data = payload["data"]
+    lists = (
+        f"{name} {data[name + 'Count']} {[(each['Key'], each['Failures']) for each in data[name]]}" for name in LISTS
+    )
+    return f"{payload['timestamp']} {', '.join(lists)}"
+
+
+class FaultReceiver:
+    def __init__(self):
+        self.payloads = []
+        self.open = {}
+        """The latest entry of each fault that has begun and not ended, by its key."""
+        self.unnamed = 0
+        """At most so many further faults are open, which were only counted."""
+        self.doubtful = set()
+        """The keys in `open` whose end may have been only counted."""
+        self.ended_at = {}
+        self.returned = set()
+        """The keys that last began within an hour of their end."""
+        self.failures = Counter()
+        """The sum of `Failures`, by job."""
+        self.has_missed = self._has_unknown_ends = False
+        self._last_at = self._unknown_ends_at = -inf
+
+    @property
+    def knows_all(self):
+        return not (self.unnamed or self.doubtful)
+
+    def miss(self):
+        """A message was given up, so anything may have begun or ended."""
+        self.has_missed = self._has_unknown_ends = True
+        self.unnamed, self.doubtful = inf, set(self.open)
+
+    def forget_times(self):
+        """The service's clock was reset, so later timestamps cannot be compared with earlier ones."""
+        self._last_at, self._has_unknown_ends = -inf, True
+        self.ended_at.clear()
+
+    def receive(self, payload):
+        """Take a message that is not a repeated delivery. Returns the rules that it breaks."""
+        data, at = payload["data"], time_of(payload)
+        broken = [*_malformed(payload)]
+        if at - self._last_at < MINUTE:
+            broken.append(f"it comes {at - self._last_at} s after the last message")
+        self._last_at = at
+        self.payloads.append(payload)
+        for entry in (each for name in LISTS for each in data[name]):
+            self.failures[entry["Job"]] += entry["Failures"]
+        broken += [*self._end(data, at), *self._continue(data, at), *self._begin(data, at)]
+        return broken
+
+    def _end(self, data, at):
+        for entry in data["Ended"]:
+            key = entry["Key"]
+            if self.open.pop(key, None) is None and not (entry["Failures"] or self.unnamed):
+                yield f"{key} ends, but is not open"
+            self.doubtful.discard(key)
+            self.ended_at[key] = at
+        if data["EndedCount"] > len(data["Ended"]):
+            self.doubtful, self._has_unknown_ends = set(self.open), True
+
+    def _continue(self, data, at):
+        listed, count = {each["Key"]: each for each in data["Ongoing"]}, data["OngoingCount"]
+        least = len(self.open) - len(self.doubtful)
+        if not least <= count <= len(self.open) + self.unnamed + self._most_held_back(at):
+            yield f"{count} faults are ongoing, but open are {sorted(self.open)}"
+        if not self.unnamed and (unknown := listed.keys() - self.open.keys()):
+            yield f"{sorted(unknown)} are ongoing, but have not begun"
+        if len(listed) == count or ((listed or data["FollowsLoss"]) and len(listed) < MAX_LISTED):
+            if omitted := self.open.keys() - self.doubtful - listed.keys():
+                yield f"{sorted(omitted)} are open, but not ongoing"
+            self.open, self.doubtful, self.unnamed = listed, set(), 0
+        else:
+            self.open |= listed
+            self.doubtful -= listed.keys()
+            self.unnamed = max(0, min(self.unnamed, count - len(self.open) + len(self.doubtful)))
+
+    def _most_held_back(self, at):
+        """`OngoingCount` includes the faults that are back within an hour of their end, and have not begun again."""
+        if self._has_unknown_ends:
+            self._has_unknown_ends, self._unknown_ends_at = False, at
+        if at - self._unknown_ends_at < HOUR:
+            return inf
+        return sum(at - each < HOUR for key, each in self.ended_at.items() if key not in self.open)
+
+    def _begin(self, data, at):
+        for entry in data["Began"]:
+            key = entry["Key"]
+            if key in self.open and key not in self.doubtful:
+                yield f"{key} begins, but is open"
+            self.returned.discard(key)
+            if at - self.ended_at.get(key, -inf) < HOUR:
+                self.returned.add(key)
+                if entry["Job"]:
+                    yield f"{key} begins {at - self.ended_at[key]} s after its end"
+            self.open[key] = entry
+            self.doubtful.discard(key)
+        self.unnamed += data["BeganCount"] - len(data["Began"])
+
+
+def _malformed(payload):
+    data = payload["data"]
+    if payload["type"] != "service.faults":
+        yield f"its type is {payload['type']}"
+    for name in LISTS:
+        most = min(data[f"{name}Count"], MAX_LISTED)
+        if not (0 if name == "Ongoing" else most) <= len(data[name]) <= most:
+            yield f"{name} lists {len(data[name])} of {data[name + 'Count']}"
+    keys = Counter(each["Key"] for name in LISTS for each in data[name])
+    yield from (f"{key} is listed {count} times" for key, count in keys.items() if count > 1)
+    yield from (f"{each['Key']} has no text" for name in LISTS for each in data[name] if not each["Text"])

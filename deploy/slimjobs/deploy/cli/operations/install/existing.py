@@ -1,0 +1,74 @@
+"""Finds an earlier installation, and refuses units and data that `install` did not make."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
+from slimjobs.deploy.cli.operations.install.root_files import path_weakness
+from slimjobs.deploy.cli.operations.install.units import MARK
+from slimjobs.deploy.exits import CommandError, ExitCode
+
+_MOVE_OVER: Final = 'follow "Move over from your own units" in docs/operations/install.md'
+
+
+def refuse_weak_places(layout: Layout) -> None:
+    """Raises `CommandError` if another user could change the units or the settings, or redirect what root writes."""
+    units = [layout.units / f"{name}{suffix}" for name in (NODE, RUNNER) for suffix in ("", ".d")]
+    paths = [
+        layout.etc,
+        layout.settings,
+        layout.units,
+        *units,
+        *_drop_ins(layout),
+        layout.needrestart,
+        layout.state.parent,
+    ]
+    if weakness := next(filter(None, map(path_weakness, paths)), None):
+        raise CommandError(
+            ExitCode.USAGE,
+            f"{weakness}, but only root may change the service's files; correct that with chown or chmod",
+        )
+
+
+def installed_user(layout: Layout) -> str | None:
+    """The user of our units; None if there are none. Raises `CommandError` if there are others of their names."""
+    user = None
+    for path in (folder / name for folder in layout.unit_folders for name in (NODE, RUNNER)):
+        if os.path.realpath(path) == os.devnull:
+            raise CommandError(ExitCode.USAGE, f"{path.name} is masked; run `sudo systemctl unmask {path.name}` first")
+        if os.path.lexists(path):
+            text = _text(path) if path.parent == layout.units else ""
+            if not text.startswith(MARK) or (line := re.search(r"(?m)^User=(.+)", text)) is None:
+                raise CommandError(ExitCode.USAGE, f"{path} was not written by this command; {_MOVE_OVER}")
+            user = line[1]
+    for path in _drop_ins(layout):
+        if line := re.search(r"(?m)^\s*(User|ExecStart)\s*=", _text(path)):
+            raise CommandError(ExitCode.USAGE, f"{path} overrides {line[1]}, which this command sets; remove that line")
+    return user
+
+
+def refuse_foreign_data(layout: Layout, variables: Mapping[str, str]) -> None:
+    """Data is ours if the settings name its directory. An installation writes them before a node first starts."""
+    is_named = any(name.casefold() == "slimdata__directory" and value for name, value in variables.items())
+    if not is_named and layout.state.is_dir() and any(not name.startswith(".") for name in _names(layout.state)):
+        raise CommandError(
+            ExitCode.USAGE,
+            f"{layout.state} has data that this command did not create; move it away, or to keep it, {_MOVE_OVER}",
+        )
+
+
+def _names(folder: Path) -> set[str]:
+    return set(os.listdir(folder)) - {"lost+found"}  # the folder may be a volume of its own
+
+
+def _drop_ins(layout: Layout) -> list[Path]:
+    return [path for name in (NODE, RUNNER) for path in sorted((layout.units / f"{name}.d").glob("*.conf"))]
+
+
+def _text(path: Path) -> str:
+    return path.read_text(errors="replace") if path.is_file() else ""

@@ -1,0 +1,78 @@
+"""The settings of both units, which systemd reads as an `EnvironmentFile`."""
+
+from __future__ import annotations
+
+import re
+import socket
+from collections.abc import Mapping
+from typing import Final
+
+from slimjobs.core.configuration.host import Environment
+from slimjobs.core.configuration.settings import Settings, read_settings
+from slimjobs.core.orchestrators.process.guard.cgroups import CONTROLLERS, read
+from slimjobs.deploy.cli.operations.install.layout import Layout
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
+
+_HEADER: Final = """\
+# Settings of slimjobs and its runner; `slimjobs serve --help` lists all. To apply a change: sudo slimjobs install
+"""
+
+_ENTRY: Final = re.compile(
+    r"""\s*(?:[#;].*|(?P<name>\w+)[ \t]*=[ \t]*(?:'(?P<single>[^']*)'|"(?P<double>(?:\\[\s\S]|[^"\\])*)"|"""
+    r"""(?P<plain>(?:\\[\s\S]|[^\n\\])*))[ \t\r]*$|\Z)""",
+    re.MULTILINE,
+)
+"""A comment or an assignment, see systemd.exec(5)."""
+
+
+def variables_in(text: str, layout: Layout) -> dict[str, str]:
+    """Raises `CommandError` for a line that systemd would ignore, such as one with `export`."""
+    variables, at = {}, 0
+    while at < len(text):
+        if (entry := _ENTRY.match(text, at)) is None:
+            line = text.count("\n", 0, len(text) - len(text[at:].lstrip())) + 1
+            raise CommandError(ExitCode.USAGE, f"{layout.settings}:{line}: expected NAME=VALUE or a comment")
+        if entry["name"]:
+            escaped = entry["double"] or (entry["plain"] or "").rstrip()
+            variables[entry["name"]] = entry["single"] or re.sub(r"\\(?:\n|(.))", r"\1", escaped)
+        at = entry.end()
+    return variables
+
+
+def missing_defaults(variables: Mapping[str, str], layout: Layout) -> str:
+    """The lines that a first installation adds to these settings."""
+    given = {name.casefold(): value for name, value in variables.items() if value}
+    has_processes = given.get("slimfaas__orchestrator", "process").casefold() == "process"
+    defaults = {
+        "SlimFaas__HttpHost": "127.0.0.1",
+        "SlimFaas__HttpPort": "5000",
+        "SlimFaas__TrustedNetworks": "none",
+        "SlimFaas__AccessTokenFile": layout.tokens,
+        "SlimFaas__EnforceResources": str(has_processes and can_enforce_resources(layout)).lower(),
+        "SlimData__Directory": layout.data,
+    }
+    lines = [f"{name}={value}\n" for name, value in defaults.items() if name.casefold() not in given]
+    return "".join([_HEADER, *lines]) if lines else ""
+
+
+def can_enforce_resources(layout: Layout) -> bool:
+    """Whether the runner would accept the control group that systemd delegates to it."""
+    has_swap = layout.swaps.exists() and len(layout.swaps.read_bytes().splitlines()) > 1
+    limits_swap = (layout.cgroups / "system.slice/memory.swap.max").exists()
+    return set(CONTROLLERS) <= set(read(str(layout.cgroups), "cgroup.controllers")) and (limits_swap or not has_swap)
+
+
+def node_settings(variables: Mapping[str, str], layout: Layout) -> Settings:
+    """What the node will make of the variables. Raises `CommandError`."""
+    flags = {"--jobs-configuration-file": str(layout.jobs), "--runner": f"unix:{layout.socket}"}
+    result = read_settings(variables, flags, Environment(socket.gethostname()))
+    for warning in result.warnings:
+        print_stderr(f"slimjobs: {layout.settings}: {warning.text}")
+    if result.settings is None:
+        raise CommandError(ExitCode.USAGE, *(f"{layout.settings}: {each}" for each in result.problems))
+    if result.settings.http_port == 0:
+        raise CommandError(
+            ExitCode.USAGE, f"{layout.settings}: SlimFaas__HttpPort: a service needs a fixed port, not 0"
+        )
+    return result.settings

@@ -1,0 +1,76 @@
+"""The texts of the two units. A test compares them with those in deploy/systemd, whose comments give the reasons."""
+
+from __future__ import annotations
+
+import math
+from pathlib import Path
+from typing import Final
+
+from slimjobs.deploy.cli.operations.install.layout import GROUP, NODE, RUNNER, Layout
+
+MARK: Final = "# Written by `slimjobs install`"
+"""How our units begin. Later versions recognise them by it."""
+
+NEEDRESTART: Final = rf"""{MARK}. A restart of the runner would end the jobs that are running.
+$nrconf{{override_rc}}{{qr(^slimjobs-runner\.service$)}} = 0;
+"""
+
+_STOP_MARGIN_SECONDS: Final = 15
+
+_UNIT: Final = """\
+{mark}, and replaced when that is repeated. Settings are in {layout.settings}.
+# For other changes, use: sudo systemctl edit {name}
+
+[Unit]
+Description={description}
+Wants=network-online.target
+After=network-online.target remote-fs.target nss-user-lookup.target time-sync.target
+{relation}
+StartLimitIntervalSec=0
+
+[Service]
+User={user}
+SupplementaryGroups={group}
+StateDirectory=slimjobs
+StateDirectoryMode=0700
+WorkingDirectory={layout.state}
+Environment=PATH={program.parent}:/usr/local/bin:/usr/bin:/bin
+EnvironmentFile={layout.settings}
+ExecStart={program} {arguments} --runner unix:{layout.socket}
+Delegate=yes
+OOMPolicy=continue
+KillMode=mixed
+TimeoutStopSec={stop_seconds}
+Restart=on-failure
+RestartSec=5
+RestartPreventExitStatus={final_codes}
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def unit_texts(layout: Layout, program: Path, user: str, grace_seconds: float) -> dict[str, str]:
+    """Each unit by its name. The runner's address is a flag, so that no edit of the settings moves jobs into the node."""
+    stop_seconds = math.ceil(grace_seconds) + _STOP_MARGIN_SECONDS
+    common = {"mark": MARK, "layout": layout, "program": program, "user": user, "group": GROUP}
+    return {
+        RUNNER: _UNIT.format(
+            name=RUNNER,
+            description="The runner of slimjobs",
+            relation=f"Before={NODE}",
+            arguments="runner --directory runner",
+            final_codes="2 4",
+            stop_seconds=stop_seconds,
+            **common,
+        ),
+        NODE: _UNIT.format(
+            name=NODE,
+            description="slimjobs, a job service",
+            relation=f"Wants={RUNNER}",
+            arguments=f"serve {layout.jobs}",
+            final_codes="2 4 5",
+            stop_seconds=stop_seconds,
+            **common,
+        ),
+    }

@@ -1,12 +1,13 @@
 """The units under systemd: restarts, crashes, reboots and an upgrade."""
 
-from tests.e2e.host.support.host import HELD, NODE, RUNNER, install_package, job, until
+from tests.e2e.host.support.host import HELD, NODE, RUNNER, cgroup_of, install_package, job, until
 
 JOBS = {
     "held": job(HELD),
     "tidy": job(f"trap 'sleep 1; record cleaned; exit 0' TERM; {HELD}", BackoffLimit=1),
     "where": job("id -un; pwd; command -v slimjobs"),
 }
+AWAITED = {"network-online.target", "remote-fs.target", "nss-user-lookup.target", "time-sync.target"}
 WHERE = "slimjobs\n/var/lib/slimjobs\n/opt/slimjobs/bin/slimjobs\n"
 
 
@@ -24,7 +25,8 @@ def assert_stop_is_orderly(host, stop_and_start):
 def test_restart_stops_jobs_in_order(host):
     host.install(JOBS)
     assert host.sh(f"systemd-analyze verify {NODE}.service") == ""
-    assert "time-sync.target" in host.unit_property("After").split()
+    assert set(host.unit_property("After").split()) >= AWAITED
+    assert "network-online.target" in host.unit_property("Wants").split()
     assert host.output_of("where") == WHERE
     assert_stop_is_orderly(host, lambda: host.sh(f"systemctl restart {NODE}"))
 
@@ -63,3 +65,17 @@ def test_reboot_stops_the_jobs_of_a_separate_runner_in_order(host):
     host.install(JOBS)
     host.install_runner()
     assert_stop_is_orderly(host, host.reboot)
+
+
+def test_node_is_restarted_after_more_than_five_quick_exits(host):
+    host.install(JOBS, "ExecStartPre=sh -c 'echo >> starts; test $(wc -l < starts) -gt 6'")
+    assert host.unit_property("NRestarts") == "6"
+
+
+def test_steps_in_the_headers_work_with_an_older_unit(host):
+    """It has none of the lines that are commented out today."""
+    host.install(JOBS)
+    host.sh(f"sed -i '/^#/d' /etc/systemd/system/{NODE}.service")
+    host.install_runner(is_enforced=True)
+    run = host.start("held")
+    assert host.sh(f"ls -d {cgroup_of(RUNNER)}/attempt-*").endswith(f"attempt-{run}-1")

@@ -44,7 +44,8 @@ def cgroup_of(unit: str) -> str:
 def installation_steps(unit: str) -> list[list[str]]:
     """The blocks of commands in a unit's header: the installation, and then the enforcement of limits."""
     text = (REPOSITORY / f"deploy/systemd/{unit}.service").read_text()
-    return [re.findall(r"sudo .*", block) for block in re.findall(r"(?:^#   sudo .*\n)+", text, re.MULTILINE)]
+    blocks = re.findall(r"(?:^#   .*\n)+", text.replace("|\n#    ", "|"), re.MULTILINE)
+    return [re.findall(r"#   (.*)", block) for block in blocks]
 
 
 def install_package(guest: Guest) -> None:
@@ -89,7 +90,10 @@ class Host:
             systemctl stop 'slimjobs*'
             systemctl reset-failed
             rm -rf /etc/systemd/system/{,*.wants/}slimjobs* /etc/slimjobs /var/lib/slimjobs
+            rm -f /etc/needrestart/conf.d/slimjobs.conf
+            systemctl daemon-reload
             ! id slimjobs || userdel --force slimjobs
+            ! getent group slimjobs || groupdel slimjobs
             journalctl --rotate --vacuum-size=1
         """)
         shutil.rmtree(self._ledger)

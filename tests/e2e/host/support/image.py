@@ -1,4 +1,4 @@
-"""Builds the guest's disk, and caches it: Debian with systemd, Docker, Podman, cron, Postfix and slimjobs's dependencies.
+"""Builds the guest's disk, and caches it: Debian with systemd, container engines, cron, Postfix and our dependencies.
 
     python -m tests.e2e.host.support.image      build it if it is missing (it takes minutes), and print its path
 

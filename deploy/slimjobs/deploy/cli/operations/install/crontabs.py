@@ -17,8 +17,9 @@ from slimjobs.projections.runs.effective import effective
 _TIMES: Final = r"\s*(?:@\w+|[0-9*]\S*(?:\s+\S+){4})\s+"
 _COMMAND: Final = r"(?P<command>(?:\\.|[^\\%])*)"
 """It ends at an unescaped `%`, where the command's input begins."""
-_DISCARDED_OUTPUT: Final = r"""(?:\s*(?:(?:(?<!\S)[12]|&)?>>?&?\s*/dev/null|2>&1))*(?:\s+#[^'"]*)?\s*$"""
-"""A final redirection to /dev/null, which `import crontab --adapt` removes, and a comment after it."""
+_BEFORE_COMMENT: Final = r"""(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^'"\\])*?(?=\s#)"""
+_DISCARDED_OUTPUT: Final = r"(?:(?:(?:(?<!\S)[12]|&)?>>?&?\s*/dev/null|2>&1)\s*)+$"
+"""`import crontab --adapt` removes it, so it does not make two commands differ."""
 
 
 def crontab_problems(configuration: Configuration, users: Collection[str], layout: Layout) -> Iterator[str]:
@@ -63,10 +64,12 @@ def _forms_of_job(command: Sequence[str]) -> Iterator[tuple[str, ...]]:
 
 
 def _words(script: str) -> tuple[str, ...]:
+    if uncommented := re.match(_BEFORE_COMMENT, script):
+        script = uncommented[0]
     script = re.sub(_DISCARDED_OUTPUT, "", script)
     try:
         return tuple(shlex.split(script))
-    except ValueError:  # such as an apostrophe in a comment
+    except ValueError:  # an unmatched quote
         return tuple(script.split())
 
 

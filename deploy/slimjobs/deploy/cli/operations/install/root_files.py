@@ -1,4 +1,4 @@
-"""Lets root use paths among those of other users: reads without following their links, and finds what they can change."""
+"""Protects root from other users: reads without following their links, and finds what they can change."""
 
 from __future__ import annotations
 

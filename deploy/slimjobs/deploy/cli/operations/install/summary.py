@@ -42,7 +42,7 @@ def open_points(plan: Plan) -> Iterator[str]:
         )
     commands = (" ".join((*job.command, *job.args)) for job in plan.configuration.definitions.values())
     if not any("cluster backup" in each for each in commands):
-        yield f"Backups: no job takes any. Schedule `slimjobs cluster backup`, and save {layout.etc}; see docs/production.md"
+        yield f"Backups: no job takes any. Schedule `slimjobs cluster backup`, and save {layout.etc}"
     if settings.orchestrator is OrchestratorKind.PROCESS and not settings.enforce_resources:
         cause = "SlimFaas__EnforceResources is off" if can_enforce_resources(layout) else "that needs cgroup v2"
         yield f"Limits: the Resources of jobs are not enforced, since {cause}"

@@ -51,7 +51,7 @@ WantedBy=multi-user.target
 
 
 def unit_texts(layout: Layout, program: Path, user: str, grace_seconds: float) -> dict[str, str]:
-    """Each unit by its name. The runner's address is a flag, so that no edit of the settings moves jobs into the node."""
+    """Each unit by its name. The runner's address is a flag, so that no setting moves the jobs into the node."""
     stop_seconds = math.ceil(grace_seconds) + _STOP_MARGIN_SECONDS
     common = {"mark": MARK, "layout": layout, "program": program, "user": user, "group": GROUP}
     return {

@@ -341,7 +341,7 @@ FAILURE = Fault(
     "fib",
     ("a",),
     1,
-    FailedRun(run_id_text(run(1)), AT, AT, "Failed", 1, "Error", 3, 1),
+    FailedRun("fib", run_id_text(run(1)), AT, AT, "Failed", 1, "Error", 3, 1),
 )
 FAULTS = [
     *FOUNDING,

@@ -140,7 +140,29 @@ def test_dismissal_ends_a_failure():
     scene.fail_once()
     scene.wait(2 * MINUTE)
     scene.send(commands.DismissJob("dump", True))
-    assert summaries(scene.wait(MINUTE)) == [{"Ended": [FAILED]}]
+    [ended] = scene.wait(MINUTE)
+    assert (ended.summary, "no run has succeeded since" in ended.message.text) == ({"Ended": [FAILED]}, True)
+
+
+def test_names_under_default_are_one_fault():
+    scene, received = AlertScene(jobs={"default": JOB}), []
+    for number in range(5):
+        run = run_id_text(scene.fail_once(f"name-{number}"))
+        received += scene.wait(2 * MINUTE)
+    assert summaries(received) == [{"Began": [("RunFailed", "default")]}]
+    [reminder] = scene.wait(DAY)
+    assert (failures([reminder]), reminder.data["Ongoing"][0]["Url"]) == ([4], f"https://jobs.test/#/name-4/{run}")
+    assert "Cause, under the name name-4" in reminder.message.text
+
+
+def test_scheduled_names_under_default_each_have_their_fault():
+    scene = AlertScene(jobs={"default": replace(JOB, number_parallel_job=2)})
+    for name in ("first", "second"):
+        scene.send(commands.AddSchedule(scene.new_id(), name, plan("0 1 * * *"), True))
+    scene.wait(HOUR)
+    scene.fail(job="first")
+    scene.fail(job="second")
+    assert summaries(scene.wait(2 * HOUR)) == [{"Began": [("RunFailed", "first"), ("RunFailed", "second")]}]
 
 
 def test_first_webhook_hears_of_the_faults_that_there_are_but_of_no_earlier_ones():
@@ -198,6 +220,29 @@ def test_failure_beyond_the_remembered_ones_is_named_within_an_hour():
     assert counts(scene.wait(3 * HOUR)) == [(0, 104, 0)]
 
 
+def test_new_failure_takes_the_place_of_one_that_has_ended():
+    scene = AlertScene(jobs={"dump": JOB, **many_jobs(100)})
+    for job in many_jobs(100):
+        scene.fail_once(job)
+        scene.succeed_once(job)
+    assert counts(scene.wait(2 * MINUTE)) == [(0, 100, 0)]
+    scene.fail_once()
+    assert summaries(scene.wait(LOOK)) == [{"Began": [FAILED]}]
+
+
+def test_failure_that_cancels_out_an_end_in_the_count_is_named_within_an_hour():
+    scene = AlertScene(jobs={"dump": JOB, **many_jobs(101)})
+    for job in many_jobs(101):
+        scene.fail_once(job)
+    scene.wait(5 * MINUTE)
+    [uncounted] = (job for job in many_jobs(101) if f"RunFailed/{job}" not in scene.state.faults.by_key)
+    scene.succeed_once(uncounted)
+    scene.fail_once()
+    [news] = scene.wait(HOUR)
+    assert FAILED in news.summary["Ongoing"]
+    assert scene.wait(20 * HOUR) == []
+
+
 def test_more_flapping_jobs_than_are_remembered_add_one_message_an_hour():
     scene, received = AlertScene(jobs=many_jobs(110)), []
     for job in [*scene.jobs, *list(scene.jobs)[100:] * 3]:
@@ -220,6 +265,19 @@ def test_edit_of_a_skipped_schedule_sends_nothing():
     scene.send(commands.DismissJob("dump", True))
     [ended] = scene.wait(MINUTE)
     assert ended.data["Ended"][0]["Key"] == began.data["Began"][0]["Key"]
+
+
+def test_skip_does_not_end_before_the_next_run_has_succeeded():
+    scene = AlertScene([plan("0 1,4 * * *")])
+    scene.outage(2 * HOUR)
+    assert (summaries(scene.wait(3 * HOUR)), scene.faults()) == ([{"Began": [("ScheduleSkipped", "dump")]}], [])
+    scene.succeed()
+    assert summaries(scene.wait(MINUTE)) == [{"Ended": [("ScheduleSkipped", "dump")]}]
+
+
+def test_overdue_jobs_are_not_counted_again_as_a_problem():
+    scene = AlertScene(jobs=dict.fromkeys(many_jobs(25), replace(JOB, expect_success_seconds=3 * HOUR)))
+    assert counts(scene.wait(3 * HOUR)) == [(25, 0, 0)]
 
 
 def late_scene():
@@ -361,6 +419,16 @@ def test_orchestrators_message_about_a_variable_is_not_sent():
     assert "hunter2" not in repr(received)
 
 
+def test_dependencies_that_strangers_name_are_one_fault_without_the_names():
+    scene, received = AlertScene(), []
+    for number in range(3):
+        blocked = replace(plan("0 * * * *"), overrides=Overrides(depends_on=(f"hunter{number}",)))
+        scene.send(commands.AddSchedule(scene.new_id(), "dump", blocked, False))
+        scene.world.list_services()
+        received += scene.wait(2 * HOUR)
+    assert (len(scene.faults()), summaries(received), "hunter" in repr(received)) == (3, [{"Began": [PROBLEM]}], False)
+
+
 @pytest.mark.parametrize("viewer", [EXTERNAL, Rights(False, Grant(Role.READ, "reader")), ADMINISTRATOR])
 def test_only_administrators_see_the_events(viewer):
     events = EventFilter(StateResolver(AlertScene().state), EventQuery(job=None, viewer=viewer))
@@ -378,6 +446,17 @@ def test_only_the_other_webhook_is_told_that_one_fails():
     scene.errors.clear()
     late = [(each.webhook, each.summary) for each in scene.wait(HOUR)]
     assert late == [("ops", {"Began": [FAILED]}), ("chat", {"Ended": [PROBLEM]})]
+
+
+def test_webhook_that_was_removed_starts_anew():
+    scene = AlertScene()
+    scene.fail_once()
+    scene.wait(HOUR)
+    scene.load()
+    scene.fail_once()
+    scene.succeed_once()
+    scene.load("ops")
+    assert scene.wait(2 * HOUR) == []
 
 
 def test_further_webhook_gets_the_open_faults():

@@ -216,6 +216,13 @@ def test_problem_of_a_follower_names_it_and_outlasts_its_absence(cause):
     assert [each["Key"] for each in scene.next_message(seconds=40)["Ended"]] == [fault["Key"]]
 
 
+def test_webhook_is_told_that_a_follower_cannot_use_it():
+    scene = Scene()
+    odd, unusable = followers(scene.world)[0].name, "Webhook 'ops' cannot be used on this node: its UrlFile is missing"
+    scene.world.set_input(odd, "webhooks", WebhooksLoaded(frozenset({"ops"}), (unusable,), faults={"ops": 0}))
+    assert [(each["Text"], each["Nodes"]) for each in scene.next_message()["Began"]] == [(unusable, [odd])]
+
+
 def test_problem_of_two_nodes_ends_when_the_second_is_rid_of_it():
     scene = Scene()
     world = scene.world

@@ -115,7 +115,9 @@ class Field(msgspec.Struct, Generic[_T_co], frozen=True):
 
 def report_unknown(member: JsonLocation, noun: str, key: str, known: Collection[str]) -> None:
     """Report an unknown key, with the most similar known one, or with all of them if they are few."""
-    if member.value is None and member.parent and holds_variables(member.parent.path):  # YAML's `{value: a,b}`
+    # YAML reads `{value: a,b}` and `{Url: smtp://host?to=a@x,b@x}` as two keys.
+    is_address = "Url" in known and "@" in key
+    if member.value is None and member.parent and (is_address or holds_variables(member.parent.path)):
         advice = "put text that contains ',' in quotes, and a space after ':'"
         member.parent.error(f"has an unknown {noun} without a value; {advice}")
         return
@@ -133,6 +135,8 @@ def _key_hint(key: str, known: Collection[str]) -> str:
     """Advice for a key that is no typo: it belongs elsewhere, or has another name here. Empty for other keys."""
     if key in ("schedule", "schedules", "cron") and "NumberParallelJob" in known:
         return '; put it beside "Configurations", as "Schedules": {"JOB": [{"Schedule": "0 2 * * *"}]}'
+    if key == "faults":
+        return "; it belongs to an entry of 'Webhooks', and covers all jobs"
     for meant, names in _USUAL_NAMES.items():
         if meant in known and key in names.split():
             return f"; did you mean '{meant}'?"

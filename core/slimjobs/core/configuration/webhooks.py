@@ -168,7 +168,7 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
 
 def _read_job_webhook(fields: readers.JsonObject) -> JobWebhook | None:
     for key, member in fields.members.items():
-        if key == "Faults" and member.value is not None:
+        if key == "Faults" and member.value:
             member.error("a job cannot report that jobs do not run, so 'Faults' needs a URL, not 'Job'", at_key=True)
         elif key != "Job" and member.value is not None:
             member.error(f"a webhook with 'Job' makes no requests, so it cannot have '{key}'", at_key=True)

@@ -18,11 +18,13 @@ from slimjobs.eventlog.events.schedules import ScheduleId
 FAULTS_LEVEL: Final = 6
 
 
-@event_part(archive="id started_at ended_at reason attempts attempt_reason exit_code requeues")
+@event_part(archive="job id started_at ended_at reason attempts attempt_reason exit_code requeues")
 @added(FAULTS_LEVEL)
 class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A run that has failed for good. Times are Unix ms."""
 
+    job: str
+    """The name under which it was triggered."""
     id: str
     """As text, since the message only quotes the run. It is not one of the run's events."""
     started_at: int
@@ -117,7 +119,7 @@ class FaultMessageQueued(msgspec.Struct, frozen=True, array_like=True, tag=126, 
     began: FaultList
     ended: FaultList
     ongoing: FaultList
-    """Only a reminder lists any."""
+    """They are listed in a reminder, and for a webhook that is new or has missed a message."""
     output_lines: int = 0
     follows_loss: bool = False
     """An earlier message was given up."""

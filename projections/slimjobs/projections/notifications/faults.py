@@ -12,7 +12,7 @@ from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ScheduleId
 
 FAILING_JOBS_KEPT: Final = 300
-"""Callers choose the names under `Default`. Beyond this many, the name whose failure is the oldest is forgotten."""
+"""There may be 10,000 names with a schedule. Beyond this many, the one whose failure is the oldest is forgotten."""
 
 
 @added(FAULTS_LEVEL)
@@ -28,7 +28,7 @@ class ReportedFaults(msgspec.Struct, array_like=True):
     """`FaultsChanged` explains the fields that it sets. Times are Unix ms."""
 
     webhooks: tuple[str, ...] = ()
-    """Empty until a leader has had a webhook with `Faults`."""
+    """Empty while the leader has no webhook with `Faults`."""
     uninformed: tuple[str, ...] = ()
     """Those of them for which a message was given up. They get all faults again once they work."""
     by_key: dict[str, ReportedFault] = {}

@@ -41,7 +41,9 @@ def notify_of_end(state: State, run: Run) -> None:
         if run.status is not RunStatus.SUCCEEDED or stays_failing:
             state.health.fail(version.name, run.job)
     if state.level >= FAULTS_LEVEL and run.status is not RunStatus.SUCCEEDED:
-        state.faults.add_failure(run.job, _failed_run(run))
+        # Any caller can choose new names under `Default`, so only those with a schedule are told apart.
+        is_scheduled = any(failed_schedules(state, run.job))
+        state.faults.add_failure(run.job if is_scheduled else version.name, _failed_run(run))
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:
             reason, lines = run.reason[: tables.MAX_REASON_LENGTH], subscription.output_lines or 0
@@ -78,7 +80,7 @@ def _ending(run: Run) -> tables.RunEnding:
 def _failed_run(run: Run) -> FailedRun:
     ending, reason = _ending(run), run.reason[: tables.MAX_REASON_LENGTH]
     last_attempt = ending.attempts, ending.attempt_reason, ending.exit_code
-    return FailedRun(run_id_text(run.run), run.admitted_at, run.ended_at, reason, *last_attempt, run.requeues)
+    return FailedRun(run.job, run_id_text(run.run), run.admitted_at, run.ended_at, reason, *last_attempt, run.requeues)
 
 
 def notify_of_skip(state: State, event: ScheduleSkipped) -> None:

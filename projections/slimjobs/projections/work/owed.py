@@ -51,6 +51,8 @@ class Cause(enum.IntEnum):
 
 
 MISSED: Final = frozenset({Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED})
+_FAILED: Final = frozenset({Cause.FAILED})
+_CAUSES: Final = tuple(Cause)
 _CLASSES: Final = {each.value: (each is Cause.FAILED, each in MISSED) for each in Cause}
 
 
@@ -100,11 +102,12 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     @property
     def oldest(self) -> int:
         """The first of its times."""
-        return min(int(_INSTANT.unpack_from(each)[0]) for each in (self.packed_pending, self.packed_unmet) if each)
+        pending, unmet = self.packed_pending[: _INSTANT.size], self.packed_unmet[: _INSTANT.size]
+        return int.from_bytes(min(pending or unmet, unmet or pending))
 
     def has(self, *causes: Cause) -> bool:
         """Whether a time is unmet for one of these causes. It is much faster than `unmet`."""
-        return any(each in causes for each in self.packed_unmet[_INSTANT.size :: _UNMET.size])
+        return any(map(causes.__contains__, self.packed_unmet[_INSTANT.size :: _UNMET.size]))
 
     def pending(self) -> Iterator[Pending]:
         return map(Pending._make, _PENDING.iter_unpack(self.packed_pending))
@@ -114,18 +117,19 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         return Pending._make(_PENDING.unpack(packed[-_PENDING.size :])) if packed else None
 
     def unmet(self) -> list[Unmet]:
-        return [
-            Unmet(instant, Cause(cause), None if run == _NO_RUN else run, *rest)
-            for instant, cause, run, *rest in _UNMET.iter_unpack(self.packed_unmet)
-        ]
+        return list(starmap(_unpack_unmet, _UNMET.iter_unpack(self.packed_unmet)))
 
     def latest(self, causes: frozenset[Cause]) -> Unmet | None:
         """The latest time that is unmet for one of these causes."""
-        return next(each for each in reversed(self.unmet()) if each.cause in causes) if self.has(*causes) else None
+        packed = self.packed_unmet
+        for start in range(len(packed) - _UNMET.size, -1, -_UNMET.size):
+            if packed[start + _INSTANT.size] in causes:
+                return _unpack_unmet(*_UNMET.unpack_from(packed, start))
+        return None
 
     @property
     def failure(self) -> Unmet | None:
-        return self.latest(frozenset({Cause.FAILED}))
+        return self.latest(_FAILED)
 
 
 class OwedTable:
@@ -243,6 +247,10 @@ class OwedTable:
         owed = self.by_id[schedule]
         if not (owed.packed_pending or owed.packed_unmet):
             del self.by_id[schedule]
+
+
+def _unpack_unmet(instant: int, cause: int, run: RunId, ended_at: int, is_outdated: bool) -> Unmet:
+    return Unmet(instant, _CAUSES[cause], None if run == _NO_RUN else run, ended_at, is_outdated)
 
 
 def _pack_unmet(rows: list[Unmet]) -> bytes:

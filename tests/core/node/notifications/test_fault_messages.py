@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.notifications.tables import Notification
 
 ID = run_id_text(b"0123456789")
-RUN = FailedRun(ID, 60_000, 120_000, "BackoffLimitExceeded", 1, "Error", 3, 0)
+RUN = FailedRun("dump", ID, 60_000, 120_000, "BackoffLimitExceeded", 1, "Error", 3, 0)
 FAILURE = Fault("key", "RunFailed", "dump", "last run failed", f"slimjobs show {ID}", f"dump/{ID}", (), 1, RUN)
 NO_LINKS = NotificationLinks()
 

@@ -9,11 +9,15 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.notifications import connection, mailer, smtp
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message
 from slimjobs.core.node.notifications.sender import WebhookSender
+from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.notifications import JobOverdue
+from slimjobs.projections.notifications.tables import Notification
 from tests.core.node.notifications.support.mail_server import (
     DEV,
     LOGIN,
@@ -364,3 +368,17 @@ async def test_wait_for_other_mails_does_not_count_towards_the_timeout():
             for number in range(8):
                 nursery.start_soon(send, number)
     assert errors == [""] * 8
+
+
+# The notifier lets later messages about faults pass only one that is rejected.
+@pytest.mark.parametrize(
+    ("refusals", "is_rejected"),
+    [({DEV: "452 mailbox full"}, True), ({"DATA": "550 spam"}, True), ({OPS: "450 later", DEV: "450 later"}, False)],
+)
+async def test_mail_is_rejected_if_the_server_may_take_the_next(server, refusals, is_rejected):
+    sender = Sender()
+    await sender.configure(mail_url(server.port, to=(OPS, DEV)))
+    server.refusals = refusals
+    overdue = Notification("dump", NotifyOutcome.OVERDUE, "", 0, JobOverdue("dump", 0, 60))
+    ended = await sender.send(StartDelivery("ops", bytes(10), overdue))
+    assert (bool(ended.error), ended.is_rejected) == (True, is_rejected)

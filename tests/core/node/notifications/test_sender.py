@@ -334,3 +334,10 @@ def test_message_links_to_its_page(notification, kind, page, start):
 )
 def test_output_is_short_plain_text(output, lines):
     assert render(WITH_OUTPUT, NotificationLinks(), {WITH_OUTPUT.run: output}).text.split("\n")[1:] == lines
+
+
+@pytest.mark.parametrize(("code", "is_rejected"), [(400, True), (413, True), (401, False), (503, False)])
+async def test_status_tells_a_rejected_message_from_a_receiver_that_is_down(server, sender, code, is_rejected):
+    await sender.configure(Url=server.url)
+    server.response = status(code)
+    assert (await sender.send(StartDelivery("ops", bytes(10), FAILED))).is_rejected == is_rejected

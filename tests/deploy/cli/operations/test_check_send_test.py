@@ -21,12 +21,13 @@ def check(tmp_path):
 def test_each_webhook_gets_one_message_and_only_with_the_flag(check):
     with receiver() as server, mail_server() as mailbox:
         webhooks = {
-            "ops": {"Url": server.url, "Secret": SECRET},
+            "ops": {"Url": server.url, "Secret": SECRET, "Faults": True},
             "chat": {"Url": server.url, "Format": "Slack"},
-            "mail": {"Url": mail_url(mailbox.port)},
+            "mail": {"Url": mail_url(mailbox.port), "Faults": True},
         }
         plain, sent = check(webhooks), check(webhooks, "--send-test")
-    assert (sent.returncode, sent.stderr) == (0, plain.stderr)
+    [advice] = sent.stderr.removeprefix(plain.stderr).splitlines()
+    assert (sent.returncode, "no job here notifies the webhook 'chat'" in advice) == (0, True)
     assert sent.stdout.removeprefix(plain.stdout).splitlines() == [
         *("test message to ops: accepted", "  200 OK: ok"),
         *("test message to chat: accepted", "  200 OK: ok"),

@@ -72,7 +72,7 @@ DEFINITION = Definition(
 )
 CHAINED = Definition(on_success=("report",), on_failure=("alert",), allow_public_parents=True)
 PLAN = schedules.Plan("0 0 * * 1", "Europe/Paris", OVERRIDES, schedules.ConcurrencyPolicy.REPLACE, 60)
-FAILED_RUN = faults.FailedRun(runs.run_id_text(RUN), AT, AT + 1000, "BackoffLimitExceeded", 2, "Error", 3, 1)
+FAILED_RUN = faults.FailedRun("fib", runs.run_id_text(RUN), AT, AT + 1000, "BackoffLimitExceeded", 2, "Error", 3, 1)
 
 EVENTS: tuple[Event, ...] = (
     cluster.ClusterFounded("c1"),

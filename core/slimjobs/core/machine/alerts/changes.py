@@ -5,8 +5,9 @@
 A job's fault does not begin again while it is `ended`, so a job that flaps causes one pair of messages an hour. Its
 failures are counted meanwhile. A fault of the service does begin again at once, and `reporter` then delays its end.
 
-Only `REMEMBERED` faults of each kind have a row. Of the others only the number is known, so a rise of that number is
-taken for beginnings, and a fall for ends.
+Only `REMEMBERED` faults of each kind have a row, and an open fault takes the place of an ended one. Of the others only
+the number is known, so a rise of that number is taken for beginnings, and a fall for ends. A beginning and an end can
+cancel out, so the reminder comes every hour while these have news.
 """
 
 from __future__ import annotations
@@ -90,15 +91,20 @@ class Changes:
         self._counted: set[str] = set()
         self._seen: set[str] = set()
         self._failing: set[str] = set()
+        self._unnamed: list[Sighting] = []
         unknown = defaultdict[str, _Unknown](_Unknown)
         for sighting in sightings:
             self._sort(sighting, unknown[sighting.kind])
         self._end_missing()
         ends = Counter({kind: self._count_unknown(kind, unknown[kind]) for kind in sorted({*unknown, *self._others})})
-        # A job without a row that has recovered may be among both.
+        # A job that has recovered is named if it has unreported failures. It must not be counted again.
         ends[AttentionKind.RUN_FAILED] -= self._add_passed_failures()
         self.ended.others += (+ends).total()
-        self.is_reminder = bool(self.ongoing) and self._has_passed(reported.reminded_at, REMINDER_MS)
+        has_news = any(each.at > reported.written_at for each in self._unnamed)
+        self.is_reminder = bool(self.ongoing) and (
+            self._has_passed(reported.reminded_at, REMINDER_MS)
+            or (has_news and self._has_passed(reported.written_at, HOUR_MS))
+        )
 
     def _has_passed(self, since: int, length_ms: int) -> bool:
         if abs(self._now_ms - since) >= length_ms:
@@ -154,12 +160,24 @@ class Changes:
         for part, count, named in ((self.began, new, latest[:new]), (self.ongoing, going_on, latest[new:])):
             part.named += named[:count]
             part.others += count - len(named[:count])
-        remembered = latest[: max(self._room[kind], 0)]
+        self._unnamed += latest[new:]
+        self._make_room(kind, len(latest))
+        remembered = latest[: self._room[kind]]
         self._room[kind] -= len(remembered)
         self._changed += map(_row, remembered)
         if others := going_on + new - len(remembered):
             self._others[kind] = others
         return before - going_on
+
+    def _make_room(self, kind: str, count: int) -> None:
+        """Forget the faults that ended first, until this many rows are free."""
+        changed = {each.key for each in self._changed}
+        ended = (
+            each for each in self._rows.values() if each.kind == kind and each.ended_at and each.key not in changed
+        )
+        for row in sorted(ended, key=lambda each: each.ended_at or 0)[: max(count - self._room[kind], 0)]:
+            del self._rows[row.key]
+            self._room[kind] += 1
 
     def _add_passed_failures(self) -> int:
         """Report the jobs that have failed and recovered since they were last named. Returns their number."""

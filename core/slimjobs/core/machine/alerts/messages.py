@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.machine.alerts.changes import Changes, Part
-from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, webhook_subject
+from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, delivery_subject, setup_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
 from slimjobs.eventlog.events.faults import Fault, FaultList, FaultMessageQueued, ReportedFault
 from slimjobs.projections.state import State
@@ -27,13 +28,15 @@ def awaits_summary(state: State, webhook: str) -> bool:
     return webhook not in state.faults.webhooks or (webhook in state.faults.uninformed and not is_failing)
 
 
-def messages(state: State, changes: Changes, webhooks: Mapping[str, int], now_ms: int) -> Iterator[FaultMessageQueued]:
+def messages(
+    state: State, changes: Changes, webhooks: Mapping[str, int], leader: str, now_ms: int
+) -> Iterator[FaultMessageQueued]:
     """`webhooks` has the `OutputLines` of each. Those that get the same message share one event."""
     names: dict[FaultMessageQueued, list[str]] = defaultdict(list)
     for name, output_lines in sorted(webhooks.items()):
-        own_key, is_new = fault_key(AttentionKind.PROBLEM, "", webhook_subject(name)), name not in state.faults.webhooks
-        began, ongoing = (_listed(state, part, own_key) for part in (changes.began, changes.ongoing))
-        ended = FaultList() if is_new else _listed(state, changes.ended, own_key)
+        is_own, is_new = partial(_is_own_failure, name, leader), name not in state.faults.webhooks
+        began, ongoing = (_listed(state, part, is_own) for part in (changes.began, changes.ongoing))
+        ended = FaultList() if is_new else _listed(state, changes.ended, is_own)
         if not changes.is_reminder:  # only a reminder counts the failures that go on
             listed = ongoing.listed if awaits_summary(state, name) else ()
             ongoing = FaultList(ongoing.count, tuple(replace(each, failures=0) for each in listed))
@@ -44,9 +47,17 @@ def messages(state: State, changes: Changes, webhooks: Mapping[str, int], now_ms
     return (replace(message, webhooks=tuple(each)) for message, each in names.items())
 
 
-def _listed(state: State, part: Part, own_key: str) -> FaultList:
-    """The kinds take turns, so that a thousand skipped schedules do not hide one failure."""
-    named, places = [each for each in part.named if each.key != own_key], Counter[str]()
+def _is_own_failure(webhook: str, leader: str, fault: Sighting | ReportedFault) -> bool:
+    """A webhook that only other nodes cannot use is told so, since it would fall silent after a failover."""
+    if fault.key == fault_key(AttentionKind.PROBLEM, "", setup_subject(webhook)):
+        return leader in (fault if isinstance(fault, ReportedFault) else fault.describe()).nodes
+    return fault.key == fault_key(AttentionKind.PROBLEM, "", delivery_subject(webhook))
+
+
+def _listed(state: State, part: Part, is_own: Callable[[Sighting | ReportedFault], bool]) -> FaultList:
+    """The latest of each kind. The kinds take turns, so that a thousand skipped schedules do not hide one failure."""
+    named, places = [each for each in part.named if not is_own(each)], Counter[str]()
+    named.sort(key=lambda each: -each.at if isinstance(each, Sighting) else 0)
 
     def rank(fault: Sighting | ReportedFault) -> tuple[int, bool]:
         places[fault.kind] += 1
@@ -60,19 +71,29 @@ def _fault(state: State, fault: Sighting | ReportedFault) -> Fault:
     failures = state.faults.failures.get(fault.job) if fault.kind == AttentionKind.RUN_FAILED else None
     count = 0 if failures is None else failures.unreported
     if isinstance(fault, ReportedFault):
-        return Fault(fault.key, fault.kind, fault.job, fault.text, "", fault.job, _nodes(state, fault), count)
+        is_unmended = failures is not None and _last_success(state, fault.job) < failures.last.ended_at
+        text = f"{fault.text}; no run has succeeded since" if is_unmended else fault.text
+        return Fault(fault.key, fault.kind, fault.job, text, "", fault.job, _nodes(state, fault), count)
     entry = fault.describe()
+    run = failures.last if failures and failures.last.id == entry.subject else None
     return Fault(
         key=fault.key,
         kind=fault.kind,
         job=fault.job,
         text=entry.text[:MAX_TEXT_LENGTH],
         remedy=entry.remedy,
-        page=_page(entry),
+        page=_page(entry) if run is None else f"{run.job}/{run.id}",
         nodes=_nodes(state, entry),
         failures=count,
-        failed_run=failures.last if failures and failures.last.id == entry.subject else None,
+        failed_run=run,
     )
+
+
+def _last_success(state: State, job: str) -> int:
+    """A failure also ends when it is dismissed or passes the retention, or when its job is removed."""
+    version = state.definition_for(job)
+    is_removed = job not in state.current and job not in state.schedules.by_job
+    return -1 if version is None or is_removed else state.health.of(version.name).last_success
 
 
 def _nodes(state: State, fault: AttentionEntry | ReportedFault) -> tuple[str, ...]:

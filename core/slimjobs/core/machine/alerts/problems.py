@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
@@ -11,10 +10,11 @@ from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.machine.problems.problem import ProblemKind
+from slimjobs.core.machine.problems.stalled_work import MORE_OVERDUE
 
-MAX_PER_KIND: Final = 20
+MAX_PROBLEMS: Final = 100
 MAX_TEXT_LENGTH: Final = 600
-"""These two bound a member's report."""
+"""These two bound a member's report. The problems of the whole service come first."""
 
 REMEDY: Final = "run 'slimjobs status' as an administrator"
 
@@ -22,6 +22,7 @@ _FIXED_TEXTS: Final[dict[str, str]] = {
     ProblemKind.CONFIGURATION: "The latest configuration was refused, so the previous one stays active",
     ProblemKind.WRITES_FAILING: "Writes to the orchestrator are failing, so runs may not start or end",
     ProblemKind.SCHEDULE_INVALID: "one of its schedules cannot fire",
+    ProblemKind.SCHEDULE_REFUSED: "Schedules were refused when they were last due",
     ProblemKind.FOLLOW_UP_DROPPED: "a follow-up run of it could not be enqueued",
     ProblemKind.CRON_JOB: "its CronJob has an error or a warning, so it may not run as declared",
     ProblemKind.ACCESS_TOKENS: "The file of access tokens has errors, so some callers are refused",
@@ -30,13 +31,21 @@ _FIXED_TEXTS: Final[dict[str, str]] = {
 }
 """The texts of these problems can quote a file, an argument or a variable."""
 
+_NAMED_BY_CALLERS: Final = ProblemKind.SCHEDULE_INVALID, ProblemKind.DEPENDENCY
+_OF_STRANGERS: Final = "Schedules that external callers have added cannot fire, or wait for a dependency"
+
 _WEBHOOK: Final = re.compile(r"Webhook '([^']*)'")
 _NUMBER: Final = re.compile(r"(?<![\w'-])\d[\d:.TZ+-]*")
 
 
-def webhook_subject(name: str) -> str:
-    """The subject that all problems of one webhook share. They follow each other, but are one fault to a reader."""
-    return f"webhook {name}"
+def delivery_subject(webhook: str) -> str:
+    """Failing, being behind and having missed a message follow each other, so they are one fault."""
+    return f"delivery {webhook}"
+
+
+def setup_subject(webhook: str) -> str:
+    """What single nodes find wrong with a webhook, such as a missing file."""
+    return f"webhook {webhook}"
 
 
 def dependency_subject(name: str) -> str:
@@ -46,15 +55,13 @@ def dependency_subject(name: str) -> str:
 def sendable(problems: Iterable[AttentionEntry]) -> tuple[AttentionEntry, ...]:
     """One entry for each fault among these. Its `job` and `subject` identify it, also on another node."""
     entries: dict[tuple[str, str], AttentionEntry] = {}
-    for problem in _first_of_each_kind(problems):
-        fixed = _FIXED_TEXTS.get(problem.kind)
-        job = problem.job if fixed else ""  # the other texts name their jobs themselves
-        # A text may quote a path that is not UTF-8, which no record could encode.
-        text = fixed or problem.text[:MAX_TEXT_LENGTH].encode(errors="replace").decode()
-        subject = problem.kind if fixed else _subject(problem, text)
-        entry = AttentionEntry(AttentionKind.PROBLEM, AttentionSeverity.FAULT, text, REMEDY, job, subject)
-        entries.setdefault((job, subject), entry)
-    return tuple(entries.values())
+    for problem in problems:
+        is_overdue = problem.kind == AttentionKind.JOB_OVERDUE or problem.subject == MORE_OVERDUE
+        if not is_overdue and problem.kind != AttentionKind.HARMLESS_PROBLEM:  # an overdue job is a fault of its own
+            job, subject, text = _identify(problem)
+            entry = AttentionEntry(AttentionKind.PROBLEM, AttentionSeverity.FAULT, text, REMEDY, job, subject)
+            entries.setdefault((job, subject), entry)
+    return tuple(sorted(entries.values(), key=lambda each: bool(each.job))[:MAX_PROBLEMS])
 
 
 def merged_problems(by_node: Mapping[str, Iterable[AttentionEntry]]) -> Iterator[AttentionEntry]:
@@ -67,22 +74,17 @@ def merged_problems(by_node: Mapping[str, Iterable[AttentionEntry]]) -> Iterator
     return iter(entries.values())
 
 
-def _first_of_each_kind(problems: Iterable[AttentionEntry]) -> Iterator[AttentionEntry]:
-    """Most problems have no kind of their own, so the first words of their texts stand in for it."""
-    counts, previous = Counter[object](), None
-    for each in problems:
-        is_repeated = previous is not None and each.text == previous.text and each.kind not in _FIXED_TEXTS
-        previous = each
-        if not is_repeated and each.kind not in (AttentionKind.HARMLESS_PROBLEM, AttentionKind.JOB_OVERDUE):
-            counts[kind := (each.kind, each.text.partition(" ")[0] if each.kind == AttentionKind.PROBLEM else "")] += 1
-            if counts[kind] <= MAX_PER_KIND + 1:  # the one that counts the others comes last
-                yield each
-
-
-def _subject(problem: AttentionEntry, text: str) -> str:
+def _identify(problem: AttentionEntry) -> tuple[str, str, str]:
+    """The job, the subject and the text to send."""
+    if problem.kind in _NAMED_BY_CALLERS and not problem.is_fault:  # or each new name would cause a message
+        return "", "external schedules", _OF_STRANGERS
+    if (fixed := _FIXED_TEXTS.get(problem.kind)) is not None:
+        return problem.job, problem.kind, fixed
+    # A text may quote a path that is not UTF-8, which no record could encode. It names its job itself.
+    text = problem.text[:MAX_TEXT_LENGTH].encode(errors="replace").decode()
     if webhook := _WEBHOOK.match(text):
-        return webhook_subject(webhook[1])
+        return "", (delivery_subject if problem.subject else setup_subject)(webhook[1]), text
     if isinstance(problem.kind, ProblemKind):
-        return " ".join(filter(None, (problem.kind, problem.subject or problem.job)))
+        return "", " ".join(filter(None, (problem.kind, problem.subject or problem.job))), text
     # Any other problem says what it is about before its first colon, and only the numbers in that change.
-    return problem.subject or _NUMBER.sub("N", text.partition(": ")[0])[:120]
+    return "", problem.subject or _NUMBER.sub("N", text.partition(": ")[0])[:120], text

@@ -25,8 +25,9 @@ if TYPE_CHECKING:
     from slimjobs.core.machine.alerts.sightings import Sighting
 
 LOOK_MS: Final = 10_000
-VIRTUAL_LOOK_MS: Final = 900_000
-"""In virtual time, a month of looks would take minutes. There the leader looks this often, unless something happens."""
+IDLE_LOOK_MS: Final = 900_000
+"""Reading all work takes long, so that is done this often unless something has changed or is due. Only late work
+needs it. In virtual time, the leader does not even wake up in between."""
 
 MESSAGE_INTERVAL_MS: Final = 60_000
 CONDITION_MS: Final = 60_000
@@ -64,14 +65,16 @@ class FaultReporter:
         self._holdups = holdups
         self._settings = settings
         self._elected_ms = self._next_ms = 0
-        self._looked_at: object = None
+        self._compared: tuple[object, ...] = ()
+        self._compare_ms = 0
+        """When to compare all faults again, even if the inputs in `_compared` stay the same."""
         self._present_since: dict[str, int] = {}
         self._absent_since: dict[str, int] = {}
 
     def on_elected(self, now: Now) -> None:
         self._elected_ms = _monotonic_ms(now)
-        self._next_ms = self._elected_ms + LOOK_MS
-        self._present_since, self._absent_since = {}, {}
+        self._next_ms = self._compare_ms = self._elected_ms + LOOK_MS
+        self._present_since, self._absent_since, self._compared = {}, {}, ()
 
     @property
     def _webhooks(self) -> WebhooksLoaded | None:
@@ -79,49 +82,61 @@ class FaultReporter:
         loaded = self._problems.webhooks
         return loaded if loaded is not None and loaded.faults and self._journal.state.level >= FAULTS_LEVEL else None
 
-    def next_wake_ns(self) -> int | None:
-        return None if self._webhooks is None else self._next_ms * 1_000_000
+    def next_wake_ns(self, now: Now) -> int | None:
+        """It is never in the past, since a leader that may not write does not call `run`."""
+        return None if self._webhooks is None else max(self._next_ms, _monotonic_ms(now) + 10) * 1_000_000
 
     def run(self, schedule_due_ms: int | None, now: Now) -> None:
         """Look for faults if that is due. `schedule_due_ms`: when the next schedule is due (Unix ms)."""
+        self._switch(now)
         if (loaded := self._webhooks) is None:
             return
-        state, now_ms = self._journal.state, _monotonic_ms(now)
-        if not state.faults.webhooks:  # failures are counted from this record on
-            self._journal.record((FaultsChanged(tuple(sorted(loaded.faults))),), causes.NOTIFICATIONS, now.wall_ms)
-        if self._looked_at != (state.index, loaded):
+        now_ms = _monotonic_ms(now)
+        if self._compared[:2] != (self._journal.state.index, loaded):
             self._next_ms = min(self._next_ms, now_ms + LOOK_MS)
         if now_ms < self._next_ms:
             return
         # After an outage, the message waits until all skipped times are recorded.
         is_behind = schedule_due_ms is not None and schedule_due_ms <= now.wall_ms
-        wait_ms = LOOK_MS if is_behind and now_ms - self._elected_ms < CONDITION_MS else self._look(loaded, now)
-        longest_ms = LOOK_MS if self._settings.wakes_when_idle else VIRTUAL_LOOK_MS
-        self._next_ms = now_ms + min(max(wait_ms, LOOK_MS), longest_ms)
-        self._looked_at = state.index, loaded
+        if not is_behind or now_ms - self._elected_ms >= CONDITION_MS:
+            self._look(loaded, now)
+        self._next_ms = max(now_ms + LOOK_MS, 0 if self._settings.wakes_when_idle else self._compare_ms)
 
-    def _look(self, loaded: WebhooksLoaded, now: Now) -> int:
-        """Record what has changed. Returns the time until that may differ, if nothing else happens."""
+    def _switch(self, now: Now) -> None:
+        """Record the first webhook, from which on failures are counted, or forget all when the last is removed."""
+        reported, loaded = self._journal.state.faults, self._problems.webhooks
+        if loaded is None or bool(loaded.faults) == bool(reported.webhooks) or self._journal.state.level < FAULTS_LEVEL:
+            return
+        counted = tuple(job for job, each in reported.failures.items() if each.unreported)
+        event = FaultsChanged(tuple(sorted(loaded.faults)), forgotten=tuple(reported.by_key), counted=counted)
+        self._journal.record((event,), causes.NOTIFICATIONS, now.wall_ms)
+
+    def _look(self, loaded: WebhooksLoaded, now: Now) -> None:
+        """Time the conditions. If a message may be due, compare all faults and record what has changed."""
         from slimjobs.core.machine.alerts import changes, messages, sightings  # most nodes never need them
 
-        state, wall_ms = self._journal.state, now.wall_ms
+        state, wall_ms, now_ms = self._journal.state, now.wall_ms, _monotonic_ms(now)
         work = sightings.WorkFaults(state, wall_ms, self._settings.kept_since(wall_ms))
         findings = self._findings.for_alerts(now)
-        conditions = self._time_conditions(map(sightings.sighting_of, (*findings, *work.conditions())), now)
+        entries = (*findings, *work.conditions())
+        conditions = self._time_conditions(map(sightings.sighting_of, entries), now)
+        inputs = state.index, loaded, entries
+        if inputs == self._compared and now_ms < self._compare_ms and not self._absent_since:
+            return
+        self._compared, self._compare_ms = inputs, now_ms
         if abs(wall_ms - state.faults.written_at) < MESSAGE_INTERVAL_MS:
-            return LOOK_MS
+            return
         of_work = work.find(self._holdups.holdups(wall_ms) or Holdups(), findings, loaded.earlier_failures)
         found = changes.Changes(state.faults, chain(conditions, of_work), lambda row: self._may_end(row, now), wall_ms)
         names = tuple(sorted(loaded.faults))
         needs_summary = any(messages.awaits_summary(state, name) for name in names)
         if found.is_worth_a_record() or needs_summary or names != state.faults.webhooks:
-            events: list[FaultEvent] = [*messages.messages(state, found, loaded.faults, wall_ms), found.event(names)]
+            queued = messages.messages(state, found, loaded.faults, self._settings.name, wall_ms)
+            events: list[FaultEvent] = [*queued, found.event(names)]
             # The message may be about a full disk, so it may use the space that is reserved for existing runs.
             self._journal.record(events, causes.NOTIFICATIONS, wall_ms)
-            return LOOK_MS
-        if self._absent_since or _monotonic_ms(now) - self._elected_ms < CONDITION_MS:
-            return LOOK_MS
-        return VIRTUAL_LOOK_MS if found.next_ms is None else found.next_ms - wall_ms
+        elif not self._absent_since and now_ms - self._elected_ms >= CONDITION_MS:
+            self._compare_ms += IDLE_LOOK_MS if found.next_ms is None else min(found.next_ms - wall_ms, IDLE_LOOK_MS)
 
     def _time_conditions(self, found: Iterable[Sighting], now: Now) -> list[Sighting]:
         """Returns these conditions with their due times. Also notes which of the reported ones are gone."""

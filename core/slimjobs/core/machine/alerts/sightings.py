@@ -20,6 +20,7 @@ from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import missed_schedules, skip_entry
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.requests.reads import visible_pools
+from slimjobs.eventlog.events.faults import ReportedFault
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
@@ -65,6 +66,12 @@ def sighting_of(entry: AttentionEntry, due_at: int | None = 0) -> Sighting:
     return Sighting(key, entry.kind, entry.job, entry.at or 0, lambda: entry, due_at)
 
 
+def _not_ended(row: ReportedFault) -> Sighting:
+    """It follows the sighting with the same key, if there is one, and is then ignored."""
+    entry = AttentionEntry(row.kind, AttentionSeverity.NOTICE, row.text, "", row.job)
+    return Sighting(row.key, row.kind, row.job, 0, lambda: entry, None)
+
+
 class WorkFaults:
     """The faults that follow from one state and the clock.
 
@@ -107,31 +114,36 @@ class WorkFaults:
 
     def _failures(self, from_history: Iterable[AttentionEntry] | None) -> Iterator[Sighting]:
         state, kind = self._state, AttentionKind.RUN_FAILED
-        latest = {each.job: each for each in self._latest_failures()}
-        of_schedules = Failures(state, ADMINISTRATOR, self._kept_since).of_schedule
+        latest = dict(self._latest_failures())
+        of_schedule = Failures(state, ADMINISTRATOR, self._kept_since).of_schedule
         for job in state.schedules.by_job if state.owed.by_id else ():
             failed = next(failed_schedules(state, job), None)
             if failed is not None and not (job in latest and self._is_final(latest[job])):
                 latest.pop(job, None)
-                yield Sighting(fault_key(kind, job), kind, job, failed[1].ended_at, partial(of_schedules, *failed))
+                yield Sighting(fault_key(kind, job), kind, job, failed[1].ended_at, partial(of_schedule, *failed))
         for job, outcome in latest.items():
             describe = partial(failure_entry, job, run_id_text(outcome.run), outcome.at)
-            yield Sighting(fault_key(kind, job), kind, job, outcome.at, describe, self._due_at(outcome))
+            yield Sighting(fault_key(kind, job), kind, job, outcome.at, describe, self._due_at(job, outcome))
         yield from self._failures_from_history(from_history)
 
-    def _latest_failures(self) -> Iterator[Outcome]:
-        failures = (self._state.work[job].failure for job in self._jobs if job in self._state.work)
-        return (each for each in failures if each is not None and each.at >= self._kept_since)
+    def _latest_failures(self) -> Iterator[tuple[str, Outcome]]:
+        """By definition."""
+        for job in self._jobs:
+            if (failure := self._state.work.of(job).failure) is not None and failure.at >= self._kept_since:
+                yield job, failure
 
     def _is_final(self, outcome: Outcome) -> bool:
         """A try counts as the last one once its successor has left without an outcome, as by a cancellation."""
         following = outcome.requeued_as
         return following is None or not (following in self._state.queued or following in self._state.active)
 
-    def _due_at(self, outcome: Outcome) -> int | None:
-        """A try that is requeued must not hide the final failure of another run."""
-        failures = self._state.faults.failures.get(outcome.job)
-        return 0 if self._is_final(outcome) or (failures is not None and failures.unreported) else None
+    def _due_at(self, job: str, outcome: Outcome) -> int | None:
+        """None if the failure is a try that is requeued, or is sent under the name of its schedule's job."""
+        failures = self._state.faults.failures.get(job)
+        if failures is not None and failures.unreported:  # another run has failed for good
+            return 0
+        has_own_name = outcome.job != job and any(failed_schedules(self._state, outcome.job))
+        return 0 if self._is_final(outcome) and not has_own_name else None
 
     def _failures_from_history(self, entries: Iterable[AttentionEntry] | None) -> Iterator[Sighting]:
         unknown = {job for job in self._jobs if not self._state.work.of(job).is_known}
@@ -146,6 +158,11 @@ class WorkFaults:
             key = keys.get(schedule.schedule) or fault_key(kind, schedule.job, schedule_id_text(schedule.schedule))
             describe = partial(skip_entry, state, schedule, skip, self._remedies)
             yield Sighting(key, kind, schedule.job, skip.instant, describe, schedule=schedule.schedule)
+        # The list hides a skip while a run that would settle it is under way. That run may still fail or hang.
+        for row in (each for each in state.faults.by_key.values() if each.ended_at is None):
+            owed = None if row.schedule is None else state.owed.by_id.get(row.schedule)
+            if row.schedule and owed and owed.has(*MISSED) and not state.schedules.by_id[row.schedule].is_paused:
+                yield _not_ended(row)
 
     def _late_work(self, holdups: Holdups, findings: Iterable[AttentionEntry]) -> Iterator[Sighting]:
         state, kind = self._state, AttentionKind.WORK_LATE
@@ -155,13 +172,13 @@ class WorkFaults:
         for job, each in late.items():
             yield Sighting(fault_key(kind, job), kind, job, each.since, partial(work.entry, each))
         reported = (each for each in state.faults.by_key.values() if each.kind == kind and each.ended_at is None)
-        if hidden := [each.job for each in reported if each.job not in late]:
+        if hidden := [each for each in reported if each.job not in late]:
             # The list hides late work that a restart, a pause or another fault explains. That work is still not done.
             without_outages = Lateness(state, Holdups(holdups.reasons), self._now_ms)
             still_late = {each.job for each in without_outages.find() if each.is_fault}
-            for job in hidden:
-                if job in still_late or self._is_restricted(job) or self._has_unmet_time(job):
-                    yield sighting_of(AttentionEntry(kind, AttentionSeverity.NOTICE, "", "", job), None)
+            for row in hidden:
+                if row.job in still_late or self._is_restricted(row.job) or self._has_unmet_time(row.job):
+                    yield _not_ended(row)
 
     def _has_unmet_time(self, job: str) -> bool:
         return any(owed.has(Cause.FAILED, *MISSED) for each, owed in owing(self._state, job) if not each.is_paused)

@@ -88,9 +88,10 @@ class Findings:
         return self._sendable
 
     def for_alerts(self, now: Now) -> list[AttentionEntry]:
-        """The faults of all nodes that this leader hears from. A notice stands for one that may be about to return.
+        """The faults of all nodes that this leader hears from.
 
-        A restart forgets how long a dependency or a member has been missing. That is no end of its fault.
+        A restart forgets how long a dependency or a member has been missing. So each missing one also gets a notice,
+        which keeps its reported fault from ending.
         """
         from slimjobs.core.machine.alerts.problems import dependency_subject, merged_problems
 

@@ -129,10 +129,10 @@ class Lateness:
         state = self._state
         if self._now_ms - owed.oldest < NOTICE_MS or owed.has(Cause.FAILED):
             return
-        if (version := state.definition_for(schedule.job)) is None:
+        if (skip := owed.latest(MISSED)) is not None and not skip_is_under_way(state, owed, skip):
             return
-        queue, skip = state.queues[version.name], owed.latest(MISSED)
-        if self._is_restricted(queue) or (skip is not None and not skip_is_under_way(state, owed, skip)):
+        version = state.definition_for(schedule.job)
+        if version is None or self._is_restricted(queue := state.queues[version.name]):
             return
         due = (each for each in owed.pending() if each.claim == Claim.DUE)
         blockers = (Pending(schedule.last_fired, Claim.DUE, run) for run in schedule.unfinished)

@@ -402,7 +402,7 @@ class Leader:
         wakes = (
             self._reconciler.next_due_ns(),
             self.services.next_wake_ns(),
-            self._reporter.next_wake_ns(),
+            self._reporter.next_wake_ns(now),
             self.notifier.next_retry_ns(now),
         )
         retry_ns = min((wake for wake in wakes if wake is not None), default=None)

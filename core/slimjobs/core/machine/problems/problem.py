@@ -49,6 +49,7 @@ class ProblemKind(StrEnum):
     ACCESS_TOKENS = auto()
     BACKUPS = auto()
     UNKNOWN_AUTHOR = auto()
+    SCHEDULE_REFUSED = auto()
 
 
 def problem(

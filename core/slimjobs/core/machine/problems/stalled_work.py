@@ -35,6 +35,9 @@ REFUSAL_LISTED_MS: Final = 3_600_000
 DEPENDENCY_WAIT_MS: Final = 900_000
 """A dependency may take this long to become ready, as after a scale-up, before it is a problem."""
 
+MORE_OVERDUE: Final = "more overdue"
+"""The subject of the problem that counts the overdue jobs which are not named."""
+
 
 class StalledWork:
     """Derives problems from the state. It is not replicated: each node finds them by itself."""
@@ -135,10 +138,11 @@ class StalledWork:
             if reason := self._validate_schedule(state, schedule):
                 yield _invalid_schedule(f"{name} cannot fire: {reason}", schedule)
             else:
-                yield problem(f"{name} was refused when it was last due; 'slimjobs schedule audit' shows why")
+                text = f"{name} was refused when it was last due; 'slimjobs schedule audit' shows why"
+                yield problem(text, ProblemKind.SCHEDULE_REFUSED)
         if others := stalled[LISTED_PER_KIND:]:  # not `capped`, since validating thousands of schedules is slow
             text = f"{len(others)} more schedules do not fire"
-            yield problem(text, subject="more schedules")
+            yield problem(text, ProblemKind.SCHEDULE_REFUSED, subject="more schedules")
             invalid = {(each.job, each.author): each for each in others if each.schedule in self._invalid}
             yield from (_invalid_schedule(text, each) for each in invalid.values())
 
@@ -224,4 +228,4 @@ def overdue_problems(state: State) -> Iterator[AttentionEntry]:
             text += ". Its last run failed"
         yield problem(text, AttentionKind.JOB_OVERDUE)
     if (more := len(state.health.overdue) - LISTED_PER_KIND) > 0:
-        yield problem(f"{more} more jobs are overdue", subject="more overdue")
+        yield problem(f"{more} more jobs are overdue", subject=MORE_OVERDUE)

@@ -33,6 +33,8 @@ class DeliveryResult(NamedTuple):
     retry_after_seconds: int = 0
     answers: tuple[str, ...] = ()
     """The receiver's own words. They are for the operator who sends a test message, and never for a log."""
+    is_rejected: bool = False
+    """See `DeliveryEnded`."""
 
 
 class Endpoint(msgspec.Struct, frozen=True):

@@ -104,7 +104,7 @@ class FaultMessage:
         else:
             yield f"{label}: {f'{fault.job}: ' if fault.job else ''}{text}{nodes}"
         if run is not None:
-            yield f"Cause: {_cause(run)}"
+            yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"
         if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
         yield fault.remedy and f"What to do: {fault.remedy}"
@@ -117,7 +117,7 @@ class FaultMessage:
         run, template = fault.failed_run, self._links.logs_url
         if run is None or template is None or not run.attempts:
             return None
-        return template.for_run(fault.job, run.run, run.started_at, run.ended_at)
+        return template.for_run(run.job, run.run, run.started_at, run.ended_at)
 
     def data(self) -> dict[str, object]:
         """The `data` of the format `Standard`."""

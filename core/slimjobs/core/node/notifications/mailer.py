@@ -62,7 +62,8 @@ class Mailer:
                 self._timeouts += 1
                 return timed_out
             except smtp.SmtpError as error:
-                return DeliveryResult(str(error), answers=() if error.reply is None else (str(error.reply),))
+                answers = () if error.reply is None else (str(error.reply),)
+                return DeliveryResult(str(error), answers=answers, is_rejected=isinstance(error, smtp.ContentRefused))
             except CONNECTION_ERRORS as error:
                 return DeliveryResult(describe_failure(error))
             return self._record(key, recipients, submission)
@@ -81,7 +82,7 @@ class Mailer:
             }
             self._refused |= {each: reply.status for each, reply in refused.items() if reply.is_permanent}
         error = self._describe({each: refused[each].status for each in missing}) if missing else ""
-        return DeliveryResult(error, answers=tuple(answers))
+        return DeliveryResult(error, answers=tuple(answers), is_rejected=key in self._deferred)
 
     def _defer(self, key: NotificationId, recipients: tuple[str, ...]) -> None:
         self._deferred.pop(key, None)

@@ -63,6 +63,10 @@ class SmtpError(Exception):
         self.reply = reply
 
 
+class ContentRefused(SmtpError):
+    """The server has read the mail, and then refused it. It may take another."""
+
+
 class Submission(NamedTuple):
     """How a server has taken a mail."""
 
@@ -138,10 +142,13 @@ class _Session:
         if len(refused) == len(recipients):
             return Submission(None, refused)
         try:
-            return Submission(_require(self._smtp.data(content), "the mail"), refused)
+            reply = SmtpReply(*self._smtp.data(content))
         except smtplib.SMTPDataError as error:
-            words = error.smtp_error if isinstance(error.smtp_error, bytes) else b""
-            raise _refusal(SmtpReply(error.smtp_code, words), "the mail") from None
+            reply = SmtpReply(error.smtp_code, error.smtp_error if isinstance(error.smtp_error, bytes) else b"")
+            raise _refusal(reply, "the mail") from None
+        if not reply.is_positive:
+            raise ContentRefused(f"it refused the mail with status {reply.status}", reply)
+        return Submission(reply, refused)
 
     def quit(self) -> None:
         self._smtp.docmd("QUIT")

@@ -17,6 +17,7 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings import OrchestratorKind, read_settings
 from slimjobs.core.configuration.severity import InputWarning, Severity, strict_warning
 from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.webhooks import http_webhooks
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonMembers
 from slimjobs.core.node.configuration.files import ConfigurationUnreadable, advice_about, argument_texts, display_name
@@ -45,6 +46,8 @@ _OTHER_FORMATS: Final = {
 """The problem of a file that is no configuration, by the first pattern that it matches."""
 
 _FILE: Final = FileName(path_type=Path, allow_dash=True)
+
+_UNUSED_WEBHOOK: Final = "no job here notifies the webhook '{}'; to send it every fault, give it 'Faults: true'"
 
 
 class _Findings(msgspec.Struct):
@@ -124,6 +127,9 @@ def _send_tests(found: _Findings) -> Iterator[tuple[str, WebhookTest]]:
     for prefix, configuration in found.configurations:
         for test in send_tests(configuration.webhooks, None if settings is None else settings.public_url):
             yield prefix, test
+        notified = {each.webhook for job in configuration.definitions.values() for each in job.notify}
+        unused = (name for name, each in http_webhooks(configuration.webhooks).items() if not each.faults)
+        print_advice([f"{prefix}{_UNUSED_WEBHOOK.format(name)}" for name in unused if name not in notified])
 
 
 def _check_environment(orchestrator: OrchestratorKind | None) -> _Findings:

@@ -82,8 +82,11 @@ async def _serve(trial: Trial, directory: Path) -> None:
 
 def _settings(directory: Path, token: str, orchestrator: OrchestratorKind) -> Settings:
     """Write the token's file, and return settings that owe nothing to the environment."""
-    (tokens := directory / "tokens").touch(0o600)
-    tokens.write_text(f"try:{token}\n")
+    try:
+        (tokens := directory / "tokens").touch(0o600)
+        tokens.write_text(f"try:{token}\n")
+    except OSError as error:
+        raise CommandError(ExitCode.FAILED, f"cannot write to {directory.parent}: {error.strerror}") from None
     flags = {
         "--orchestrator": orchestrator.value,
         "--directory": str(directory / DATA_FOLDER),

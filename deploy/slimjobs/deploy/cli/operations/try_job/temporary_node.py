@@ -46,11 +46,11 @@ def temporary_node(trial: Trial) -> Iterator[Client]:
         )
         stack.callback(_end, node)
         ready = _send(node, trial)
+        stack.callback(_clean_up_if_killed, node, Path(ready.directory), trial)
 
         # A client waits through any outage, so it has to be interrupted.
         def fail_if_ended(*_: object) -> None:
             if node.poll() is not None:
-                remove_leftovers(Path(ready.directory), trial.orchestrator)
                 raise _ended_early(node)
 
         stack.enter_context(handling(signal.SIGCHLD, fail_if_ended))
@@ -76,6 +76,12 @@ def _end(node: subprocess.Popen[bytes]) -> None:
     with suppress(BrokenPipeError), node:  # closes its pipes
         pass
     node.wait()
+
+
+def _clean_up_if_killed(node: subprocess.Popen[bytes], directory: Path, trial: Trial) -> None:
+    _end(node)
+    if node.returncode:
+        remove_leftovers(directory, trial.orchestrator)
 
 
 def _ended_early(node: subprocess.Popen[bytes]) -> CommandError:

@@ -198,6 +198,7 @@ class Attempt:
         self._wants_output = False
         self._new_output = trio.Event()
         self._memory_kill = ""
+        self._unkillable = ""
         self._usage: dict[str, int] = {}
         self.refusal = ""  # what the system has refused, so that no keeper could take the attempt
         self.ended = False
@@ -319,6 +320,9 @@ class Attempt:
                 self.interrupted = True
             case ["lingering", code, *names]:
                 on_lingering(Exit.of(int(code)).with_warnings(_LOST_WARNING.format(", ".join(names))))
+            case ["unkillable", *words]:
+                self._unkillable = " ".join(words)
+                _log.warning("an attempt cannot be ended", reason=self._unkillable)
             case ["memory", whom]:
                 self._memory_kill = whom
             case ["used", *amounts]:
@@ -332,6 +336,8 @@ class Attempt:
 
     def _exit(self, code: int, killed_names: list[str]) -> Exit:
         exit = Exit(code, "OOMKilled") if self._memory_kill == "program" else Exit.of(code)
+        if self._unkillable:
+            exit = exit.with_warnings(self._unkillable)
         if self._memory_kill in _MEMORY_WARNINGS:
             exit = exit.with_warnings(_MEMORY_WARNINGS[self._memory_kill])
         if killed_names:

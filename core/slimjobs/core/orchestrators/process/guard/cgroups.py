@@ -60,6 +60,19 @@ class AttemptGroup:
             return []
         return [round(microseconds / 1000), *map(int, read(self._path, "memory.peak"))]
 
+    def kill(self) -> bool:
+        """Send SIGKILL to all its processes, also to those of other users. False before Linux 5.14."""
+        try:
+            _write(self._path, "cgroup.kill", 1)
+        except OSError:
+            return False
+        return True
+
+    def has_left(self, pid: int) -> bool:
+        """Whether a process runs outside the group and its subgroups."""
+        lines = read(f"/proc/{pid}", "cgroup")
+        return bool(lines) and not any(os.path.basename(self._path) in line.split("/") for line in lines)
+
     def remove(self) -> None:
         """Kill what is left, and remove the group with any that the job has made in it. Gives up after a second."""
         for _ in range(_REMOVAL_TRIES):
@@ -68,8 +81,7 @@ class AttemptGroup:
             except OSError as error:
                 if error.errno != errno.EBUSY:
                     return None
-            with contextlib.suppress(OSError):  # it needs Linux 5.14
-                _write(self._path, "cgroup.kill", 1)
+            self.kill()
             for group, _, _ in os.walk(self._path, topdown=False):
                 for pid in filter(None, map(int, read(group, "cgroup.procs"))):  # 0: it is in another namespace
                     with contextlib.suppress(OSError):
@@ -98,10 +110,19 @@ def restore(delegated: str) -> None:
     os.rmdir(leaf)
 
 
+def kill_attempts(delegated: str) -> None:
+    """Send SIGKILL to the processes of all attempts. Raises OSError."""
+    for group in _attempts(delegated):
+        group.kill()
+
+
 def _remove_attempts(delegated: str) -> None:
-    for name in os.listdir(delegated):
-        if name.startswith(ATTEMPT_PREFIX):
-            AttemptGroup(f"{delegated}/{name}").remove()
+    for group in _attempts(delegated):
+        group.remove()
+
+
+def _attempts(delegated: str) -> list[AttemptGroup]:
+    return [AttemptGroup(f"{delegated}/{name}") for name in os.listdir(delegated) if name.startswith(ATTEMPT_PREFIX)]
 
 
 @functools.cache
@@ -132,7 +153,7 @@ def read(group: str, name: str) -> list[str]:
     """The words in a file of a group. Empty if it cannot be read."""
     try:
         with open(f"{group}/{name}", "rb", 0) as file:
-            return file.readall().decode().split()
+            return file.readall().decode(errors="replace").split()
     except OSError:
         return []
 

@@ -3,6 +3,7 @@
 
 output                    there is new output
 lingering CODE NAME...    the program has exited, and left these processes
+unkillable TEXT           SIGKILL has not reached all processes: which, and why
 interrupted               it was signalled before it exited
 memory WHOM               the kernel has killed for lack of memory: `program`, `background` or `unknown`
 used MILLISECONDS BYTES   the processor time, and the peak memory if it is known
@@ -26,18 +27,18 @@ from .output import TimedOutput
 from .processes import (
     adopt_orphans,
     children_of,
-    descendant_names,
     descendants,
     has_children,
-    kill,
     kill_descendants,
     kill_group,
+    names_of,
     reap,
     sigchld_pipe,
 )
 from .start_errors import exit_cause, start_error_cause
 
 _KILLED = 128 + signal.SIGKILL
+_UNKILLABLE = b"cannot kill another user's processes, so the attempt lasts until they end: %s; %s"
 
 _READ_BYTES = 65536
 # Once the output exceeds its limit, it is read at no more than 64 KiB per pause, some 60 MB/s. The full pipe then slows
@@ -168,6 +169,8 @@ class Keeper:
     If `TERMINATE` comes before the exit, the descendants may go on until `KILL`, because a shell dies at once while the
     program that it started is still cleaning up.
 
+    Only a cgroup kills the processes of another user. The keeper names those that it cannot kill, and waits for them.
+
     `interrupted`: the process got SIGTERM before it exited. An init system that signals all processes of the node also
     signals the keeper, so a SIGTERM to the keeper counts too.
     """
@@ -183,6 +186,9 @@ class Keeper:
         self._wants_output = False
         self._status: int | None = None
         self._in_grace_period = False
+        self._is_killing = False
+        self._has_named_survivors = False
+        self._has_node = True
         self._terminated_groups: set[int] = set()
         self._lingering_names = b""
         self.killed_names = b""
@@ -204,16 +210,42 @@ class Keeper:
             if sigchld in ready or self._channel in ready:
                 self._reap()
             if self._channel in ready and not self._handle_commands():
-                kill_descendants()
-                return None
+                poll.unregister(self._channel)
+                self._has_node = False
+            if self._status is not None and not has_children():
+                self._drain()
+                return self._status if self._has_node else None
+            self._is_killing |= self._status is not None and not (self._in_grace_period or self._lingering_names)
+            if self._is_killing and ready != {self._pipe}:
+                self._kill()
             if self._wants_output and self._output.has_new_output:
                 self._wants_output = self._output.has_new_output = False
                 report(self._channel, b"output")
-            is_waiting = self._in_grace_period or self._lingering_names
-            if self._status is not None and not (is_waiting and has_children()):
-                kill_descendants()
-                self._drain()
-                return self._status
+
+    def _kill(self) -> None:
+        """Send SIGKILL to all processes. If some are out of reach, say so once."""
+        has_killed_cgroup = self._cgroup is not None and self._cgroup.kill()
+        survivors = kill_descendants()
+        if self._cgroup is None:
+            cause = b"that takes a cgroup, which jobs get with SlimFaas__EnforceResources"
+        elif has_killed_cgroup:
+            survivors = set(filter(self._cgroup.has_left, survivors))
+            cause = b"they have left its cgroup, as `su -` does"
+        else:
+            cause = b"that takes Linux 5.14"
+        if survivors and not self._has_named_survivors:
+            self._has_named_survivors = True
+            names = names_of(survivors).split()
+            self.killed_names = b" ".join(name for name in self.killed_names.split() if name not in names)
+            self._announce(_UNKILLABLE % (b", ".join(names), cause))
+
+    def _announce(self, text: bytes) -> None:
+        self._output.write(b"slimjobs: %s\n" % text)
+        if self._has_node:
+            report(self._channel, b"unkillable " + text)
+        else:  # the next node cannot lock the directory meanwhile
+            with contextlib.suppress(OSError):
+                os.write(2, b"slimjobs: %s\n" % text)
 
     def _on_sigterm(self) -> None:
         if self._lingering_names:  # the same signal may have ended them already
@@ -231,7 +263,7 @@ class Keeper:
             self._status = reaped[self._pid]
             self.is_out_of_memory = self._cgroup is not None and self._cgroup.has_memory_kill()
             if not (self.interrupted or self.is_out_of_memory) and has_children():
-                self._lingering_names = descendant_names()
+                self._lingering_names = names_of(descendants())
                 self._drain()  # the node syncs the output at this report
                 report(self._channel, b"lingering %d %s" % (_exit_code(self._status), self._lingering_names))
         if reaped and self._status is not None and self._in_grace_period and has_children():
@@ -250,13 +282,10 @@ class Keeper:
         except ConnectionResetError:
             commands = b""
         if self._lingering_names and (TERMINATE in commands or KILL in commands):
-            self.killed_names, self._lingering_names = descendant_names() if has_children() else b"", b""
+            self.killed_names, self._lingering_names = names_of(descendants()) if has_children() else b"", b""
         elif not commands or KILL in commands:
-            self._in_grace_period = False
-            if self._status is None:  # otherwise its id may belong to another process by now
-                self.interrupted = True
-                kill_group(self._pid, signal.SIGKILL)
-            kill(descendants())
+            self._in_grace_period, self._is_killing = False, True
+            self.interrupted |= self._status is None
         elif TERMINATE in commands and self._status is None:
             self.interrupted = self._in_grace_period = True
             self._terminate_group(self._pid)

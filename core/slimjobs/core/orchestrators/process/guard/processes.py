@@ -45,15 +45,15 @@ def reap() -> Iterator[tuple[int, int]]:
         yield pid, status
 
 
-def kill_descendants() -> None:
-    """Kill everything below this process, at any depth, until nothing is left. Orphans become its own children."""
-    while has_children():
-        # Processes can fork faster than /proc is read, but none escapes a signal to its group.
-        for group in set(map(os.getpgid, children_of(os.getpid()))) - {os.getpgrp()}:
-            kill_group(group, signal.SIGKILL)
-        kill(descendants())
-        os.waitpid(-1, 0)
-        list(reap())
+def kill_descendants() -> set[int]:
+    """Send SIGKILL to everything below this process. Returns the processes that it may not signal.
+
+    A process may fork meanwhile, so repeat this whenever a child has ended. Orphans become its own children.
+    """
+    # Processes can fork faster than /proc is read, but none escapes a signal to its group.
+    for group in set(map(os.getpgid, children_of(os.getpid()))) - {os.getpgrp()}:
+        kill_group(group, signal.SIGKILL)
+    return {pid for pid in kill(descendants()) if _stat(pid)[:1] not in ([], [b"Z"])}
 
 
 def descendants() -> set[int]:
@@ -65,10 +65,10 @@ def descendants() -> set[int]:
     return found
 
 
-def descendant_names() -> bytes:
-    """The names of some descendants, as words of printable ASCII. Arguments are left out, since they may be secret."""
+def names_of(pids: set[int]) -> bytes:
+    """The names of some of these processes, as words of printable ASCII. Arguments are left out: they may be secret."""
     names = set()
-    for pid in descendants():
+    for pid in pids:
         with contextlib.suppress(OSError), open(f"/proc/{pid}/comm", "rb") as comm:
             names.add(bytes(byte if ord("!") <= byte <= ord("~") else ord("?") for byte in comm.read().strip()))
     return b" ".join(sorted(names)[:_MAX_REPORTED_NAMES]) or b"?"
@@ -79,18 +79,30 @@ def children_of(pid: int) -> set[int]:
 
 
 def _parents() -> dict[int, int]:
-    parents = {}
-    for name in filter(str.isdecimal, os.listdir("/proc")):
-        # The process may have ended meanwhile.
-        with contextlib.suppress(OSError), open(f"/proc/{name}/stat", "rb") as stat:
-            parents[int(name)] = int(stat.read().rpartition(b")")[2].split()[1])
-    return parents
+    pids = map(int, filter(str.isdecimal, os.listdir("/proc")))
+    return {pid: int(fields[1]) for pid in pids if (fields := _stat(pid))}
 
 
-def kill(pids: set[int]) -> None:
+def _stat(pid: int) -> list[bytes]:
+    """The state of a process, its parent, and so on. Empty if it has ended."""
+    try:
+        with open(f"/proc/{pid}/stat", "rb") as stat:
+            return stat.read().rpartition(b")")[2].split()
+    except OSError:
+        return []
+
+
+def kill(pids: set[int]) -> set[int]:
+    """Send SIGKILL. Returns the processes that this one may not signal, such as those that sudo has started."""
+    refused = set()
     for pid in pids:
-        with contextlib.suppress(ProcessLookupError, PermissionError):
+        try:
             os.kill(pid, signal.SIGKILL)
+        except PermissionError:
+            refused.add(pid)
+        except ProcessLookupError:
+            pass
+    return refused
 
 
 def kill_group(pid: int, signum: int) -> None:

@@ -36,6 +36,9 @@ def run_guard(cgroup: str, control_fd: int, lock_fd: int | None = None) -> None:
     keepers: set[int] = set()
     _serve(socket(fileno=control_fd), keepers)
     while has_children():
+        if cgroup:  # a killed keeper may have left processes of another user
+            with contextlib.suppress(OSError):
+                cgroups.kill_attempts(cgroup)
         kill(children_of(os.getpid()) - keepers)
         os.waitpid(-1, 0)
     if cgroup:

@@ -116,3 +116,15 @@ def test_restart_of_the_engine(host, engine):
         assert (host.outcome(run), host.ledger()[run]) == (("Failed", "Interrupted"), ["started", "stopped"])
         run = host.start("yielding")
     host.finish_undisturbed(run)
+
+
+def test_stop_from_outside_is_never_a_success(host, engine):
+    """Podman omits the event of about every second stop."""
+    for _ in range(10 if engine is PODMAN else 1):
+        run = host.start("yielding")
+        host.sh(f"{engine.command} stop --time 300 $({engine.command} ps -q)")
+        assert (host.outcome(run), host.ledger()[run]) == (("Failed", "Interrupted"), ["started", "stopped"])
+    reloaded = host.start("held")
+    host.sh(f"{engine.command} kill --signal HUP $({engine.command} ps -q)")
+    host.finish_undisturbed(reloaded)
+    assert (MAY_HAVE_BEEN_STOPPED in str(host.ended(reloaded).get("Warnings"))) == (engine is PODMAN)

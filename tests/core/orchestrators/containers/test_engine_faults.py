@@ -9,7 +9,7 @@ import trio
 from msgspec.structs import replace
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.containers import attempts, engine
+from slimjobs.core.orchestrators.containers import attempts, engine, interruptions
 from slimjobs.core.orchestrators.containers.runner import open_container_runner, runner_id
 from slimjobs.core.orchestrators.errors import EngineAddressInvalid
 from slimjobs.core.orchestrators.process import runner as process_runner
@@ -33,6 +33,7 @@ class MockEngine:
         self.minimum, self.reserved_name = "1.24", None
         self.image = 200, {"RepoDigests": None}
         self.log_path, self.refusals, self.oom_response = "/id-json.log", {}, (200, b"")
+        self.is_podman, self.podman_state, self.events = False, {}, []
 
     def count(self, action):
         return sum(path.endswith(action) for path in self.requests)
@@ -43,6 +44,13 @@ class MockEngine:
             return 500, {"message": message}
         if path.endswith("/events") and "oom" in query:
             return self.oom_response
+        if path.endswith("/events"):
+            return 200, b"".join(json.dumps({"Action": each}).encode() + b"\n" for each in self.events)
+        if path.endswith("/libpod/containers/id/json"):
+            return 200, {"State": self.podman_state}
+        if path.endswith("/kill"):
+            self.container["State"] |= {"Status": "exited", "FinishedAt": LONG_AGO}
+            self.podman_state["StoppedByUser"] = True
         if path == "/version":
             return 200, {"MinAPIVersion": self.minimum}
         if path.endswith(f"/images/{IMAGE_ID}/json"):
@@ -81,8 +89,9 @@ class MockEngine:
             if (action := path.rpartition("/")[2]) in self.lose and status == 200:
                 self.lose.remove(action)
             else:
-                response = f"HTTP/1.1 {status} \r\nApi-Version: {self.version}\r\n\r\n"
-                await stream.send_all(response.encode() + (b"" if value == b"" else json.dumps(value).encode()))
+                podman = "Libpod-Api-Version: 5.4.2\r\n" if self.is_podman else ""
+                response = f"HTTP/1.1 {status} \r\nApi-Version: {self.version}\r\n{podman}\r\n".encode()
+                await stream.send_all(response + (value if isinstance(value, bytes) else json.dumps(value).encode()))
         except trio.BrokenResourceError:
             pass
 
@@ -296,3 +305,50 @@ def test_copy_of_a_directory_has_another_runner_id(tmp_path):
     first = runner_id(original)
     assert runner_id(shutil.copytree(original, tmp_path / "copy")) != first
     assert runner_id(original.rename(tmp_path / "moved")) == first
+
+
+SUCCESS, DOUBT = ((0, "Completed"), ""), ((0, "Completed"), interruptions.MAY_HAVE_BEEN_STOPPED)
+INTERRUPTION = (None, "Interrupted"), ""
+
+
+@pytest.mark.parametrize(
+    ("state", "events", "expected"),
+    [
+        pytest.param({"StoppedByUser": True}, ["start", "died"], INTERRUPTION, id="stop without its event"),
+        pytest.param({"StoppedByUser": True}, ["start", "kill", "died"], DOUBT, id="any signal, such as SIGHUP"),
+        pytest.param({"StoppedByUser": True}, [], DOUBT, id="no events to tell the two apart"),
+        pytest.param({}, ["start", "died"], SUCCESS, id="undisturbed"),
+        pytest.param({}, ["start", "died", "stop"], INTERRUPTION, id="only the event"),
+    ],
+)
+async def test_podman_tells_of_a_stop_by_its_state_or_its_events(mock, tmp_path, state, events, expected):
+    mock.is_podman, mock.podman_state, mock.events = True, state, events
+    async with mock.world(tmp_path) as world:
+        job = await world.run(shell("true"))
+    assert (*endings(job), job.attempts[0].warning) == expected
+
+
+async def test_refusal_of_podmans_own_api_leaves_the_events_to_decide(mock, tmp_path):
+    mock.is_podman, mock.events = True, ["start", "died"]
+    mock.refusals["/libpod/containers/id/json"] = "the proxy does not allow this path"
+    async with mock.world(tmp_path) as world:
+        job = await world.run(shell("true"))
+    assert (*endings(job), job.attempts[0].warning) == SUCCESS
+
+
+async def test_docker_is_not_asked_for_podmans_state(mock, tmp_path):
+    async with mock.world(tmp_path) as world:
+        assert endings(await world.run(shell("true"))) == [(0, "Completed")]
+    assert not any("libpod" in path for path in mock.requests)
+
+
+@pytest.mark.parametrize(("cause", "reason"), [("cancel", "Completed"), ("deadline", "DeadlineExceeded")])
+async def test_own_stop_on_podman_is_no_interruption(mock, tmp_path, cause, reason):
+    mock.is_podman, mock.started, mock.events = True, {"Status": "running"}, ["start", "died"]
+    async with mock.world(tmp_path) as world:
+        job = await world.start(shell("true", active_deadline_seconds=1 if cause == "deadline" else None))
+        if cause == "cancel":
+            await until(lambda: mock.count("/wait"))
+            await world.runner.carry_out(ports.Stop(job.run, job.name, job.uid))
+        job = await world.ended(job)
+    assert (endings(job), job.attempts[0].warning) == ([(0, reason)], "")

@@ -129,6 +129,11 @@ class Engine:
                 raise
             return None
 
+    async def podman_state(self, container: str) -> objects.PodmanState:
+        """The part of a container's state that Podman's compatible API leaves out."""
+        async with self.stream("GET", f"/libpod/containers/{container}/json") as response, self._reading_inspection:
+            return self._decode(await read_body(response), objects.PodmanContainer).state
+
     async def repository_digests(self, image_id: str) -> list[str]:
         """The names of the form `REPOSITORY@DIGEST` that an image has."""
         response = await self.call("GET", f"/images/{image_id}/json")

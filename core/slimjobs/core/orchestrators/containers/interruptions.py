@@ -1,7 +1,10 @@
 """Whether a container exited with 0 because its work was done, or because it was stopped from outside.
 
-Its state is the same in both cases. Only the engine's events show a stop. Docker forgets them when it restarts, so they
-are followed while the container runs, and a stop is written to the runner's disk at once.
+On Docker, only the engine's events show a stop. Docker forgets them when it restarts, so they are followed while the
+container runs, and a stop is written to the runner's disk at once.
+
+Podman can omit the event of a stop, but marks the container as `StoppedByUser`. Any signal sets that mark too, so it
+proves a stop only if the events show no signal.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ class StopDetector:
         self._is_stopped = run.reason == INTERRUPTED
         self._has_unknown_signal = False
         self._has_exit_event = False
+        self._has_events = False
 
     async def follow(self) -> None:
         """Read the events as they happen, until cancelled. Podman stores its events, so `judge` finds them later."""
@@ -56,6 +60,8 @@ class StopDetector:
             end = "&stream=false" if self._engine.is_podman else f"&until={time.time():.6f}"
             with suppress(engine.EngineError):
                 await self._read_events(end, _REPLAY_SECONDS)
+        if self._engine.is_podman and not (self._is_stopped or self._has_unknown_signal):
+            await self._read_podman_state()
         if self._is_stopped:
             return Exit(None, INTERRUPTED, "its container exited with 0 after it was told to stop", at_ms=exit.at_ms)
         # At a shutdown, systemd may signal containers itself, for which the engine has no event.
@@ -63,6 +69,11 @@ class StopDetector:
         if is_known and not self._has_unknown_signal:
             return exit
         return msgspec.structs.replace(exit, warnings=(MAY_HAVE_BEEN_STOPPED,))
+
+    async def _read_podman_state(self) -> None:
+        with suppress(engine.EngineError):  # a proxy may forbid this path
+            if (await self._engine.podman_state(self._container.id)).stopped_by_user:
+                self._is_stopped, self._has_unknown_signal = self._has_events, not self._has_events
 
     async def _read_events(self, end: str, seconds: float) -> None:
         since = max(1, int(self._container.state.started_at.timestamp()))
@@ -90,6 +101,7 @@ class StopDetector:
         stop_signals = set(map(_signal_number, ("SIGTERM", "SIGINT", self._container.config.stop_signal)))
         self._is_stopped |= event.action == "stop" or (event.action == "kill" and number in stop_signals)
         self._has_unknown_signal |= event.action == "kill" and number is None  # Podman does not name it
+        self._has_events = True
         self._has_exit_event |= event.action in ("die", "died")
 
 

@@ -74,6 +74,16 @@ class EngineEvent(_Part, frozen=True):
     actor: EventActor = EventActor()
 
 
+class PodmanState(_Part, frozen=True):
+    stopped_by_user: bool = False  # since Podman 4.7; `podman kill` sets it too, with any signal
+
+
+class PodmanContainer(_Part, frozen=True):
+    """What only Podman's own API tells."""
+
+    state: PodmanState = PodmanState()
+
+
 class InspectedImage(_Part, frozen=True):
     repo_digests: list[str] | None = None
 

@@ -59,8 +59,9 @@ def install(file: Path | None, user: str | None, alert_url_file: Path | None, dr
         if dry_run:
             _print_steps(plan)
         else:
+            had_runner = services.is_running(RUNNER)
             _apply(plan)
-            _report(plan)
+            _report(plan, is_runner_outdated=had_runner and _is_runner_outdated(plan))
 
 
 @contextmanager
@@ -104,12 +105,12 @@ def _apply(plan: Plan) -> None:
     services.wait_until_ready(plan.settings, plan.layout)
 
 
-def _report(plan: Plan) -> None:
+def _report(plan: Plan, *, is_runner_outdated: bool) -> None:
     """The test message comes last. The crontab is switched off by now, so jobs must run even if alerts do not work."""
     for line in summary_lines(plan):
         click.echo(line)
     _print_open_points(plan)
-    if _is_runner_outdated(plan):
+    if is_runner_outdated:
         click.echo("\nThe runner is outdated: the package, its unit or the settings have changed since it started.")
         click.echo(f"Its restart ends running jobs, so when no run is active: sudo systemctl restart {RUNNER}")
     has_failed = False

@@ -23,8 +23,8 @@ STDIN: Final = Path("-")
 def read_file(path: Path, distrusted: int | None, limit: int = MAX_BYTES) -> bytes:
     """Read a regular file or stdin, through no link of the user `distrusted`. Raises `CommandError`."""
     try:
-        if path == STDIN:
-            return read_text_argument(path, limit)
+        if path in (STDIN, Path("/dev/stdin")):
+            return read_text_argument(STDIN, limit)
         with pinned(path, distrusted) as file:
             return read_regular_text_file(file, limit)
     except (OSError, TextFileError) as error:

@@ -131,11 +131,11 @@ def _user(given: str | None, installed: str | None, layout: Layout) -> str:
 
 def _configuration_files(given: Path | None, layout: Layout, uid: int | None) -> tuple[Path, dict[str, bytes]]:
     """The place and the files of the configuration that counts: the installed one, if there is one."""
-    files = None if given is None else inputs.read_configuration_files(given, uid)
-    if given is not None and files is not None and not os.path.lexists(layout.jobs):
-        return given, files
+    files = inputs.read_configuration_files(given or layout.jobs, uid)
+    if given is None or not os.path.lexists(layout.jobs):
+        return given or layout.jobs, files
     installed = inputs.read_configuration_files(layout.jobs, uid)
-    if files is not None and sorted(_own(files, layout).values()) != sorted(_own(installed, layout).values()):
+    if sorted(_own(files, layout).values()) != sorted(_own(installed, layout).values()):
         raise CommandError(
             ExitCode.USAGE,
             f"{given} differs from the configuration in {layout.jobs}. To change the jobs, edit or replace the files "
@@ -177,7 +177,7 @@ def _alerts(
     present = {name: each for name, each in webhooks.items() if each.url == credential and each.faults}
     names = ("alerts", *(f"alerts-{number}" for number in range(2, MAX_WEBHOOKS + 1)))
     name = next(iter(present), None) or next((each for each in names if each not in configuration.webhooks), "")
-    is_unedited = alerts_file in (_alerts_text(name, each, layout).encode() for each in WebhookFormat)
+    is_unedited = any(alerts_file == _alerts_text(name, each, layout).encode() for each in WebhookFormat)
     if present and not is_unedited:
         return present, steps
     if not present and (alerts_file is not None or len(configuration.webhooks) >= MAX_WEBHOOKS):

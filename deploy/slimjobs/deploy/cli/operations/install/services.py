@@ -17,7 +17,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
 
 _READY_SECONDS: Final = 300
-_POLL_SECONDS: Final = 0.5
+_POLL_SECONDS: Final = 1
 _CONNECTED: Final = "03"
 """The state of an accepted connection in /proc/net/unix."""
 
@@ -41,6 +41,11 @@ def node_listens_on(port: int) -> bool:
     return False
 
 
+def is_running(unit: str) -> bool:
+    """False also while systemd waits to restart it."""
+    return _property(unit, "SubState") == "running"
+
+
 def runner_started_at() -> float:
     """When the runner's process started, in Unix seconds."""
     return time.time() - time.monotonic() + int(_property(RUNNER, "ExecMainStartTimestampMonotonic")) / 1e6
@@ -51,7 +56,7 @@ def wait_until_ready(settings: Settings, layout: Layout) -> None:
     deadline = time.monotonic() + _READY_SECONDS
     while not (_is_ready(settings) and _has_connection(layout.socket)):
         for unit in (RUNNER, NODE):
-            if _property(unit, "SubState") != "running":
+            if not is_running(unit):
                 raise _not_ready(f"{unit} has stopped", unit)
         if time.monotonic() > deadline:
             raise _not_ready(f"the service is not ready after {_READY_SECONDS} s", NODE)

@@ -19,6 +19,11 @@ def summary_lines(plan: Plan) -> Iterator[str]:
     yield f"  Dashboard:  {url}"
     yield f"  Jobs:       {jobs} (edit this copy; changes apply at once)"
     yield f"  Settings:   {layout.settings}"
+    has_processes = plan.settings.orchestrator is OrchestratorKind.PROCESS
+    if has_processes and any(
+        job.command and not job.working_directory for job in plan.configuration.definitions.values()
+    ):
+        yield f"  Directory:  {layout.state}, for jobs without a WorkingDirectory"
     if plan.settings.access_token_file == layout.tokens:
         yield ""
         yield "Commands and the dashboard need the administrator's token, which jobs can read too:"

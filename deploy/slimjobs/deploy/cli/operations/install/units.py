@@ -17,8 +17,13 @@ $nrconf{{override_rc}}{{qr(^slimjobs-runner\.service$)}} = 0;
 
 _STOP_MARGIN_SECONDS: Final = 15
 
-_UNIT: Final = """\
-{mark}, and replaced when that is repeated. Settings are in {layout.settings}.
+
+def unit_texts(layout: Layout, program: Path, user: str, grace_seconds: float) -> dict[str, str]:
+    """Each unit by its name. The runner's address is a flag, so that no setting moves the jobs into the node."""
+
+    def text(name: str, description: str, relation: str, arguments: str, final_codes: str) -> str:
+        return f"""\
+{MARK}, and replaced when that is repeated. Settings are in {layout.settings}.
 # For other changes, use: sudo systemctl edit {name}
 
 [Unit]
@@ -30,7 +35,7 @@ StartLimitIntervalSec=0
 
 [Service]
 User={user}
-SupplementaryGroups={group}
+SupplementaryGroups={GROUP}
 StateDirectory=slimjobs
 StateDirectoryMode=0700
 WorkingDirectory={layout.state}
@@ -40,7 +45,7 @@ ExecStart={program} {arguments} --runner unix:{layout.socket}
 Delegate=yes
 OOMPolicy=continue
 KillMode=mixed
-TimeoutStopSec={stop_seconds}
+TimeoutStopSec={math.ceil(grace_seconds) + _STOP_MARGIN_SECONDS}
 Restart=on-failure
 RestartSec=5
 RestartPreventExitStatus={final_codes}
@@ -49,28 +54,7 @@ RestartPreventExitStatus={final_codes}
 WantedBy=multi-user.target
 """
 
-
-def unit_texts(layout: Layout, program: Path, user: str, grace_seconds: float) -> dict[str, str]:
-    """Each unit by its name. The runner's address is a flag, so that no setting moves the jobs into the node."""
-    stop_seconds = math.ceil(grace_seconds) + _STOP_MARGIN_SECONDS
-    common = {"mark": MARK, "layout": layout, "program": program, "user": user, "group": GROUP}
     return {
-        RUNNER: _UNIT.format(
-            name=RUNNER,
-            description="The runner of slimjobs",
-            relation=f"Before={NODE}",
-            arguments="runner --directory runner",
-            final_codes="2 4",
-            stop_seconds=stop_seconds,
-            **common,
-        ),
-        NODE: _UNIT.format(
-            name=NODE,
-            description="slimjobs, a job service",
-            relation=f"Wants={RUNNER}",
-            arguments=f"serve {layout.jobs}",
-            final_codes="2 4 5",
-            stop_seconds=stop_seconds,
-            **common,
-        ),
+        RUNNER: text(RUNNER, "The runner of slimjobs", f"Before={NODE}", "runner --directory runner", "2 4"),
+        NODE: text(NODE, "slimjobs, a job service", f"Wants={RUNNER}", f"serve {layout.jobs}", "2 4 5"),
     }

@@ -101,6 +101,10 @@ class Judge:
         fresh = (run for run in self.running if self.now - run.start < self.threshold.upper + SLACK)
         return "Requeue" in self.keys and any((run.work, run.time) in failed for run in fresh)
 
+    @property
+    def owes_skipped_time(self):
+        return any(self._skips())
+
     # What is owed ---------------------------------------------------------------------------------------------------
 
     def owed(self, schedule):

@@ -149,7 +149,7 @@ class Recipient:
                 if kind != "RunFailed" or "Requeue" not in job.keys:  # the list also has tries that are not final
                     found[f"the listed {kind} of {name} is not sent"] = self._held_until(job, kind, name)
         for key, entry in known.items():
-            if key in receiver.doubtful or (entry["Kind"] == "WorkLate" and self._may_be_hidden(job, entries)):
+            if key in receiver.doubtful or self._may_be_hidden(job, entry["Kind"], entries):
                 continue
             if verdict and verdict.fault is Fault.FORBIDDEN:
                 found["a forbidden fault does not end"] = 0
@@ -170,8 +170,10 @@ class Recipient:
             times += [span.start for each in jobs for span in (*each.pauses, *each.pool_pauses)]
         return max(times, default=-inf) + HOUR
 
-    def _may_be_hidden(self, job, entries):
-        """Whether late work may still be undone, although it is no fault in the list now."""
+    def _may_be_hidden(self, job, kind, entries):
+        """Whether late or skipped work may still be undone, although it is no fault in the list now."""
+        if kind != "WorkLate":
+            return kind == "ScheduleSkipped" and self.world.judge(job).owes_skipped_time
         pauses = [*job.pauses, *job.pool_pauses, *(span for each in job.schedules for span in each.pauses)]
         if any(self.world.now in each for each in pauses):
             return True

@@ -63,9 +63,11 @@ SECTIONS: Final = {
     ],
     "Operations": [
         LazyCommand("serve", "cli.operations.serve_and_runner:serve", "Start the service."),
+        LazyCommand("install", "cli.operations.install.command:install", "Set the service up under systemd."),
         LazyCommand("runner", "cli.operations.serve_and_runner:runner", "Run the job processes for several nodes."),
         LazyCommand("cluster", "cli.operations.cluster.command:cluster", "Inspect and change a cluster."),
         LazyCommand("check", "cli.operations.check.command:check_configuration", "Check a jobs configuration."),
+        LazyCommand("try", "cli.operations.try_job.command:try_job", "Run one job of a configuration once."),
         LazyCommand(
             "import",
             "cli.operations.import_crontab.command:import_group",

@@ -11,6 +11,7 @@ from typing import Final
 
 from slimjobs.core.configuration.alert_advice import alert_advice
 from slimjobs.core.configuration.jobs import ConfigurationResult, read_texts
+from slimjobs.core.configuration.shell_advice import shell_advice
 from slimjobs.core.configuration.texts import (
     STEP_BYTES,
     ConfigurationText,
@@ -68,10 +69,10 @@ def argument_texts(path: Path) -> list[ConfigurationText]:
 
 
 def advice_about(path: Path | None, result: ConfigurationResult) -> list[str]:
-    """The advice on how the configuration from this path is written, on its alerts, and on files that it leaves out."""
+    """The advice on how the configuration from this path is written, on its jobs, and on files that it leaves out."""
     advice = list(map(str, result.advice))
     if result.configuration is not None:
-        advice += alert_advice(result.configuration)
+        advice += (*alert_advice(result.configuration), *shell_advice(result.configuration))
     if path is not None and (file := next(_files_in_subfolders(path), None)):
         rule = f"subfolders are not read; move configuration files into {display_name(path)}"
         advice.append(visible(f"{display_name(file)} is ignored, because {rule}"))

@@ -17,6 +17,7 @@ from slimjobs.core.configuration.jobs import Configuration, read_texts
 from slimjobs.core.configuration.nearest import is_typo, nearest
 from slimjobs.core.configuration.settings import PREFIXES, read_settings, unknown_settings, value_problems
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
+from slimjobs.core.configuration.shell_advice import shell_advice
 from slimjobs.core.configuration.texts import ConfigurationText, is_read_in_folder, is_yaml_name
 from slimjobs.core.json.characters import visible
 from slimjobs.core.node.host import detect_environment
@@ -235,6 +236,7 @@ class ManifestCheck:
             place = _place(parts[0].owner, parts[0].value)
             self.configurations.append((place, result.configuration))
             self.advice += (f"{place}: {each}" for each in alert_advice(result.configuration))
+            self.advice += (f"{place}: {each}" for each in shell_advice(result.configuration))
         for owner, value, is_base64, file in parts:
             place = _place(owner, value)
             self.advice += (f"{place}: in {each}" for each in result.advice if each.file == file)

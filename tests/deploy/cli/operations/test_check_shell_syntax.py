@@ -1,0 +1,112 @@
+"""Shell syntax that no shell reads gets advice on stderr. Stdout and `--strict` stay as they were."""
+
+import json
+
+import pytest
+from click.testing import CliRunner
+
+from slimjobs.deploy.cli.operations.check.command import check_configuration
+
+
+@pytest.fixture
+def advice(capfd):
+    def check(jobs, schedules=None, wrap=str):
+        text = json.dumps({"Configurations": jobs, "Schedules": schedules or {}})
+        result = CliRunner().invoke(
+            check_configuration, ["--strict", "--json", "-"], wrap(text), catch_exceptions=False
+        )
+        assert (result.exit_code, json.loads(result.stdout)) == (0, {"Valid": True, "Problems": [], "Warnings": []})
+        return capfd.readouterr().err
+
+    return check
+
+
+@pytest.mark.parametrize(
+    "program",
+    ["pg_dump shop", "/usr/bin/python3 app/run.py", "./backup nightly", "/opt/run --all", "python3 app/run.py", "A=1"],
+)
+def test_command_line_as_program(advice, program):
+    assert "advice: dump: the first entry of Command is read as one" in advice({"dump": {"Command": [program]}})
+
+
+@pytest.mark.parametrize(
+    ("command", "syntax"),
+    [
+        (["pg_dump", "shop", ">", "shop.sql"], ">"),
+        (["pg_dump", "shop", ">>/backups/shop.sql"], ">>"),
+        (["sh", "dump.sh", "2>&1"], "2>"),
+        (["psql", "<", "load.sql", "2>/dev/null"], "<"),
+        (["jq", ".", "in.json", ">", "/srv/out.json"], ">"),
+        (["pg_dump", "shop", "|", "gzip"], "|"),
+        (["cd", "/srv", "&&", "./run"], "&&"),
+        (["~/bin/dump"], "~"),
+        (["rm", "~/x"], "~"),
+        (["dump", "--to=${HOME}/x"], "$HOME"),
+        (["dump", "$SLIMFAAS_SCHEDULED_DATE"], "$SLIMFAAS_SCHEDULED_DATE"),
+        (["tar", "cf", "/backups/$(date +%F).tar", "."], "$(date)"),
+    ],
+)
+def test_syntax_in_arguments(advice, command, syntax):
+    expected = f"advice: dump: no shell reads its command, so '{syntax}' stays"
+    assert expected in advice({"dump": {"Command": command}})
+    assert expected in advice({"dump": {"Command": command[:1], "Args": command[1:]}})
+
+
+@pytest.mark.parametrize(
+    ("value", "syntax"), [("/opt/bin:$PATH", "$PATH"), ("~/x", "~"), ("/bin:~/bin", "~"), ("${BASE}/x", "$BASE")]
+)
+def test_syntax_in_variables(advice, value, syntax):
+    text = advice({"dump": {"Command": ["sh", "-c", "dump"], "Environments": {"BASE": "/srv", "DIRS": value}}})
+    assert f"advice: dump: '{syntax}' is not expanded in the variable DIRS" in text
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["sh", "-c", "pg_dump shop | gzip > ~/$USER.gz"],
+        ["nice", "/bin/bash", "-o", "pipefail", "-ec", "~/dump", "_", ">", "/x"],
+        ["flock", "/run/lock/a", "-c", "~/dump"],
+        ["ssh", "db", "dump", ">", "~/x"],
+        ["awk", "$1 > 5", "data"],
+        ["awk", "-F", "|", "{print $HOME}", "data"],
+        ["awk", "BEGIN { print ARGV[1] }", ">", "x"],
+        ["jq", "-n", "--arg", "op", ">", "$op"],
+        ["jq", "--arg", "HOME", "x", ".a=$HOME"],
+        ["test", "/b", ">", "/a"],
+        ["/usr/bin/[", "b", ">", "a", "]"],
+        ["compare", "5", ">", "3"],
+        ["load", "--delimiter", "|", "orders.csv"],
+        ["find", ".", "-name", "*~", "-exec", "rm", "{}", ";"],
+        ["envsubst", "$HOME"],
+        ["python3", "-c", "print(1 > 0, '$HOME')"],
+        ["dump", "$(HOME)/x", "$(DATE)", "$$HOME", "pa$SWORD", "db:~/x", "<html>", ">=2"],
+        ["/opt/My App/run"],
+        ["./nightly backup.sh"],
+    ],
+)
+def test_healthy_commands_get_none(advice, command):
+    assert advice({"job": {"Command": command}}) == ""
+
+
+def test_healthy_variables_and_arguments_of_an_image_get_none(advice):
+    variables = {"A": "$(PATH):/x", "B": "$ORIGIN/lib", "C": "ssh -i $HOME/id", "D": "$2y$10$abc", "E": "~1.2"}
+    assert advice({"job": {"Image": "tools", "Args": ["dump", ">", "/x"], "Environments": variables}}) == ""
+
+
+def test_schedules_count_and_jobs_share_a_line(advice):
+    jobs = {name: {"Command": ["dump"], "Args": ["~/x"]} for name in "abcd"} | {"e": {"Command": ["dump"]}}
+    [line] = advice(jobs, {"e": [{"Schedule": "@daily", "Args": ["~/x"]}]}).splitlines()
+    assert "advice: a, b, c and 2 more: " in line
+
+
+def test_values_are_not_quoted(advice):
+    text = advice({"a": {"Command": ["dump -phunter2"], "Environments": {"URL": "db://$USER:hunter2@db"}}})
+    assert len(text.splitlines()) == 2
+    assert "hunter2" not in text
+
+
+def test_configuration_in_a_manifest(advice):
+    def config_map(text):
+        return f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: jobs}}\ndata:\n  jobs.json: |\n    {text}\n"
+
+    assert "dump: the first entry" in advice({"dump": {"Image": "a", "Command": ["pg_dump shop"]}}, wrap=config_map)

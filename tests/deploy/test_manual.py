@@ -31,6 +31,7 @@ RECIPES = sorted(
 FAILING_COMMANDS = {
     "getting-started": ["slimjobs check bad.yaml", "slimjobs status", "slimjobs run --wait nap soon"],
     "recipes/ci-token": ["slimjobs run drop-database"],
+    "recipes/crontab": ["slimjobs try jobs.yaml tar"],
     "recipes/flaky-import": ["slimjobs run --logs import broken.csv"],
     "recipes/leaked-token": ["slimjobs status"],
     "recipes/many-items": ["slimjobs wait $ALBUM"],

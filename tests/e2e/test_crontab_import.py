@@ -79,6 +79,37 @@ def test_commands_input_and_environment(tmp_path, system):
     assert recorded(out) == expected
 
 
+def test_adapted_jobs_write_the_same_files_but_report_failures(tmp_path):
+    out = tmp_path / "out"
+    scripts = {
+        "seq": "seq 3 | gzip -n > whole",
+        "false": "false | gzip -n > empty",
+        "yes": "yes | head -n 2 > early",
+        "echo": r"echo 'a\tb' | cat > escapes",
+        "printf": r"printf '\%s,' {a,b} | cat > braces",
+        "cat": "cat | tr a-z A-Z > input%one%two",
+        "touch": "touch quiet && echo shown >/dev/null 2>&1",
+    }
+
+    def crontab(times):
+        return f"HOME={out}\n" + "".join(f"{times} {script}\n" for script in scripts.values())
+
+    out.mkdir()
+    run_cron(tmp_path / "cron", crontab("* * * * *"), "2026-03-03")
+    expected = recorded(out)
+    assert len(expected) == len(scripts)
+    shutil.rmtree(out)
+    out.mkdir()
+
+    not_due = f"0 0 1 {(datetime.now(UTC) + timedelta(days=180)).month} *"
+    (file := tmp_path / "jobs.yaml").write_text(slimjobs("import", "crontab", "--adapt", stdin=crontab(not_due)).stdout)
+    with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as service:
+        for job in scripts:
+            service.until_status(job, service.trigger(job), "Failed" if job == "false" else "Succeeded")
+        assert slimjobs("run", "--logs", "touch", SLIMJOBS_URL=service.url).stdout == "shown\n"
+    assert recorded(out) == expected
+
+
 def is_due(schedule, day):
     return matches_day(parse_cron(schedule), (day - date(1970, 1, 1)).days)
 

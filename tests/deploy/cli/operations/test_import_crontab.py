@@ -1,41 +1,29 @@
 """`slimjobs import crontab`. tests/e2e/test_crontab_import.py compares it with the real cron."""
 
+import fcntl
+import subprocess
 import zoneinfo
 from pathlib import Path
 
 import pytest
-import yaml
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from slimjobs.core.configuration.jobs import read_texts
 from slimjobs.core.configuration.texts import ConfigurationText
-from slimjobs.deploy.cli.operations.import_crontab import command
 from slimjobs.deploy.cli.operations.import_crontab.conversion import Conversion
-from slimjobs.deploy.cli.operations.import_crontab.machine import CronDefaults, machine_zone
+from slimjobs.deploy.cli.operations.import_crontab.machine import machine_zone
 from slimjobs.deploy.cli.operations.import_crontab.names import job_name
 from slimjobs.deploy.cli.operations.import_crontab.yaml_text import yaml_lines
+from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import slimjobs_in_process
-
-DEFAULTS = CronDefaults("app", "/usr", "Europe/Paris", "/bin/bash")
+from tests.deploy.cli.support.crontabs import DEFAULTS, converter
+from tests.timing import HANG_SECONDS
 
 
 @pytest.fixture
 def convert(tmp_path, monkeypatch):
-    """Imports a text, and checks the exit code and that the output passes `check --strict`."""
-    monkeypatch.setattr(command, "cron_defaults", lambda: DEFAULTS)
-    monkeypatch.chdir(tmp_path)
-
-    def run(text, *options, code=0):
-        Path("crontab").write_bytes(text.encode(errors="surrogateescape"))
-        result = slimjobs_in_process("import", "crontab", *options, "crontab")
-        assert result.returncode == code, result.stderr
-        Path("jobs.yaml").write_text(result.stdout)
-        check = slimjobs_in_process("check", "--strict", "--orchestrator", "Process", "jobs.yaml")
-        assert check.returncode == 0, check
-        return result, yaml.safe_load(result.stdout)
-
-    return run
+    return converter(tmp_path, monkeypatch)
 
 
 def test_variables_zones_and_comments_apply_to_what_follows(convert):
@@ -58,6 +46,7 @@ def test_variables_zones_and_comments_apply_to_what_follows(convert):
         ("0 0 * * 6-0 app a", "write 6-7"),
         ("0 0 31 2 * app a", "never due"),
         ("61 0 * * * app a", "minute must be 0 to 59"),
+        ("0 0 3 * * * app a", "more than five time fields"),
         ("@daily app", "a user and a command"),
         ("@daily app -n a", "options before the command"),
         ("export A=1", "expected NAME=VALUE"),
@@ -88,7 +77,16 @@ def test_other_encodings_cost_only_the_commands_that_use_them(convert):
         ("HOME=/no/such/home", "the home directory /no/such/home does not exist"),
         ("*/90 * * * * a", "for cron, '*/90 * * * *' means '0 * * * *'"),
         ("*/5 2 * * * a", "in a night when the clocks change"),
-        ("@daily date +%F", "as with cron, % ends the command"),
+        ("10 * * * * a", "when the clocks go forward in spring, the missing hour gets an extra run"),
+        (
+            "@daily date +%F",
+            "as with cron, % ends the command, and the rest is its input; for a percent sign, write \\%",
+        ),
+        (
+            "@daily echo $(date +%F)",
+            "as with cron, % ends the command, so it cannot run; for a percent sign, write \\%",
+        ),
+        ("@daily a | b", "only the last program of a pipe can fail the run; --adapt changes that"),
         ("@daily a\r", "as with cron, the carriage return"),
         ("@daily a &", "background processes are killed"),
         ("@daily a &> log", "unless SHELL is bash"),
@@ -101,8 +99,120 @@ def test_differences_are_named(convert, line, note):
     assert "line 2" not in result.stderr
 
 
-def test_nothing_is_executed(convert, tmp_path):
-    convert(f"A=$(touch {tmp_path}/ran)\n* * * * * `touch {tmp_path}/ran`\n")
+def test_general_notes_recommend_adapt_and_warn_of_killed_servers(convert):
+    plain, adapted = (convert("@daily ./restart", *options)[0].stderr for options in ([], ["--adapt"]))
+    assert "--adapt is recommended" in plain
+    assert "--adapt" not in adapted
+    assert all("a server that a job starts or restarts is killed" in each for each in (plain, adapted))
+
+
+@pytest.mark.parametrize("crontab", ["0 * * * * a", "*/5 * * * * a", "10 12 * * * a", "CRON_TZ=UTC\n10 * * * * a"])
+def test_no_note_on_spring_without_an_extra_run(convert, crontab):
+    assert "clocks" not in convert(crontab)[0].stderr
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "0 0 3 * * * * /srv/bin/dump",
+        "0 30 2 * * * dump",
+        "*/5 * * * * * dump",
+        "0 0 3 * * ? dump",
+        "0 0 3 * * MON-FRI dump",
+        "0 0 3 ? * wed dump",
+        "0 0 3 * * 1,3 dump",
+        "0 0 3 * * 6#3 dump",
+        "0 3 * * * 2030\tdump",
+    ],
+)
+def test_further_time_fields_are_refused(convert, line):
+    result, loaded = convert(line, code=1)
+    assert loaded == {"Configurations": {}}
+    assert "line 1: not imported: more than five time fields" in result.stderr
+
+
+def test_commands_that_resemble_a_time_field_are_kept(convert, tmp_path):
+    (tmp_path / "mon").touch(0o755)
+    scripts = ["7z a b", "2to3 a", "2>log a", "sun", "mon -d a", "./5 a", "monday a"]
+    _, loaded = convert(f"PATH={tmp_path}\n" + "".join(f"0 3 * * * {each}\n" for each in scripts))
+    assert [job["Command"][-1] for job in loaded["Configurations"].values()] == scripts
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        *(f"flock {options} lock touch ran" for options in ("-n", "-xn", "-nx", "-e -n", "-E 0 -n", "-nE0", "-on")),
+        *(f"flock {options} lock touch ran" for options in ("--nonblock", "--nonblocking", "--nb", "--verbose --non")),
+        *(f"flock {options} lock touch ran" for options in ("-w 0", "-w0", "-xw 0.0", "--timeout=0", "--wait 0")),
+        "cd . && nice -n 5 /usr/bin/flock -n lock -c 'touch ran'",
+        "A=1 timeout 1h flock '-n' lock touch ran >/dev/null 2>&1",
+        """sh -c 'cd .; bash -ec "flock -n lock touch ran"'""",
+        "(flock -n 9 || exit 0; touch ran) 9>lock",
+        "result=$(flock -n lock touch ran)",
+    ],
+)
+def test_lock_that_does_not_wait_gets_forbid(convert, script):
+    result, loaded = convert(f"* * * * * {script}")
+    [[schedule]] = loaded["Schedules"].values()
+    assert schedule["ConcurrencyPolicy"] == "Forbid"
+    assert "line 1: its lock does not wait" in result.stderr
+    with open("lock", "w") as lock:  # the real flock agrees
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run(["sh", "-c", script], capture_output=True, timeout=HANG_SECONDS, check=False)
+    assert not Path("ran").exists()
+    subprocess.run(["sh", "-c", script], capture_output=True, timeout=HANG_SECONDS, check=True)
+    assert Path("ran").exists()
+
+
+def test_other_lines_get_no_policy(convert):
+    scripts = [
+        *("flock lock a -n", "flock -w 10 lock a", "flock -w 0.5 lock a", "flock -E 0 lock a", "flock -sn lock a"),
+        *("flock lock -c 'a -n'", "echo flock -n lock a", "a 'flock -n lock'", "a # flock -n lock", "myflock -n a"),
+    ]
+    assert "Forbid" not in convert("".join(f"* * * * * {each}\n" for each in scripts))[0].stdout
+
+
+@pytest.mark.slow
+def test_worker_behind_a_lock_builds_no_backlog(convert):
+    convert("* * * * * flock -n /run/lock/worker /srv/bin/worker")
+    with Simulation("jobs.yaml") as simulation:
+        simulation.job("worker", takes=86_400)
+        simulation.advance(1800)
+        assert len(simulation.attempts) == 1
+        assert list(simulation.client.runs(status="Queued")) == []
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "[ -s orders.csv ] && true",
+        "cd . && test -x missing && true && true",
+        "command -v missing >/dev/null && true",
+        "true | grep -v noise",
+        "(cd .; [ -s a ] && true) > log",
+        "{ [ -s a ] && true; }",
+        "[ -s a ] && { true; true; }",
+        "[ -s a ] && (true || true)",
+        "sh -c 'test -s a && true'",
+        "[ -s a ] && true;",
+        "[ -s a ] || true",
+        "[ -s a ] && true || true",
+        "[ -s a ] && true; true",
+        "([ -s a ] && true) || true",
+        "if [ -s a ] && [ -s b ]; then true; fi",
+        "test -x missing || { cd / && true; }",
+        "grep a /dev/null | cat",
+        "echo '[ -s a ] && b' $(test -s a)",
+    ],
+)
+def test_condition_gets_a_note_exactly_if_it_fails_the_real_shell(convert, script):
+    has_note = "line 1: the exit code of" in convert(f"@daily {script}")[0].stderr
+    assert has_note == (subprocess.run(["sh", "-c", script], capture_output=True, check=False).returncode != 0)
+
+
+@pytest.mark.parametrize("options", [[], ["--adapt"]])
+def test_nothing_is_executed(convert, tmp_path, options):
+    convert(f"A=$(touch {tmp_path}/ran)\n* * * * * `touch {tmp_path}/ran`\n", *options)
     assert not (tmp_path / "ran").exists()
 
 

@@ -43,11 +43,18 @@ def why_no_pipefail(shell: str, script: Script, defaults: CronDefaults) -> str |
         return "it is in a substitution or in another shell's script"
     if program := pipefail_obstacle(script):
         return f"with {program}, pipefail could fail a healthy run"
-    if name != "bash" and defaults.bash is None:
+    return None if name == "bash" else _why_no_bash(script, defaults)
+
+
+def _why_no_bash(script: Script, defaults: CronDefaults) -> str | None:
+    """A line that works with dash, which is Debian's sh, must do the same with bash."""
+    if defaults.bash is None:
         return "bash is not installed"
-    commands = (command.words for each in script.with_substitutions() for command in each.commands)
-    if name != "bash" and any("echo" in words and "\\" in "".join(words) for words in commands):
-        return "bash's echo may treat its backslashes differently"
+    for each in script.with_substitutions():
+        if each.has_brace_list:
+            return "bash would expand its braces"
+        if any("echo" in map(base_name, one.words) and "\\" in "".join(one.words) for one in each.commands):
+            return "bash's echo may treat its backslashes differently"
     return None
 
 

@@ -37,7 +37,7 @@ def with_distinct_names(jobs: Sequence[ImportedJob]) -> dict[str, ImportedJob]:
         for name, indexes in namesakes.items():
             shared = set.intersection(*(set(terms[index]) for index in indexes))
             for index in indexes:
-                longer = (f"{name}-{term}" for term in terms[index] if term not in shared)
+                longer = (f"{name}-{term}" for term in terms[index] if term and term not in shared)
                 names[index] = next((each for each in longer if len(each) <= _MAX_CHARACTERS), name)
     named: dict[str, ImportedJob] = {}
     for job, program, name in zip(jobs, programs, names, strict=True):
@@ -57,17 +57,17 @@ def _terms(script: str, program: str) -> Iterator[str]:
             is_argument = is_argument or program_name(word) == program
     for word in (*sorted(arguments, key=lambda word: word.startswith("-")), *others):
         for segment in reversed(word.split("/")):  # the end of a path says the most
-            parts = [each for each in re.split(r"[-_.:=?&,@]", segment) if each.lower() not in _FILLERS]
-            if term := "-".join(each.lower() for each in parts if _WORD.fullmatch(each)):
-                yield term
+            parts = [each for each in re.split(r"[-_.:=,]", segment) if each.lower() not in _FILLERS]
+            if all(len(each) <= 2 or _WORD.fullmatch(each) for each in parts):  # otherwise it may be a random key
+                yield "-".join(each.lower() for each in parts if _WORD.fullmatch(each))
 
 
 def _public_words(command: Command) -> Iterator[str]:
     """The words without free text, variables, and the likely places of passwords."""
     for previous, word in zip(["", *command.words], command.words, strict=False):
-        is_credential = previous.startswith("-") and "=" not in previous and _CREDENTIAL.search(previous)
+        is_credential = re.fullmatch(r"--[\w-]+|-[a-z]+|-[A-Z]", previous) and _CREDENTIAL.search(previous)
         if not (is_credential or " " in word or re.match(r"-[^-]|[A-Z0-9_]+=", word)):
-            pairs = re.split("[?&]", re.sub(r"[^/]*:.*@|\$\{?\w+", "", word))
+            pairs = re.split("[?&]", re.sub(r"\$\{?\w+", "", word.rpartition("@")[2]))
             yield "/".join(each for each in pairs if not ("=" in each and _CREDENTIAL.search(each.partition("=")[0])))
 
 

@@ -11,12 +11,17 @@ from typing import Final
 
 from slimjobs.deploy.cli.operations.import_crontab.shell import Command, Script, base_name
 
-_SEARCHES: Final = re.compile(r"(bz|xz|z)?[ef]?grep|rg|pgrep|pkill|killall|pidof|lsof|fuser|diff|cmp")
-"""They exit with 1 when they find nothing, or find a difference."""
+_GREP: Final = r"(bz|xz|z)?[ef]?grep"
+_CONDITIONS: Final = re.compile(
+    rf"\[\[?|test|mountpoint|which|on_ac_power|{_GREP}|rg|pgrep|pkill|killall|pidof|lsof|fuser|diff|cmp"
+)
+"""They answer a question with their exit code, so 1 is no failure."""
 
-_TESTS: Final = re.compile(r"\[\[?|test|mountpoint|which|on_ac_power")
-_STOPS_EARLY: Final = re.compile(r"head|yes|read|(sed .*[ ;0-9/{]q|[gm]?awk .*\bexit|dd .*\bcount=)(\W.*|[0-9].*)?")
+_STOPS_EARLY: Final = re.compile(r"(head|yes)( |$)|sed .*[ ;0-9/{]q([ ;}]|$)|[gm]?awk .*\bexit\b|dd .*\bcount=")
 """They close a pipe before its end, or write until it is closed. The writer then dies of SIGPIPE."""
+
+_LISTS_FILES: Final = frozenset({"ls", "find", "du"})
+"""They fail if a file is missing or unreadable. Whoever discards their errors expects that."""
 
 _BEFORE_PROGRAM: Final = re.compile(
     r"[!{]|if|elif|then|else|while|until|do|exec|command|env|sudo|nice|ionice|time|timeout|stdbuf|xargs|busybox"
@@ -41,10 +46,14 @@ def pipefail_obstacle(script: Script) -> str | None:
     for each in script.with_substitutions():
         for command in _in_pipes(each):
             name, *arguments = _program(command)
-            if _SEARCHES.fullmatch(name) or _TESTS.fullmatch(name) or _STOPS_EARLY.fullmatch(name):
+            is_quiet = any((one.operator, one.target) == ("2>", "/dev/null") for one in command.redirections)
+            if _CONDITIONS.fullmatch(name) or _STOPS_EARLY.match(" ".join((name, *arguments))):
                 return name
-            if _STOPS_EARLY.fullmatch(" ".join((name, *arguments))):
+            if is_quiet and name in _LISTS_FILES:
                 return name
+            for argument in arguments:  # as in `docker exec app grep ...`
+                if re.fullmatch(f"{_GREP}|head", argument):
+                    return argument
     return None
 
 
@@ -66,7 +75,7 @@ def _final_conditions(script: Script) -> Iterator[str]:
         if hidden is None and replaces_code:
             hidden = command.depth
         name, *arguments = _program(command)
-        is_test = _TESTS.fullmatch(name) or _SEARCHES.fullmatch(name) or "is-active" in arguments
+        is_test = _CONDITIONS.fullmatch(name) or "is-active" in arguments
         if hidden is None and not command.is_piped:
             if command.words[:2] == ["command", "-v"]:
                 yield "command -v"

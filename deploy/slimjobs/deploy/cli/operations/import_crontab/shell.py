@@ -20,10 +20,10 @@ _BETWEEN_WORDS: Final = re.compile(
     r"|(?P<redirection>&>>?|[0-9]?(?:>[>&|]|<<<|<[<&>]|[<>](?!\()))[ \t]*"
     r"|(?P<operator>\|[|&]|&&|[;&|()]))?"
 )
-_ARITHMETIC_OR_VARIABLE: Final = r"\$\(\((?:[^()]|\([^()]*\))*+\)\)|\$\{[^{}]*+\}"
-_BACKTICKS: Final = r"`(?P<backticks>(?:\\.|[^\\`])*+)`"
+_ARITHMETIC_OR_VARIABLE: Final = r"\$\(\((?:[^()]|\([^()]*\))*\)\)|\$\{[^{}]*+\}"
+_BACKTICKS: Final = r"`(?P<backticks>(?:\\.|[^\\`])*)`"
 _UNQUOTED_PART: Final = re.compile(
-    rf"""(?P<quote>")|\\(?P<escaped>.)|'(?P<literal>[^']*)'|\$'(?:\\.|[^\\'])*+'|{_ARITHMETIC_OR_VARIABLE}"""
+    rf"""(?P<quote>")|\\(?P<escaped>.)|'(?P<literal>[^']*)'|\$'(?:\\.|[^\\'])*'|{_ARITHMETIC_OR_VARIABLE}"""
     rf"""|(?P<substitution>[$<>]\()|{_BACKTICKS}|[^ \t;&|()<>'`]"""
 )
 _QUOTED_PART: Final = re.compile(
@@ -63,6 +63,7 @@ class Script:
     commands: list[Command] = field(default_factory=list)
     substitutions: list[Script] = field(default_factory=list)  # `$(...)`, `<(...)` and backticks
     is_malformed: bool = False  # then `commands` may have only the first ones
+    has_brace_list: bool = False  # `{a,b}` or `{1..3}` outside quotes, which bash expands and dash does not
 
     @property
     def has_pipe(self) -> bool:
@@ -145,9 +146,11 @@ class _Reader:
             raise _Malformed
 
     def _read_word(self, script: Script, nesting: int) -> str:
-        parts, is_quoted = list[str](), False
+        parts, unquoted, is_quoted = list[str](), list[str](), False
         while part := self._take(_QUOTED_PART if is_quoted else _UNQUOTED_PART):
             kind = part.lastgroup
+            if not is_quoted and len(part[0]) == 1:
+                unquoted.append(part[0])
             if kind == "quote":
                 is_quoted = not is_quoted
             elif kind == "substitution":
@@ -162,6 +165,8 @@ class _Reader:
                 parts.append("" if kind == "quote" else part[kind or 0])
         if is_quoted or not parts:
             raise _Malformed
+        lists = re.findall(r"\{[^{}]*+\}", "".join(unquoted))
+        script.has_brace_list |= any("," in each or ".." in each for each in lists)
         return "".join(parts)
 
     def _take(self, pattern: re.Pattern[str]) -> re.Match[str] | None:

@@ -35,7 +35,7 @@ def alice(host):
     login = Login(host, "alice")
     login.write("jobs.json", JOBS)
     yield login
-    host.sh("rm -rf /home/alice/* /root/* /var/mail/ops /var/spool/cron/crontabs/*")
+    host.sh("rm -rf ~alice/* ~root/* /var/mail/ops /var/spool/cron/crontabs/*")
 
 
 def traces(host):
@@ -173,7 +173,7 @@ def test_installation_that_is_killed_at_each_step_can_be_repeated(host, alice):
 def test_package_in_a_home_is_refused(host, alice):
     alice.sh("cp -a /opt/slimjobs venv")
     output = alice.refusal("sudo venv/bin/python venv/bin/slimjobs install jobs.json --user alice")
-    assert "/home/alice belongs to the user alice" in output
+    assert f"{alice.sh('pwd')} belongs to the user alice" in output
     assert "run it with sudo" in alice.refusal("slimjobs install jobs.json")
     assert traces(host) == ""
 

@@ -328,6 +328,20 @@ async def test_podman_tells_of_a_stop_by_its_state_or_its_events(mock, tmp_path,
     assert (*endings(job), job.attempts[0].warning) == expected
 
 
+async def test_podman_stop_after_an_unwatched_end_repeats_no_work(mock, tmp_path):
+    mock.is_podman, mock.events, mock.started = True, ["start", "died"], {"Status": "running"}
+    async with mock.world(tmp_path) as world:
+        job = await world.create(shell("true"))
+        await world.release(job)
+        while not mock.count("/wait"):
+            await trio.lowlevel.checkpoint()
+    mock.container["State"] |= {"Status": "exited", "FinishedAt": LONG_AGO}
+    mock.podman_state = {"StoppedByUser": True}
+    async with mock.world(tmp_path) as world:
+        job = await world.ended(job)
+    assert (*endings(job), job.attempts[0].warning) == DOUBT
+
+
 async def test_refusal_of_podmans_own_api_leaves_the_events_to_decide(mock, tmp_path):
     mock.is_podman, mock.events = True, ["start", "died"]
     mock.refusals["/libpod/containers/id/json"] = "the proxy does not allow this path"

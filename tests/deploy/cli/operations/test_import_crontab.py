@@ -87,6 +87,8 @@ def test_other_encodings_cost_only_the_commands_that_use_them(convert):
             "as with cron, % ends the command, so it cannot run; for a percent sign, write \\%",
         ),
         ("@daily a | b", "only the last program of a pipe can fail the run; --adapt changes that"),
+        ("@daily flock -n lock a", "if something else holds its lock, the run fails"),
+        ("@daily flock -n lock a; b", "Forbid also skips its commands outside the lock"),
         ("@daily a\r", "as with cron, the carriage return"),
         ("@daily a &", "background processes are killed"),
         ("@daily a &> log", "unless SHELL is bash"),

@@ -75,6 +75,7 @@ def test_failure_in_a_pipe_counts(adapt, crontab):
         "seq 3 | (LC_ALL=C egrep x) | wc -l",
         "seq 3 | flock lock grep x | wc -l",
         "yes | true",
+        "timeout 0.01 tail -f /dev/null | wc -l",
         "echo a | diff - /dev/null | cat",
         "ls *.old 2>/dev/null | xargs -r rm",
         "first=$(seq 999999 | head -n 1) && true | true",
@@ -106,6 +107,14 @@ def test_other_unchanged_pipes_get_their_reason(adapt, shell, script, reason):
     result, loaded = adapt(f"SHELL={shell}\n@daily {script}")
     assert only_job(loaded)["Command"] == [shell, "-c", script]
     assert f"leaves this pipe unchanged: {reason}" in result.stderr
+
+
+@pytest.mark.parametrize(
+    "script", ["false | cat; true", "false | cat && true", "true; false | cat;", "{ false | cat; }"]
+)
+def test_pipe_gets_a_note_exactly_if_a_later_command_hides_its_failure(adapt, script):
+    result, loaded = adapt(f"@daily {script}")
+    assert ("line 1: the command after ';' decides" in result.stderr) == (execute(only_job(loaded)).returncode == 0)
 
 
 def test_inner_pipe_of_an_adapted_line_gets_a_note(adapt):

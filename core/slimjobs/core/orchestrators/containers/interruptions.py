@@ -3,8 +3,8 @@
 On Docker, only the engine's events show a stop. Docker forgets them when it restarts, so they are followed while the
 container runs, and a stop is written to the runner's disk at once.
 
-Podman can omit the event of a stop, but marks the container as `StoppedByUser`. Any signal sets that mark too, so it
-proves a stop only if the events show no signal.
+Podman can omit the event of a stop, but marks the container as `StoppedByUser`. Any signal sets that mark too, and so
+does a stop after the container's end. So it proves a stop only if the events show no signal, and the end was watched.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class StopDetector:
             with suppress(engine.EngineError):
                 await self._read_events(end, _REPLAY_SECONDS)
         if self._engine.is_podman and not (self._is_stopped or self._has_unknown_signal):
-            await self._read_podman_state()
+            await self._read_podman_state(was_watched)
         if self._is_stopped:
             return Exit(None, INTERRUPTED, "its container exited with 0 after it was told to stop", at_ms=exit.at_ms)
         # At a shutdown, systemd may signal containers itself, for which the engine has no event.
@@ -70,10 +70,11 @@ class StopDetector:
             return exit
         return msgspec.structs.replace(exit, warnings=(MAY_HAVE_BEEN_STOPPED,))
 
-    async def _read_podman_state(self) -> None:
+    async def _read_podman_state(self, was_watched: bool) -> None:
         with suppress(engine.EngineError):  # a proxy may forbid this path
             if (await self._engine.podman_state(self._container.id)).stopped_by_user:
-                self._is_stopped, self._has_unknown_signal = self._has_events, not self._has_events
+                self._is_stopped = self._has_events and was_watched
+                self._has_unknown_signal = not self._is_stopped
 
     async def _read_events(self, end: str, seconds: float) -> None:
         since = max(1, int(self._container.state.started_at.timestamp()))

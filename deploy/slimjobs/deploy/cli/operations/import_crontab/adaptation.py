@@ -62,7 +62,7 @@ def _with_pipefail(job: ImportedJob, script: Script, defaults: CronDefaults) -> 
     [shell] = job.shell
     if not hides_failures(script) or why_no_pipefail(shell, script, defaults):
         return job
-    effect = "so the run fails if any program in a pipe fails"
+    effect = "so a pipe fails if any of its programs does"
     if base_name(shell) == "bash" or defaults.bash is None:
         change = f"-o pipefail, {effect}"
     else:

@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from itertools import pairwise
 from typing import Final
 from zoneinfo import ZoneInfo
 
@@ -76,6 +77,9 @@ def command_notes(job: ImportedJob, defaults: CronDefaults) -> Iterator[str]:
         yield "unless SHELL is bash, &> may start a background process, which is soon killed; write > FILE 2>&1"
     if find_lock(script) is Lock.SKIPS:
         yield "its lock does not wait, so the schedule has Forbid, which skips a run while the previous one is active"
+        yield "if something else holds its lock, the run fails; flock's option -E 0 makes that a success"
+        if any(each.operator in (";", "&") and after.words for each, after in pairwise(script.commands)):
+            yield "Forbid also skips its commands outside the lock; if they must run, give them a line of their own"
     if exit_codes.hides_failures(script):
         yield from _pipe_notes(job, script, defaults)
     if test := exit_codes.final_condition(script):
@@ -88,6 +92,8 @@ def command_notes(job: ImportedJob, defaults: CronDefaults) -> Iterator[str]:
 def _pipe_notes(job: ImportedJob, script: Script, defaults: CronDefaults) -> Iterator[str]:
     hidden = "only the last program of a pipe can fail the run"
     if "pipefail" in job.shell:
+        if exit_codes.ignores_pipe(script):
+            yield "the command after ';' decides whether the run fails, and the pipe does not; write && instead"
         if exit_codes.has_inner_pipe(script):
             yield "a failure can go unnoticed in the pipe that is in a substitution or in another shell's script"
     elif reason := why_no_pipefail(job.shell[0], script, defaults):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import dropwhile, pairwise
 from typing import Final
 
 from slimjobs.deploy.cli.operations.import_crontab.shell import Command, Script, base_name
@@ -41,6 +42,13 @@ def has_inner_pipe(script: Script) -> bool:
     return any(each.has_pipe for each in script.with_inner_scripts() if each is not script)
 
 
+def ignores_pipe(script: Script) -> bool:
+    """Whether a command follows a pipe after `;`, so that the pipe's exit code is lost."""
+    from_pipe = list(dropwhile(lambda each: not each.is_piped, script.commands))
+    successors = (after for before, after in pairwise(from_pipe) if before.operator == ";")
+    return any(_program(each)[0] not in ("", "}", "fi", "done") for each in successors)
+
+
 def pipefail_obstacle(script: Script) -> str | None:
     """A program because of which `pipefail` could fail a healthy run, or change what it does."""
     for each in script.with_substitutions():
@@ -51,6 +59,8 @@ def pipefail_obstacle(script: Script) -> str | None:
                 return name
             if is_quiet and name in _LISTS_FILES:
                 return name
+            if command.is_piped and "timeout" in map(base_name, command.words):  # the usual end of `tail -f`
+                return "timeout"
             for argument in arguments:  # as in `docker exec app grep ...`
                 if re.fullmatch(f"{_GREP}|head", argument):
                     return argument

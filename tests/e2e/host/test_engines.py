@@ -34,7 +34,8 @@ JOBS = {
     "greedy": container(f"echo before; exec {TAKE_TOO_MUCH}", Resources=LIMITS),
     "greedy-child": container(f"{TAKE_TOO_MUCH}; code=$?; record killed; await_release; exit $code", Resources=LIMITS),
     "talkative": container("seq 2000; echo error >&2; exit 3"),
-    "yielding": container(f"trap 'record stopped; exit 0' TERM; {HELD}"),
+    # At a shutdown, systemd also signals its `sleep`, which the shell may report on stderr.
+    "yielding": container(f"exec 2>/dev/null; trap 'record stopped; exit 0' TERM; {HELD}"),
 }
 
 

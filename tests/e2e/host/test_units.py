@@ -68,7 +68,8 @@ def test_reboot_stops_the_jobs_of_a_separate_runner_in_order(host):
 
 
 def test_node_is_restarted_after_more_than_five_quick_exits(host):
-    host.install(JOBS, "ExecStartPre=sh -c 'echo >> starts; test $(wc -l < starts) -gt 6'")
+    script = "echo >> starts; test $$(wc -l < starts) -gt 6 && exec slimjobs serve /etc/slimjobs/jobs.json"
+    host.install(JOBS, "ExecStart=", f"ExecStart=sh -c '{script}'")
     assert host.unit_property("NRestarts") == "6"
 
 

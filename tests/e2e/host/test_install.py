@@ -182,7 +182,9 @@ def test_needrestart_leaves_the_runner_alone(host, alice):
     alice.install("sudo slimjobs install jobs.json")
     run, node = start_held(host, alice), host.unit_property("MainPID")
     host.sh("cd /usr/lib/*-linux-gnu; cp -p libm.so.6 libm.new; mv libm.new libm.so.6")
-    host.sh("echo '$nrconf{override_rc}{qr(^(agent|postfix|cron))} = 0;' > /etc/needrestart/conf.d/test.conf")
+    # This replaces the default rules. One of them is meant for the display manager SLiM, and matches our units too.
+    rules = "$nrconf{override_rc} = {qr(^(?!slimjobs)) => 0};"
+    host.guest.write("/etc/needrestart/conf.d/00-test.conf", rules)
     host.sh("needrestart -l -r a")
     assert host.unit_property("MainPID") != node
     host.until_ready()
@@ -207,7 +209,7 @@ def test_backups_by_the_manual(host, alice):
     token, restore = manual_blocks("4. Back up, and test the restore", "docs/production.md")
     alice.sh(token)
     host.guest.write("/etc/slimjobs/jobs/backup.yaml", manual_yaml("4. Back up, and test the restore"))
-    until(lambda: "backup" in alice.sh("slimjobs status || true"), "the job is loaded")
+    until(lambda: host.journal().count("new configuration active") == 2, "the job is loaded")
     assert "ClusterRecovered" in alice.sh(restore)
     assert "Backups:" not in alice.sh("sudo slimjobs install --dry-run")
 

@@ -1,6 +1,7 @@
 """Nodes on Kubernetes, with TLS, stay within the memory of their pods at the default limits. This decides the defaults.
 
 Each default can be reached. When all are driven at once, the memory budget refuses the rest, and no node is killed.
+Nor is one killed if all schedules fail and are reported by mail.
 """
 
 import pytest
@@ -9,7 +10,7 @@ from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.http.metrics.table import LIMITS
 from tests.cluster.control_plane import control_plane
 from tests.e2e.support.cgroups import POD_MIB
-from tests.e2e.support.limit_scenario import run_scenario
+from tests.e2e.support.limit_scenario import run_failing_schedules, run_scenario
 
 NOT_DRIVEN = {
     "definition_queued_jobs": "has no default, and is below queued_jobs",
@@ -29,6 +30,14 @@ def test_nodes_fit_pods_at_default_limits(tmp_path, record_property):
     assert alone.refused == set()
     assert DRIVEN - alone.reached == set()
     assert DRIVEN - together.reached - together.refused == set()
+
+
+@pytest.mark.release_check
+def test_failing_schedules_with_mail_fit_pods(tmp_path, record_property):
+    with control_plane(tmp_path / "plane") as plane:
+        peaks = run_failing_schedules(plane, tmp_path, POD_MIB)
+    record_property("peaks", peaks)
+    assert max(peaks) < POD_MIB
 
 
 def test_limits_table_covers_all_settings():

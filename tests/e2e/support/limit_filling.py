@@ -15,6 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.schedules import ScheduleAdded
 from slimjobs.projections.runs.tables import TOMBSTONES_KEPT
 from slimjobs.projections.state import caller_bytes
 from tests.e2e.support import log_seeding
@@ -236,6 +237,16 @@ class Filler:
             added = log_seeding.schedule(self._job_of(number), _expression(number), _arguments(SHORT_BYTES))
             yield added
             yield from log_seeding.full_ledger(added)
+
+    def failing_schedule_events(self, state):
+        """The `schedule_events`, and then a failed run of every schedule."""
+        schedules = list(state.schedules.by_id.values())
+        for event in self.schedule_events(state):
+            schedules += [event] if isinstance(event, ScheduleAdded) else []
+            yield event
+        assert len(schedules) == self.limits["schedules"]
+        for each in schedules:
+            yield from log_seeding.failed_firing(state, each)
 
     def queue_and_key_events(self, state):
         """All queued runs but `SENT`, and deleted runs for the other keys."""

@@ -1,10 +1,13 @@
 """One cluster reaches each default limit, and is then driven to all of them at once."""
 
+import json
+import re
 import shutil
 from contextlib import ExitStack
 from functools import partial
 
 from slimjobs.client.transport import INDEX_HEADER
+from tests.core.node.notifications.support.mail_server import LOGIN, mail_server, mail_url
 from tests.e2e.support.limit_filling import CONFIGURATION, FEW, LONG_JOBS, TIMEOUT_SECONDS, Filler, Outcome
 from tests.e2e.support.limited_pods import FOLLOWER, LEADER, SNAPSHOT_ENTRIES, limited_pods, take_peaks_mib
 from tests.e2e.support.log_seeding import append_events
@@ -12,6 +15,7 @@ from tests.e2e.support.manifests import DEMO, NAMESPACE, apply, built, one
 from tests.e2e.support.namespaces import await_account
 from tests.e2e.support.node_pods import ACCOUNT
 from tests.e2e.support.request_filling import RequestFiller
+from tests.eventlog.transport.support.certificates import Authority
 
 
 def grant_access(plane):
@@ -40,6 +44,27 @@ def run_scenario(plane, directory, limit_mib, report):
         finally:
             cluster.check()  # also names the cause if a request failed because a node was killed
         return outcomes
+
+
+def run_failing_schedules(plane, directory, limit_mib):
+    """Fail all schedules that fit, report them by mail with verified TLS, and save them. Returns each node's peak."""
+
+    def has_mail():
+        return any(re.search(r"\d{4} more faults", mail.parsed["Subject"]) for mail in mailbox.mails)
+
+    grant_access(plane)
+    with Authority.temporary() as authority, mail_server(implicit_tls=(tls := authority.files("localhost"))) as mailbox:
+        webhook = {"Url": mail_url(mailbox.port, "localhost", scheme="smtps", login=LOGIN), "Faults": True}
+        configuration = json.dumps(json.loads(CONFIGURATION) | {"Webhooks": {"ops": webhook}})
+        settings = {"SlimFaas__JobsConfiguration": configuration, "SSL_CERT_FILE": tls.authority}
+        with limited_pods(plane, directory, settings, limit_mib) as cluster:
+            cluster.lead_with(cluster[LEADER], TIMEOUT_SECONDS)
+            filler = Filler(cluster[LEADER].port)
+            filler.add_schedules()
+            _append_to_log(cluster, filler.failing_schedule_events)
+            cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
+            _snapshot_and_back_up(cluster, filler.schedules)
+            return take_peaks_mib(cluster)
 
 
 def _one_at_a_time(cluster, filler):

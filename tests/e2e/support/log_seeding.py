@@ -6,8 +6,16 @@ from itertools import islice
 
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunDeleted, RunEnqueued
-from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleSkipped, SkipReason
+from slimjobs.eventlog.events.runs import (
+    RUN_ID_BYTES,
+    KeyUsed,
+    RunAdmitted,
+    RunDeleted,
+    RunEnqueued,
+    RunFailed,
+    RunsExpired,
+)
+from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleFired, ScheduleSkipped, SkipReason
 from slimjobs.eventlog.raft.types import Entry, EntryKind
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
@@ -57,6 +65,16 @@ def full_ledger(schedule):
     for minute in range(1, ROWS_KEPT + 1):
         instant = minute * 60_000
         yield ScheduleSkipped(schedule.schedule, instant, instant, 1, SkipReason.DEADLINE, schedule.next_due)
+
+
+def failed_firing(state, schedule):
+    """A run of the schedule that has failed just now, and has then left the lists."""
+    run, job = secrets.token_bytes(RUN_ID_BYTES), schedule.job
+    yield RunEnqueued(run, job, state.current[job], schedule.plan.overrides, scheduled_at=state.at)
+    yield ScheduleFired(schedule.schedule, state.at, run, schedule.next_due)
+    yield RunAdmitted(run)
+    yield RunFailed(run, "DeadlineExceeded")
+    yield RunsExpired((run,))
 
 
 def _key(made, job):

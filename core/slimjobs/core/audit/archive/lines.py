@@ -196,7 +196,7 @@ def _codec(annotation: object, kind: str) -> _Codec | None:
         if issubclass(annotation, msgspec.Struct):
             line_fields(annotation)
             return _Codec(_write_struct, lambda fields: _read_struct(annotation, fields))
-    if not kind and (annotation in (str, int, bool, Index) or arguments in ((str, str), (str, int))):
+    if not kind and (annotation in (str, int, bool, Index) or arguments == (str, str)):
         return None
     raise TypeError(f"a field of type {annotation} and kind '{kind}' has no form in a line")
 
@@ -260,6 +260,7 @@ _CODECS: Final[dict[tuple[object, str], _Codec]] = {
     (ScheduleId, ""): _ID,
     (NotificationId, ""): _ID,
     (NodeId, ""): _Codec(lambda node, _: str(node), int),  # jq would round a number of 60 bits
+    (tuple[str, int], ""): _Codec(lambda pair, _: pair, tuple),
     (bytes, "json"): _Codec(_write_document, str.encode),
     (str, "secret"): _Codec(digest_text, str),
     (bytes, "secret"): _Codec(

@@ -19,7 +19,7 @@ from slimjobs.deploy.cli.operations.try_job.trial import Trial
 from slimjobs.deploy.exits import CommandError, ExitCode
 
 
-class NodeReady(msgspec.Struct, frozen=True, tag=True):
+class NodeReady(msgspec.Struct, frozen=True, tag="NodeReady"):
     """The node's line on stdout once it takes requests."""
 
     url: str
@@ -27,7 +27,7 @@ class NodeReady(msgspec.Struct, frozen=True, tag=True):
     directory: str
 
 
-class NodeFailed(msgspec.Struct, frozen=True, tag=True):
+class NodeFailed(msgspec.Struct, frozen=True, tag="NodeFailed"):
     """The node's line on stdout if it cannot start."""
 
     code: ExitCode

@@ -203,6 +203,18 @@ def test_move_over_by_the_manual(host, alice, has_runner):
     alice.sh("slimjobs run --wait where")
 
 
+def test_containers_by_the_manual(host, alice):
+    host.sh("systemctl start docker.socket docker containerd")
+    try:
+        host.sh("tar -cC /srv/busybox . | docker import - installed")
+        alice.sh(*manual_blocks("Under systemd", "docs/operations/containers.md"))
+        alice.write("jobs.json", json.dumps({"Configurations": {"boxed": job("echo inside", Image="installed")}}))
+        alice.install("sudo slimjobs install jobs.json")
+        assert "inside" in alice.sh("slimjobs run --logs boxed")
+    finally:
+        host.sh(f"systemctl stop {NODE} {RUNNER} docker.socket docker containerd || true")
+
+
 def test_backups_by_the_manual(host, alice):
     alice.install("sudo slimjobs install jobs.json")
     host.sh("install -d -o slimjobs /mnt/backups")

@@ -106,6 +106,14 @@ def test_units_agree_with_those_for_manual_installation(name):
 
 
 @as_root
+def test_program_outside_the_services_path_gets_a_warning(machine, listener):
+    listener.close()
+    jobs = machine.write("home/jobs.yaml", "Configurations:\n  found: {Command: [sh]}\n  lost: {Command: [no-such]}\n")
+    done = dry_run(jobs, "--user", "root")
+    assert (done.returncode, re.findall(r"the program of (\w+) is not in", done.stderr)) == (0, ["lost"])
+
+
+@as_root
 def test_dry_run_prints_the_steps_without_secrets_and_changes_nothing(machine, listener):
     listener.close()
     before = machine.files()
@@ -344,6 +352,11 @@ CRONTAB = r"""MAILTO=ops
 */5 * * * * flock -n /tmp/lock sync-files >/dev/null 2>&1 # don't wait
 0 1 * * mon cd /srv && ./report 2>/dev/null
 0 2 * * * ./rotate > /dev/null 2> /dev/null
+0 3 * * * a >/dev/null 2>&1;
+0 3 * * * b 2>/dev/null 1>&2
+0 3 * * * c 2>/dev/null >&2
+0 3 * * * d >"/dev/null" 2>& 1
+0 3 * * * e >| /dev/null 2>&1
 """
 
 
@@ -353,6 +366,6 @@ def test_imported_lines_are_found_until_they_are_commented_out(tmp_path, options
     imported = slimjobs_in_process("import", "crontab", *options, str(tmp_path / "crontab")).stdout
     configuration = read_texts([ConfigurationText(imported, may_be_yaml=True)]).configuration
     found = dict(duplicates(configuration, CRONTAB))
-    assert (list(found), sorted(found.values())) == ([2, 3, 4, 5, 6, 7], sorted(configuration.schedules))
+    assert (list(found), sorted(found.values())) == (list(range(2, 13)), sorted(configuration.schedules))
     others = "0 1 * * * pg_dump shop\n0 1 * * * slimjobs run rotate\n0 1 * * * ./rotate --all\n"
     assert list(duplicates(configuration, re.sub(r"(?m)^", "# ", CRONTAB) + "\n" + others)) == []

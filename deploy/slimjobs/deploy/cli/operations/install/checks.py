@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import json
 import os
+import shutil
 import socket
 import subprocess
 from collections.abc import Iterator
@@ -18,6 +19,7 @@ from slimjobs.deploy.cli.operations.install.crontabs import crontab_problems
 from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER
 from slimjobs.deploy.cli.operations.install.plan import Plan, find_account, find_group
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness, tree_weakness
+from slimjobs.deploy.cli.operations.install.units import search_path
 
 _NOBODY: Final = 65534
 """Stands in for the user that is yet to be created, who owns nothing either."""
@@ -45,6 +47,17 @@ def problems_of(plan: Plan) -> Iterator[str]:
     # Whoever forgets --user still has the lines in their own crontab.
     users = dict.fromkeys(each for each in (plan.user, os.environ.get("SUDO_USER")) if each and find_account(each))
     yield from crontab_problems(plan.configuration, users, plan.layout)
+
+
+def missing_programs(plan: Plan) -> Iterator[str]:
+    """Only warnings, since a program may be installed later. `try` finds it in the caller's PATH, which is longer."""
+    path = search_path(plan.package.program)
+    has_processes = plan.settings.orchestrator is OrchestratorKind.PROCESS
+    for name, job in plan.configuration.definitions.items() if has_processes else ():
+        is_searched = job.command and "/" not in job.command[0] and "$(" not in job.command[0]
+        has_own_path = any(each.name == "PATH" for each in job.environments)
+        if is_searched and not has_own_path and shutil.which(job.command[0], path=path) is None:
+            yield f"the program of {name} is not in the services' PATH, {path}; give its full path"
 
 
 def _port_problems(plan: Plan) -> Iterator[str]:

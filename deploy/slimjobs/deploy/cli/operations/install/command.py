@@ -14,7 +14,7 @@ import click
 from slimjobs.core.configuration.job_warnings import configuration_warnings
 from slimjobs.deploy.cli.arguments.options import FileName
 from slimjobs.deploy.cli.operations.install import services
-from slimjobs.deploy.cli.operations.install.checks import problems_of
+from slimjobs.deploy.cli.operations.install.checks import missing_programs, problems_of
 from slimjobs.deploy.cli.operations.install.inputs import STDIN
 from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER, RUNNER, Layout
 from slimjobs.deploy.cli.operations.install.package import Package
@@ -77,10 +77,11 @@ def _lock(layout: Layout) -> Iterator[None]:
 def _checked_plan(request: Request, layout: Layout) -> Plan:
     plan = make_plan(request, layout, Package.running())
     settings = plan.settings
-    for warning in configuration_warnings(
+    warnings = configuration_warnings(
         plan.configuration, settings.orchestrator, enforces_resources=settings.enforce_resources
-    ):
-        print_stderr(f"slimjobs: warning: {warning.text}")
+    )
+    for text in (*(each.text for each in warnings), *missing_programs(plan)):
+        print_stderr(f"slimjobs: warning: {text}")
     if problems := list(problems_of(plan)):
         raise CommandError(ExitCode.USAGE, *map(printable, problems), "nothing was changed")
     return plan

@@ -18,7 +18,7 @@ _TIMES: Final = r"\s*(?:@\w+|[0-9*]\S*(?:\s+\S+){4})\s+"
 _COMMAND: Final = r"(?P<command>(?:\\.|[^\\%])*)"
 """It ends at an unescaped `%`, where the command's input begins."""
 _BEFORE_COMMENT: Final = r"""(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^'"\\])*?(?=\s#)"""
-_DISCARDED_OUTPUT: Final = r"(?:(?:(?:(?<!\S)[12]|&)?>>?&?\s*/dev/null|2>&1)\s*)+$"
+_DISCARDED_OUTPUT: Final = r"""(?:(?:(?<!\S)[12]|&)?>[>&|]?\s*(?:["']?/dev/null["']?|(?<=&)\s*[12])\s*)*(?:(?<!\\);)?\s*$"""
 """`import crontab --adapt` removes it, so it does not make two commands differ."""
 
 

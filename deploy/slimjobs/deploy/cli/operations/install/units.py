@@ -18,6 +18,11 @@ $nrconf{{override_rc}}{{qr(^slimjobs-runner\.service$)}} = 0;
 _STOP_MARGIN_SECONDS: Final = 15
 
 
+def search_path(program: Path) -> str:
+    """The `PATH` of the services, which jobs inherit."""
+    return f"{program.parent}:/usr/local/bin:/usr/bin:/bin"
+
+
 def unit_texts(layout: Layout, program: Path, user: str, grace_seconds: float) -> dict[str, str]:
     """Each unit by its name. The runner's address is a flag, so that no setting moves the jobs into the node."""
 
@@ -39,7 +44,7 @@ SupplementaryGroups={GROUP}
 StateDirectory=slimjobs
 StateDirectoryMode=0700
 WorkingDirectory={layout.state}
-Environment=PATH={program.parent}:/usr/local/bin:/usr/bin:/bin
+Environment=PATH={search_path(program)}
 EnvironmentFile={layout.settings}
 ExecStart={program} {arguments} --runner unix:{layout.socket}
 Delegate=yes

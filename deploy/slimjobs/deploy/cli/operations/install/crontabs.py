@@ -18,7 +18,8 @@ _TIMES: Final = r"\s*(?:@\w+|[0-9*]\S*(?:\s+\S+){4})\s+"
 _COMMAND: Final = r"(?P<command>(?:\\.|[^\\%])*)"
 """It ends at an unescaped `%`, where the command's input begins."""
 _BEFORE_COMMENT: Final = r"""(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^'"\\])*?(?=\s#)"""
-_DISCARDED_OUTPUT: Final = r"""(?:(?:(?<!\S)[12]|&)?>[>&|]?\s*(?:["']?/dev/null["']?|(?<=&)\s*[12])\s*)*(?:(?<!\\);)?\s*$"""
+_SILENCER: Final = r"""(?:(?<!\S)[12]|&)?>[>&|]?\s*(?:["']?/dev/null["']?|(?<=&)\s*[12])"""
+_DISCARDED_OUTPUT: Final = rf"(?:{_SILENCER}\s*)*(?:(?<!\\);)?\s*$"
 """`import crontab --adapt` removes it, so it does not make two commands differ."""
 
 

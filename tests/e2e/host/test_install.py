@@ -206,9 +206,9 @@ def test_move_over_by_the_manual(host, alice, has_runner):
 def test_containers_by_the_manual(host, alice):
     host.sh("systemctl start docker.socket docker containerd")
     try:
-        host.sh("tar -cC /srv/busybox . | docker import - installed")
+        host.sh("tar -cC /srv/busybox . | docker import - installed:1")
         alice.sh(*manual_blocks("Under systemd", "docs/operations/containers.md"))
-        alice.write("jobs.json", json.dumps({"Configurations": {"boxed": job("echo inside", Image="installed")}}))
+        alice.write("jobs.json", json.dumps({"Configurations": {"boxed": job("echo inside", Image="installed:1")}}))
         alice.install("sudo slimjobs install jobs.json")
         assert "inside" in alice.sh("slimjobs run --logs boxed")
     finally:

@@ -121,7 +121,8 @@ class Host:
         return int(dict(map(str.split, self.sh(f"cat {cgroup_of(NODE)}/{file}").splitlines()))[key])
 
     def journal(self) -> str:
-        return self.sh("journalctl --output=cat --lines=150 --unit='slimjobs*'")
+        # A pattern alone is an error while no such unit has ever logged.
+        return self.sh(f"journalctl --output=cat --lines=150 --unit={NODE} --unit={RUNNER}")
 
     def get(self, path: str) -> Any:
         response = self.guest.request("GET", path)

@@ -30,10 +30,15 @@ def periods(records):
     """The bounds of the parts of a log with one configuration each, and that configuration."""
     state, start, current = State(), 0, None
     for number, (index, record) in enumerate(records):
+        due_at, _ = state.schedules.next_due() or (END_OF_TIME, None)
         apply(state, index, b"", record)
         if state.configured and (configuration := configuration_of(state)) != current:
             if current is not None:
-                yield start, number, current
+                # A what-if period has whole milliseconds, so it would fire what the log fires after this change.
+                end = number
+                while end > start and due_at <= record.at == records[end - 1][1].at:
+                    end -= 1
+                yield start, end, current
                 start = number + 1
             current = configuration
     yield start, len(records), current

@@ -63,7 +63,7 @@ class Webhook(msgspec.Struct, frozen=True):
     secret: Credential | None
     format: WebhookFormat
     faults: bool = False
-    """It is told of every fault."""
+    """Whether it gets a message about every fault."""
     output_lines: int = 0
     """How much of a failed run's output those messages have."""
 

@@ -1,4 +1,4 @@
-"""Events that tell the webhooks with `Faults` what needs attention.
+"""Events of the messages to webhooks with `Faults`.
 
 Many faults depend on a clock or on one node, so no fold can find them. The leader compares them with those that it has
 reported, and records the difference together with the messages about it. No text here has an argument or a variable.
@@ -94,7 +94,7 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @event("FaultsChanged", archive="webhooks changed forgotten others counted reminded_at")
 @added(FAULTS_LEVEL)
 class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=False):
-    """The change of what these webhooks know, once they have the messages of this record."""
+    """Updates the list of reported faults. The messages about the change are in the same record."""
 
     webhooks: tuple[str, ...]
     changed: tuple[ReportedFault, ...] = ()

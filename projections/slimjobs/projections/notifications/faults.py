@@ -1,4 +1,4 @@
-"""What the webhooks with `Faults` have been told, and the failures that they have yet to hear of."""
+"""The faults that were reported to the webhooks with `Faults`, and the failures that are not reported yet."""
 
 from __future__ import annotations
 

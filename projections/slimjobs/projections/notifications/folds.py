@@ -41,7 +41,7 @@ def notify_of_end(state: State, run: Run) -> None:
         if run.status is not RunStatus.SUCCEEDED or stays_failing:
             state.health.fail(version.name, run.job)
     if state.level >= FAULTS_LEVEL and run.status is not RunStatus.SUCCEEDED:
-        # Any caller can choose new names under `Default`, so only those with a schedule are told apart.
+        # Any caller can choose new names under `Default`, so only those with a schedule get their own row.
         is_scheduled = any(failed_schedules(state, run.job))
         state.faults.add_failure(run.job if is_scheduled else version.name, _failed_run(run))
     for subscription in version.definition.notify:

@@ -1,10 +1,10 @@
-"""Tells the webhooks with `Faults` what an administrator sees as faults in `GET /attention`.
+"""Sends the faults that an administrator sees in `GET /attention` to the webhooks with `Faults`.
 
     faults now (`sightings`) --+
                                +--> `changes` --> `messages` --> one record --> `leader.notifier` delivers
     faults reported (state) ---+
 
 What was reported is in the log, so a new leader repeats nothing. `reporter` decides when to look, and how long a fault
-of the service must be there or be gone. `problems` makes a node's problems fit to be sent; every member does that, and
+of the service must be there or be gone. `problems` removes users' input from problems. Every member does that, and
 reports them to the leader. A node without such a webhook imports only `reporter`.
 """

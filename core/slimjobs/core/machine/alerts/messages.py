@@ -48,7 +48,7 @@ def messages(
 
 
 def _is_own_failure(webhook: str, leader: str, fault: Sighting | ReportedFault) -> bool:
-    """A webhook that only other nodes cannot use is told so, since it would fall silent after a failover."""
+    """A follower's problem with the webhook does not count. It is sent, since alerts would stop after a failover."""
     if fault.key == fault_key(AttentionKind.PROBLEM, "", setup_subject(webhook)):
         return leader in (fault if isinstance(fault, ReportedFault) else fault.describe()).nodes
     return fault.key == fault_key(AttentionKind.PROBLEM, "", delivery_subject(webhook))
@@ -71,8 +71,8 @@ def _fault(state: State, fault: Sighting | ReportedFault) -> Fault:
     failures = state.faults.failures.get(fault.job) if fault.kind == AttentionKind.RUN_FAILED else None
     count = 0 if failures is None else failures.unreported
     if isinstance(fault, ReportedFault):
-        is_unmended = failures is not None and _last_success(state, fault.job) < failures.last.ended_at
-        text = f"{fault.text}; no run has succeeded since" if is_unmended else fault.text
+        has_no_success = failures is not None and _last_success(state, fault.job) < failures.last.ended_at
+        text = f"{fault.text}; no run has succeeded since" if has_no_success else fault.text
         return Fault(fault.key, fault.kind, fault.job, text, "", fault.job, _nodes(state, fault), count)
     entry = fault.describe()
     run = failures.last if failures and failures.last.id == entry.subject else None
@@ -90,7 +90,7 @@ def _fault(state: State, fault: Sighting | ReportedFault) -> Fault:
 
 
 def _last_success(state: State, job: str) -> int:
-    """A failure also ends when it is dismissed or passes the retention, or when its job is removed."""
+    """Unix ms, or -1. A fault can end without a success: by a dismissal, the retention or the job's removal."""
     version = state.definition_for(job)
     is_removed = job not in state.current and job not in state.schedules.by_job
     return -1 if version is None or is_removed else state.health.of(version.name).last_success

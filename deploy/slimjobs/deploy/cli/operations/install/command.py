@@ -30,7 +30,7 @@ _FILE: Final = FileName(path_type=Path, allow_dash=True, readable=False)
 @click.command("install")
 @click.argument("file", required=False, type=_FILE)
 @click.option("--user", metavar="NAME", help=f"The user of the jobs. By default a new one, '{DEFAULT_USER}'.")
-@click.option("--alert-url-file", type=_FILE, help="A file with the mail or webhook URL that is told of every fault.")
+@click.option("--alert-url-file", type=_FILE, help="A file with the mail or webhook URL to which every fault is sent.")
 @click.option("--dry-run", is_flag=True, help="Make the checks, and print the files and commands.")
 def install(file: Path | None, user: str | None, alert_url_file: Path | None, dry_run: bool) -> None:
     """Set up the node and its runner as systemd services, and start them.

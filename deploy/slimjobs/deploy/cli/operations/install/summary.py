@@ -1,4 +1,4 @@
-"""What the administrator is told after an installation."""
+"""The summary that is printed after an installation."""
 
 from __future__ import annotations
 

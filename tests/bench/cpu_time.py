@@ -1,8 +1,10 @@
-"""The processor time that processes have used, to within a tick (10 ms) for each."""
+"""The processor time that processes have used. That of a process's reaped children is cut to ticks of 10 ms."""
 
 from __future__ import annotations
 
 import os
+import resource
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -14,19 +16,19 @@ TICK_SECONDS: Final = 1 / os.sysconf("SC_CLK_TCK")
 
 def processor_seconds(pid: int) -> float:
     """The processor seconds of a process, with all its threads."""
-    return _own_and_reaped_seconds(pid)[0]
+    return time.clock_gettime(~pid << 3 | 2)  # the clock that Linux's clock_getcpuclockid returns
 
 
 def children_seconds() -> float:
     """The processor seconds of all processes below this one, also of those that have ended."""
-    total = _own_and_reaped_seconds(os.getpid())[1]
+    reaped = resource.getrusage(resource.RUSAGE_CHILDREN)
+    total = reaped.ru_utime + reaped.ru_stime
     for pid in descendants(os.getpid()):
-        with suppress(FileNotFoundError, ProcessLookupError):
-            total += sum(_own_and_reaped_seconds(pid))
+        with suppress(OSError):  # it has ended meanwhile
+            total += processor_seconds(pid) + _reaped_seconds(pid)
     return total
 
 
-def _own_and_reaped_seconds(pid: int) -> tuple[float, float]:
+def _reaped_seconds(pid: int) -> float:
     after_name = (Path("/proc") / str(pid) / "stat").read_text().rpartition(")")[2].split()
-    user, system, reaped_user, reaped_system = map(int, after_name[11:15])
-    return (user + system) * TICK_SECONDS, (reaped_user + reaped_system) * TICK_SECONDS
+    return sum(map(int, after_name[13:15])) * TICK_SECONDS

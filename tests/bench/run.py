@@ -42,6 +42,7 @@ from tests.bench import (
     virtual_time,
     what_if,
 )
+from tests.bench.growth import run as growth
 from tests.bench.on_kubernetes import burst, finished_jobs, gates, latency, sustained
 from tests.bench.table import Row, print_table
 
@@ -67,6 +68,7 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "reads-limited": (reads.LIMITED_TITLE, reads.limited),
     "release": (against_release.TITLE, against_release.main),
     "scaling": (scaling.TITLE, scaling.main),
+    "growth": (growth.TITLE, growth.main),
     "processes": (short_processes.TITLE, short_processes.on_this_machine),
     "processes-guest": (short_processes.GUEST_TITLE, short_processes.in_guest),
     "containers": (containers.TITLE, containers.main),

@@ -29,11 +29,18 @@ RECORDS_PER_RUN = 5
 
 def write_month(directory, runs, *, level=EVENT_LEVEL, with_snapshot=True):
     """Write the log at this event level, and a snapshot at its end. Returns the ids of some runs from all over it."""
+    sample = []
+    write_log(directory, lambda node: finished_runs(node, runs, sample, level), with_snapshot=with_snapshot)
+    return sample
+
+
+def write_log(directory, records_of, *, with_snapshot=True):
+    """Write the log of a single node. `records_of` gets the node's id, and returns the records from index 2 on."""
     storage = Storage.open(DirectoryOnDisk(directory), secrets.token_hex(16))
-    node, state, sample = node_id(storage.incarnation), State(), []
+    node, state = node_id(storage.incarnation), State()
     storage.write_hard_state(HardState(1, node))
     entries = [Entry(1, 1, EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
-    for index, record in enumerate(finished_runs(node, runs, sample, level), 2):
+    for index, record in enumerate(records_of(node), 2):
         entries.append(Entry(index, 1, EntryKind.RECORD, encode_record(record)))
         apply(state, index, entries[-1].payload, record)
         if len(entries) == 256:
@@ -47,7 +54,6 @@ def write_month(directory, runs, *, level=EVENT_LEVEL, with_snapshot=True):
         assert snapshot.finish() is None
         storage.publish(state.index)
     storage.close()
-    return sample
 
 
 def finished_runs(node, runs, sample, level, span_ms=SPAN_MS):

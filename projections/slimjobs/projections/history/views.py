@@ -222,6 +222,13 @@ class HistoryOutput(msgspec.Struct, frozen=True):
     error: str = ""
 
 
+class SummedOver(enum.StrEnum):
+    """What a row of statistics adds up: all jobs in one step, or all steps of one job."""
+
+    JOBS = "jobs"
+    STEPS = "steps"
+
+
 class StatsFilter(msgspec.Struct, frozen=True):
     """Runs count in the step in which they ended. Steps are multiples of `step_ms` since 1970 (UTC).
 
@@ -232,6 +239,7 @@ class StatsFilter(msgspec.Struct, frozen=True):
     to_ms: int
     step_ms: int
     job: str | None = None
+    summed_over: SummedOver | None = None
 
 
 class ChangeTopic(enum.StrEnum):

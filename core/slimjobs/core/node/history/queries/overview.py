@@ -13,7 +13,7 @@ from slimjobs.core.node.history.store.schema import IS_OUTCOME, STATUS_CODES
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.eventlog.events.runs import CANCELLED, RunId, parse_run_id, run_id_text
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS, Sums, sums_prefix
-from slimjobs.projections.history.views import HistoryStatus, JobLoad, RunFilter, StatsFilter
+from slimjobs.projections.history.views import HistoryStatus, JobLoad, RunFilter, StatsFilter, SummedOver
 
 MAX_OUTCOMES: Final = 5000
 """The most runs in one result. With many definitions, each gets fewer than were asked for."""
@@ -21,6 +21,12 @@ MAX_OUTCOMES: Final = 5000
 MAX_STATS_ROWS: Final = 10_000
 STATS_ROW_BYTES: Final = 600
 """What a row of statistics takes while it is encoded."""
+
+_ADVICE: Final = {
+    None: "Choose a longer step, a shorter range or one job, or add 'sum=jobs' or 'sum=steps'.",
+    SummedOver.JOBS: "Choose a longer step or a shorter range.",
+    SummedOver.STEPS: "Choose a shorter range or one job.",
+}
 
 MAX_JOBS: Final = 10_000
 CHUNK_ROWS: Final = 5000
@@ -150,14 +156,20 @@ def stats(
         steps.extend(stats_json(current[job]) for job in sorted(current))
         current.clear()
 
-    step_start, advice = -1, "Choose a longer step, a shorter range or one job."
+    step_start, advice = -1, _ADVICE[where.summed_over]
     read = _sums_of_runs if step % HOUR_MS else _stored_sums
     for part in read(tables, next_chunk, step, start, end):
         if part.start // step * step != step_start:
             step_start = part.start // step * step
-            finish_step()
+            if where.summed_over is not SummedOver.STEPS:
+                finish_step()
+        if where.summed_over is not None:  # the durations of all jobs in a whole period would take many megabytes
+            part.waited, part.ran = {}, {}
+        if where.summed_over is SummedOver.JOBS:
+            part.job = ""
         if (sums := current.get(part.job)) is not None:
             sums.add(part)
+            sums.step = step_start + step - sums.start
             continue
         part.step, part.start, current[part.job] = step, step_start, part
         if len(steps) + len(current) > MAX_STATS_ROWS:

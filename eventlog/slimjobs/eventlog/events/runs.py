@@ -190,7 +190,10 @@ class PodChosen(msgspec.Struct, frozen=True, array_like=True, tag=34, gc=False):
 @event("RunWarned", archive="run detail")
 @added(5)
 class RunWarned(msgspec.Struct, frozen=True, array_like=True, tag=35, gc=False):
-    """The orchestrator has shown something doubtful about an active run, such as two pods that run side by side."""
+    """The orchestrator has shown something doubtful about a run, such as two pods that run side by side.
+
+    From event level 6 on, it may also follow the run's end.
+    """
 
     run: RunId
     detail: str
@@ -229,7 +232,8 @@ class OutputKept(msgspec.Struct, frozen=True, array_like=True, tag=81, gc=False)
     """The last bytes that an attempt wrote. `truncated`: it wrote more. `error`: why they could not be read.
 
     It changes nothing in the state. It follows the attempt's `AttemptEnded` or the run's `RunStopping`, possibly after
-    the run has ended or expired, and after a failover it may come twice.
+    the run has ended or expired, and it may come twice: after a failover, or before and after a stop. The last one
+    without an `error` counts.
     """
 
     run: RunId

@@ -136,7 +136,10 @@ def _pod_chosen(state: projection_state.State, event: runs.PodChosen) -> None:
 
 
 def _warned(state: projection_state.State, event: runs.RunWarned) -> None:
-    _record_active_event(state, event)
+    if event.run in state.finished:
+        work.note_late_warning(state, _record_late_event(state, event), event.detail)
+    else:
+        _record_active_event(state, event)
 
 
 def _attempt_started(state: projection_state.State, event: runs.AttemptStarted) -> None:
@@ -204,11 +207,17 @@ def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
     _end(state, run, RunStatus.FAILED, event.reason, event.detail)
 
 
-def _requeue_dropped(state: projection_state.State, event: runs.RequeueDropped) -> None:
+def _record_late_event(
+    state: projection_state.State, event: runs.RequeueDropped | runs.RunWarned
+) -> projection_state.Run:
     run = projection_state.unpack_finished(state.finished[event.run])
     run.events.append(projection_state.LoggedEvent(state.index, state.at, event))
     tables.keep_finished(state, run)
-    state.queue_of(run.definition).counters.requeues_dropped += 1
+    return run
+
+
+def _requeue_dropped(state: projection_state.State, event: runs.RequeueDropped) -> None:
+    state.queue_of(_record_late_event(state, event).definition).counters.requeues_dropped += 1
 
 
 def _count(counts: dict[str, int], key: str) -> None:

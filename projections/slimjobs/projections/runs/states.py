@@ -40,7 +40,14 @@ RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
         },
     ),
     RunState.ENDED: frozenset(
-        {runs.FollowUpEnqueued, runs.FollowUpDropped, runs.RequeueDropped, runs.RunDeleted, runs.RunsExpired}
+        {
+            runs.FollowUpEnqueued,
+            runs.FollowUpDropped,
+            runs.RequeueDropped,
+            runs.RunWarned,
+            runs.RunDeleted,
+            runs.RunsExpired,
+        }
     ),
     RunState.DELETED: frozenset({runs.RunGone}),
     RunState.LEFT: frozenset(),

@@ -148,6 +148,11 @@ def note_end(state: State, run: Run) -> None:
         _note_failure(state, run, failed)
 
 
+def note_late_warning(state: State, run: Run, warning: str) -> None:
+    """A run that has ended gets a warning."""
+    state.work.of(state.versions[run.definition].name).warn(run.run, warning[:MAX_WARNING_LENGTH])
+
+
 def _add_outcome(state: State, run: Run) -> None:
     version, has_failed = state.versions[run.definition], run.status is not RunStatus.SUCCEEDED
     work, warning = state.work.row(version.name), next(iter(attempt_warnings(each.event for each in run.events)), "")

@@ -88,6 +88,10 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
         if due is None or (due.due_at, not due.has_failed) <= (outcome.due_at, not outcome.has_failed):
             self.due_last = outcome
 
+    def warn(self, run: RunId, warning: str) -> None:
+        """Report this warning for a run that has ended, unless it has one."""
+        self._change(lambda each: replace(each, warning=each.warning or warning) if each.run == run else each)
+
     def settle(self, run: RunId) -> None:
         """Stop reporting the failure and the warning of this run."""
         self._change(lambda each: replace(each, has_failed=False, warning="") if each.run == run else each)

@@ -41,16 +41,12 @@ def gated_job(*conditions, action=None, **more):
     return summarize_job(msgspec.convert(made, objects.JobObject))
 
 
-def logged(leader, kind):
-    return [each.event for each in leader.log.state.active_or_finished(leader.run).events if type(each.event) is kind]
-
-
 def ends(leader):
-    return [(each.attempt, each.exit_code) for each in logged(leader, runs.AttemptEnded)]
+    return [(each.attempt, each.exit_code) for each in leader.logged(runs.AttemptEnded)]
 
 
 def chosen(leader):
-    return [each.uid for each in logged(leader, runs.PodChosen)]
+    return [each.uid for each in leader.logged(runs.PodChosen)]
 
 
 def remove(leader, last_state):
@@ -75,7 +71,7 @@ def test_pods_side_by_side_are_one_attempt_with_a_warning(kept, deleted, code):
     remove(leader, pod(deleted, ended(code, until=5), deleted=DELETED))
     assert leader.log.state.active[leader.run].status == "Running"
     leader.watch(pod(kept, ended()))
-    assert (leader.outcome(), ends(leader), len(logged(leader, runs.RunWarned))) == ("warning", [(1, 0)], 1)
+    assert (leader.outcome(), ends(leader), len(leader.logged(runs.RunWarned))) == ("warning", [(1, 0)], 1)
 
 
 def test_duplicate_that_starts_after_the_success_does_not_undo_it():
@@ -129,7 +125,7 @@ def test_result_is_the_surviving_pods():
 def test_lower_event_level_gets_no_new_event():
     leader = Leader(level=4)
     leader.watch(gated("a"), pod("a", running()), pod("b", running()))
-    assert chosen(leader) == logged(leader, runs.RunWarned) == []
+    assert chosen(leader) == leader.logged(runs.RunWarned) == []
 
 
 # With gates -----------------------------------------------------------------------------------------------------------
@@ -166,7 +162,7 @@ def test_pod_that_may_have_run_counts_against_the_backoff_limit(action, expected
     leader = has_chosen_a()
     leader.take_over(gated_job(retries=0, action=action), gated("b"))
     assert chosen(leader) == expected
-    assert [each.reason for each in logged(leader, runs.RunStopping)] == ["BackoffLimitExceeded"] * (expected == ["a"])
+    assert [each.reason for each in leader.logged(runs.RunStopping)] == ["BackoffLimitExceeded"] * (expected == ["a"])
 
 
 def test_pod_that_got_no_machine_does_not_count():
@@ -181,7 +177,7 @@ def test_pod_that_got_no_machine_does_not_count():
 def test_no_pod_follows_a_success_that_the_job_has_not_counted(deleted):
     leader = has_chosen_a()
     leader.watch(gated("b"), pod("a", ended(), deleted=deleted))
-    assert (chosen(leader), len(logged(leader, runs.RunSucceeded))) == (["a"], 1)
+    assert (chosen(leader), len(leader.logged(runs.RunSucceeded))) == (["a"], 1)
 
 
 @pytest.mark.parametrize(
@@ -191,13 +187,13 @@ def test_no_pod_follows_a_success_that_the_job_has_not_counted(deleted):
 def test_job_that_wants_no_pod_gets_none(job):
     leader = has_chosen_a()
     leader.take_over(job, gated("b"))
-    assert (chosen(leader), logged(leader, runs.RunStopping)) == (["a"], [])
+    assert (chosen(leader), leader.logged(runs.RunStopping)) == (["a"], [])
 
 
 def test_pod_that_is_created_after_the_end_does_not_hold_the_run():
     leader = has_chosen_a()
     leader.take_over(replace(gated_job(condition("Failed", "Any"), failed=1), wants_result=True), gated("b"))
-    assert (chosen(leader), len(logged(leader, runs.RunFailed))) == (["a"], 1)
+    assert (chosen(leader), len(leader.logged(runs.RunFailed))) == (["a"], 1)
 
 
 def test_cancelled_run_gets_no_pod():

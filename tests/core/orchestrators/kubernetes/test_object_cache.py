@@ -89,13 +89,13 @@ def test_attempts_continue_until_the_job_fails() -> None:
 def test_blocked_reason_lasts_until_the_pod_changes() -> None:
     cache = cache_of([job(active=1)], [PENDING])
     mounts = 'secret "s" not found'
-    reported = cache.on_pod_blocked("pod-1", mounts, NOW)
+    reported = cache.on_pod_blocked("pod-1", mounts)
     assert isinstance(reported, Changed)
     assert (reported.job.phase, reported.job.detail) == (Phase.PENDING, mounts)
-    assert cache.on_pod_blocked("another", mounts, NOW) is None
+    assert cache.on_pod_blocked("another", mounts) is None
     assert cache.put_pod(PENDING) is None
     assert changed(cache.put_pod(RUNS))[0] is Phase.RUNNING
-    assert cache.on_pod_blocked("pod-1", mounts, NOW) is None, "it has started"
+    assert cache.on_pod_blocked("pod-1", mounts) is None, "it has started"
     failed = cache.put_pod(FAILED)
     assert isinstance(failed, Changed)
     assert failed.job.reason == "BackOff"

@@ -23,6 +23,9 @@ from slimjobs.projections.views import RunStatus
 _INACTIVE_PHASES: Final = frozenset({Phase.SUSPENDED, Phase.SUCCEEDED, Phase.FAILED})
 """Phases of an object that runs nothing, and will not start by itself."""
 
+LATE_WARNINGS_LEVEL: Final = 6
+"""From this event level on, `RunWarned` may follow the end of its run."""
+
 _END_NOT_OBSERVED: Final = "the pod's end was not observed, so it is not known whether the job finished or was stopped"
 
 
@@ -41,6 +44,9 @@ def events_for_observation(state: State, run: runs.RunId, observed: ObjectState)
         return _active_run_events(state, active, observed)
     if (deleted := state.deleted.get(run)) is not None and _is_gone(observed, deleted.uid):
         return (runs.RunGone(run, _may_have_started(state, deleted, observed.job)),)
+    if (job := observed.job) is not None and job.warning and state.level >= LATE_WARNINGS_LEVEL:
+        ended = state.active_or_finished(run)
+        return tuple(_warnings(ended, job)) if ended is not None and ended.uid == job.uid else ()
     return ()
 
 
@@ -113,9 +119,14 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
     return tuple(events)
 
 
+def _warnings(run: Run, job: ObservedJob) -> Iterator[runs.RunWarned]:
+    for line in job.warning.splitlines():
+        if (warned := runs.RunWarned(run.run, line)) not in (each.event for each in run.events):
+            yield warned
+
+
 def _pod_events(run: Run, job: ObservedJob, *, has_ended: bool) -> Iterator[Event]:
-    if job.warning and (warned := runs.RunWarned(run.run, job.warning)) not in (each.event for each in run.events):
-        yield warned
+    yield from _warnings(run, job)
     if job.gates is not None and not has_ended and (choice := choose_pod(run, job.gates)) is not None:
         yield choice
 
@@ -135,10 +146,11 @@ def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
 # A pod disappears soon after it was stopped. So a former leader may have recorded more than the object still shows.
 def _judge_success(run: Run, job: ObservedJob) -> runs.RunSucceeded | runs.RunFailed:
     is_last_logged = run.attempt_ended and all(attempt.number <= run.attempt for attempt in job.attempts)
-    ends = [each.event for each in run.events if type(each.event) is runs.AttemptEnded] if is_last_logged else []
-    if not ends or ends[-1].exit_code != 0:
+    of_pods = (each.event for each in reversed(run.events) if type(each.event) in (runs.AttemptEnded, runs.PodChosen))
+    last = next(of_pods, None) if is_last_logged else None
+    if type(last) is not runs.AttemptEnded or last.exit_code != 0:
         return runs.RunSucceeded(run.run, _END_NOT_OBSERVED if job.reason == END_NOT_OBSERVED else "")
-    if ends[-1].reason == runs.INTERRUPTED:
+    if last.reason == runs.INTERRUPTED:
         return runs.RunFailed(run.run, runs.INTERRUPTED, describe_interruption())
     return runs.RunSucceeded(run.run)
 

@@ -14,10 +14,10 @@ The client: `lean_client.py` (the official client without its models), `access.p
 messages), `watch.py` (lists and watches one kind of object).
 
 Jobs, without I/O: `objects.py` (what is read of Jobs and pods), `manifest.py` (the Job of a run), `attempts.py`,
-`interruptions.py`, `duplicates.py`, `numbering.py`, `summaries.py` and `phases.py` (how Jobs and pods appear through
-the port), `ownership.py` (reduces other clusters' objects), `object_cache.py` (all current objects), `outcomes.py`
-(what a response means). With I/O: `pump.py`, `observer.py`, `outputs.py`, `fencing.py` (what precedes a deletion),
-`jobs.py` (the port `Orchestrator`).
+`interruptions.py`, `counted_stops.py`, `stop_warnings.py`, `duplicates.py`, `numbering.py`, `summaries.py` and
+`phases.py` (how Jobs and pods appear through the port), `ownership.py` (reduces other clusters' objects),
+`object_cache.py` (all current objects), `outcomes.py` (what a response means). With I/O: `pump.py`, `observer.py` with
+`events.py`, `outputs.py`, `fencing.py` (what precedes a deletion), `jobs.py` (the port `Orchestrator`).
 
 Services and discovered definitions: `cron_jobs.py` with `cron_job_annotations.py`, `cron_job_schedules.py` and
 `cron_job_problems.py`, and `workloads.py` (without I/O), `discovery.py` (the port `Discovery`).

@@ -74,10 +74,16 @@ class PodCounts(msgspec.Struct, frozen=True, gc=False):
 def pod_counts(job: objects.JobObject) -> PodCounts:
     """Count the pods of a Job."""
     status = job.status
-    uncounted = status.uncounted_terminated_pods
-    ended = status.succeeded + status.failed + len(uncounted.succeeded) + len(uncounted.failed)
+    counted = status.succeeded + len(status.uncounted_terminated_pods.succeeded) + failed_pods(job)
+    if job.spec.pod_replacement_policy == objects.REPLACE_TERMINATING:
+        return PodCounts(counted + status.active, max(0, counted - status.terminating))
     # A Job that is about to fail ends its pods, and counts them as failed while they still run.
-    return PodCounts(ended + status.active + (0 if is_failing(job) else status.terminating), ended)
+    return PodCounts(counted + status.active + (0 if is_failing(job) else status.terminating), counted)
+
+
+def failed_pods(job: objects.JobObject) -> int:
+    """How many pods a Job has counted as failed."""
+    return job.status.failed + len(job.status.uncounted_terminated_pods.failed)
 
 
 def is_failing(job: objects.JobObject) -> bool:

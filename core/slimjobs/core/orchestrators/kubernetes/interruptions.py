@@ -14,7 +14,13 @@ import msgspec
 from msgspec.structs import replace
 
 from slimjobs.core.orchestrators.kubernetes import objects
-from slimjobs.core.orchestrators.kubernetes.attempts import PodAttempts, main_container, ms, termination_reason
+from slimjobs.core.orchestrators.kubernetes.attempts import (
+    PodAttempts,
+    main_container,
+    main_container_name,
+    ms,
+    termination_reason,
+)
 from slimjobs.eventlog.events.runs import INTERRUPTED
 
 ORDER_UNCERTAIN: Final = "the pod was deleted, and it is not known whether the job had finished its work before"
@@ -24,14 +30,15 @@ _BY_KUBELET: Final = "TerminationByKubelet"
 
 
 class Verdict(enum.Enum):
-    """What is known of the main container's exit with code 0."""
+    """What is known of a container's exit with code 0."""
 
     NONE = enum.auto()  # it has not ended, or it or its pod has failed
     STOPPING = enum.auto()  # it has not ended, and its pod is being deleted
     EXITED = enum.auto()  # before any deletion, but the kubelet may still report that it has stopped the pod
     FINISHED = enum.auto()
     INTERRUPTED = enum.auto()
-    UNCERTAIN = enum.auto()
+    REPORTED_LATE = enum.auto()  # during the deletion, but with an earlier time. That may also be a slow clock
+    UNCERTAIN = enum.auto()  # only the completed deletion was seen
 
 
 class Ending(msgspec.Struct, frozen=True, gc=False):
@@ -49,9 +56,22 @@ _FINISHED: Final = Ending(Verdict.FINISHED)
 
 
 def ending_of(pod: objects.PodObject) -> Ending:
-    """What one state of a pod shows."""
-    meta, main, cause = pod.metadata, main_container(pod), termination_reason(pod)
-    ended = None if main is None else main.state.terminated
+    """What one state of a pod shows of its main container."""
+    main = main_container(pod)
+    return _ending(pod, None if main is None else main.state.terminated)
+
+
+def ending_of_others(pod: objects.PodObject) -> Ending:
+    """The same for the last of the other containers that the pod waits for. Those are not its sidecars."""
+    main = main_container_name(pod)
+    ends = [each.state.terminated for each in pod.status.container_statuses if each.name != main]
+    if not ends or pod.metadata.annotations.stop_sidecars == "true":
+        return NO_ENDING
+    return _ending(pod, None if None in ends else max(filter(None, ends), key=lambda each: ms(each.finished_at) or 0))
+
+
+def _ending(pod: objects.PodObject, ended: objects.ContainerTerminated | None) -> Ending:
+    meta, cause = pod.metadata, termination_reason(pod)
     if pod.status.phase == "Failed" or (ended is not None and ended.exit_code):
         return NO_ENDING
     if ended is None and pod.status.phase != "Succeeded":
@@ -68,7 +88,10 @@ def ending_of(pod: objects.PodObject) -> Ending:
     deleted_at, exited_at = _deleted_at_ms(pod), ms(None if ended is None else ended.finished_at) or 0
     # Only a pod that has not ended gets a grace period, which decides the order within one second.
     is_later = exited_at >= deleted_at if meta.deletion_grace_period_seconds else exited_at > deleted_at
-    return Ending(Verdict.INTERRUPTED if is_later else Verdict.UNCERTAIN, cause, deleted_at, exited_at)
+    if is_later:
+        return Ending(Verdict.INTERRUPTED, cause, deleted_at, exited_at)
+    knows_start = meta.deletion_grace_period_seconds or (pod.status.disruptions and exited_at < deleted_at)
+    return Ending(Verdict.REPORTED_LATE if knows_start else Verdict.UNCERTAIN, cause, deleted_at, exited_at)
 
 
 def combined(before: Ending, latest: Ending) -> Ending:
@@ -76,7 +99,7 @@ def combined(before: Ending, latest: Ending) -> Ending:
     if latest.verdict in (Verdict.NONE, Verdict.FINISHED):
         return latest
     match before.verdict:
-        case Verdict.FINISHED | Verdict.INTERRUPTED:
+        case Verdict.FINISHED | Verdict.INTERRUPTED | Verdict.REPORTED_LATE:
             return before
         case Verdict.EXITED if latest.cause != _BY_KUBELET:
             return before
@@ -84,7 +107,14 @@ def combined(before: Ending, latest: Ending) -> Ending:
             return before
         case Verdict.STOPPING if latest.exited_at_ms >= before.deleted_at_ms:
             return replace(before, verdict=Verdict.INTERRUPTED)
+        case Verdict.STOPPING if latest.verdict is Verdict.UNCERTAIN:
+            return replace(before, verdict=Verdict.REPORTED_LATE)
     return latest
+
+
+def may_have_been_stopped(ending: Ending) -> bool:
+    """Whether nothing shows that the container had exited before its pod was stopped."""
+    return ending.verdict in (Verdict.STOPPING, Verdict.INTERRUPTED, Verdict.UNCERTAIN)
 
 
 def judged_attempts(pod: PodAttempts, ending: Ending) -> PodAttempts:
@@ -93,7 +123,7 @@ def judged_attempts(pod: PodAttempts, ending: Ending) -> PodAttempts:
         return pod
     if ending.verdict is Verdict.INTERRUPTED:
         return replace(pod, attempts=(*pod.attempts[:-1], replace(last, reason=INTERRUPTED)))
-    if ending.verdict is Verdict.UNCERTAIN:
+    if ending.verdict in (Verdict.REPORTED_LATE, Verdict.UNCERTAIN):
         return replace(pod, attempts=(*pod.attempts[:-1], replace(last, warning=ORDER_UNCERTAIN)))
     return pod
 

@@ -34,14 +34,13 @@ class TemplateUnusable(ValueError):
 
 def manifest(job: Job, installation: str = "") -> JsonObject:
     """The Job to create. Raises `TemplateUnusable`."""
-    definition, (template, labels) = job.definition, _pod_template(job, installation)
+    definition, (template, labels, annotations) = job.definition, _pod_template(job, installation)
     spec: JsonObject = {
         "suspend": True,
         "parallelism": 1,
         "completions": 1,
         "backoffLimit": definition.backoff_limit,
-        # A terminating pod still runs: its replacement waits until it has ended.
-        "podReplacementPolicy": "Failed",
+        "podReplacementPolicy": _replacement_policy(job, annotations),
         "ttlSecondsAfterFinished": objects.MAX_TTL_SECONDS,
         "template": template,
     }
@@ -56,6 +55,15 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
     labels = {key: value for key, value in labels.items() if key not in (KUEUE_QUEUE, objects.INSTALLATION)}
     metadata = {"name": job.name, **own, "labels": {**labels, **_identity_labels(job, installation)}}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
+
+
+# A terminating pod still runs, so its replacement must wait: behind our gate, or else because it is not created yet.
+# In the second case Kubernetes does not retry a stopped pod that exits with 0. That is right where the exit means
+# success, makes no difference without retries, and is the only policy that the API allows with a failure policy.
+def _replacement_policy(job: Job, pod_annotations: JsonObject) -> str:
+    is_retried = job.definition.backoff_limit > 0 and job.definition.pod_failure_policy is None
+    exit_decides = "true" in (pod_annotations.get(objects.FINISHES_ON_STOP), pod_annotations.get(objects.STOP_SIDECARS))
+    return objects.REPLACE_TERMINATING if job.gates_pods and is_retried and not exit_decides else objects.REPLACE_FAILED
 
 
 # The names of jobs and of objects are valid label values as they are.
@@ -75,8 +83,8 @@ def _recommended_labels(job: Job) -> dict[str, str]:
     }
 
 
-def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
-    """The final pod template, and its labels."""
+def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject, JsonObject]:
+    """The final pod template, its labels and its annotations."""
     template = _template(job.definition)
     spec = _child(template, "spec", "PodTemplate")
     main, *others = _expected(spec.get("containers"), list[dict[str, object]], "PodTemplate.spec.containers") or [{}]
@@ -98,7 +106,7 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
     if job.definition.stop_sidecars:  # restarts within a pod would count against the limit that `sidecars.py` lowers
         spec["restartPolicy"], annotations[objects.STOP_SIDECARS] = RestartPolicy.NEVER.value, "true"
     metadata["annotations"] = {**_trust_annotation(job.definition), **annotations, objects.OWN_CONTAINER: main["name"]}
-    return {**template, "metadata": metadata, "spec": spec}, labels
+    return {**template, "metadata": metadata, "spec": spec}, labels, annotations
 
 
 def _scheduling_gates(spec: JsonObject) -> list[JsonObject]:

@@ -4,7 +4,7 @@ The two watches are independent. A pod may be reported before its Job, and a Job
 So an object is shown once both lists are complete and its Job is known. It has vanished when its Job is gone and
 nothing of it runs. If one watch lags behind, so that this cannot be decided, both are listed again.
 
-An object whose end is certain can only be deleted. So only its last reported state is kept.
+An object whose end is certain can only be deleted, or get a warning. So only its last reported state is kept.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from slimjobs.core.orchestrators.kubernetes import interruptions
 from slimjobs.core.orchestrators.kubernetes.duplicates import NO_DUPLICATES, Duplicates
 from slimjobs.core.orchestrators.kubernetes.numbering import AttemptLookup, AttemptStarts, without_log
 from slimjobs.core.orchestrators.kubernetes.phases import FINAL, PENDING, observed, removed
+from slimjobs.core.orchestrators.kubernetes.stop_warnings import Stop, with_stop
 from slimjobs.core.orchestrators.kubernetes.summaries import JobSummary, PodSummary
 from slimjobs.core.ports import Changed, Listed, ObservedJob, Phase, PodState, Unobserved, Vanished
 
@@ -32,6 +33,7 @@ class _LiveObject(msgspec.Struct):
     `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `starts` are the
     attempts that the log had then. `blocked_reason` is why no pod is created, or why the latest does not start, if that
     was reported since a pod last changed. `unlisted` is how many of its pods were gone at the last list.
+    `stop` is the latest one that an event has reported.
     """
 
     job: JobSummary | None = None
@@ -43,6 +45,7 @@ class _LiveObject(msgspec.Struct):
     reported: ObservedJob | None = None
     unlisted: int = 0
     duplicates: Duplicates = NO_DUPLICATES
+    stop: Stop | None = None
 
     @property
     def ungated(self) -> int:
@@ -208,7 +211,8 @@ class ObjectCache:
         if before is None or (before.terminated, before.status) != (pod.terminated, pod.status):
             live.blocked_reason = ""
         if before is not None:
-            pod = msgspec.structs.replace(pod, ending=interruptions.combined(before.ending, pod.ending))
+            ending, others = map(interruptions.combined, (before.ending, before.others), (pod.ending, pod.others))
+            pod = msgspec.structs.replace(pod, ending=ending, others=others)
         live.pods[pod.uid] = pod
         return self._report_or_vanish(uid, live)
 
@@ -222,7 +226,17 @@ class ObjectCache:
         live.blocked_reason = reason
         return self._report(uid, live)
 
-    def on_pod_blocked(self, pod: str, reason: str, _: int) -> Changed | None:
+    def on_pod_stopped(self, uid: str, stop: Stop) -> Changed | None:
+        """The kubelet has stopped a pod of this Job, or one of its containers."""
+        if (ended := self._ended.get(uid)) is not None:
+            self._ended[uid] = warned = with_stop(ended, stop)
+            return None if warned is ended else Changed(warned)
+        if (live := self._live.get(uid)) is None:
+            return None
+        live.stop = max(stop, live.stop or stop)
+        return self._report(uid, live)
+
+    def on_pod_blocked(self, pod: str, reason: str) -> Changed | None:
         """A pod of this uid exists but does not start, for this reason."""
         for uid, live in self._live.items():
             if pod in live.pods and not live.pods[pod].terminated and live.pods[pod].status is PENDING:
@@ -259,7 +273,7 @@ class ObjectCache:
         state = observed(live.reportable_job, pods, live.lost or 0, live.blocked_reason, live.starts, live.duplicates)
         if before is not None and before.phase in FINAL:
             state = msgspec.structs.replace(state, phase=before.phase, reason=before.reason, detail=before.detail)
-        live.reported = state
+        live.reported = state = with_stop(state, live.stop)
         if state.phase in FINAL and live.knows_all_pods and not live.has_running_pod:
             del self._live[uid]
             self._ended[uid] = state

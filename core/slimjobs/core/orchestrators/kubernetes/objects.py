@@ -208,6 +208,12 @@ clusters give a shorter TTL to Jobs without one.
 
 JOB_CONTROLLER: Final = "kubernetes.io/job-controller"
 
+REPLACE_FAILED: Final = "Failed"
+REPLACE_TERMINATING: Final = "TerminatingOrFailed"
+"""The values of `podReplacementPolicy`. With the second, a pod counts as failed as soon as it is being deleted, however
+it exits later. Its replacement is created while it may still run.
+"""
+
 
 class FailureRule(msgspec.Struct, frozen=True):
     """A rule of a `podFailurePolicy`."""
@@ -232,6 +238,7 @@ class JobSpec(msgspec.Struct, frozen=True, rename="camel"):
     ttl_seconds_after_finished: int = MAX_TTL_SECONDS
     template: PodTemplate = PodTemplate()
     pod_failure_policy: FailurePolicy | None = None
+    pod_replacement_policy: str = REPLACE_FAILED
 
 
 class JobObject(msgspec.Struct, frozen=True):
@@ -338,19 +345,35 @@ class InvolvedObject(msgspec.Struct, frozen=True):
     """The object that an event is about."""
 
     uid: str = ""
+    name: str = ""
 
 
 class WarningEvent(WithMessage, frozen=True, rename="camel"):
-    """An event that says why a Job's pod was not created, or why a pod does not start. It may have been repeated."""
+    """An event that says why a pod was not created, does not start, or was stopped. It may have been repeated."""
 
     involved_object: InvolvedObject
+    reason: str = ""
     last_timestamp: datetime | None = None
 
 
 FAILED_CREATE_EVENTS: Final = "involvedObject.kind=Job,reason=FailedCreate"
 """Selects events of Jobs (kubernetes, pkg/controller, FailedCreatePodReason)."""
 
-FAILED_MOUNT_EVENTS: Final = "involvedObject.kind=Pod,reason=FailedMount"
-"""Selects events of pods whose volumes cannot be mounted: their source is missing, or their disk is attached elsewhere
-(kubernetes, pkg/kubelet/events, FailedMountVolume). The pod's status does not show this.
+FAILED_MOUNT: Final = "FailedMount"
+"""The reason of an event about a pod whose volumes cannot be mounted: their source is missing, or their disk is
+attached elsewhere (kubernetes, pkg/kubelet/events, FailedMountVolume). The pod's status does not show this.
 """
+
+_FREQUENT_REASONS: Final = (
+    "Scheduled",
+    "FailedScheduling",
+    "Pulling",
+    "Pulled",
+    "Created",
+    "Started",
+    "Unhealthy",
+    "BackOff",
+)
+
+POD_EVENTS: Final = ",".join(["involvedObject.kind=Pod", *(f"reason!={each}" for each in _FREQUENT_REASONS)])
+"""Selects the events of pods. A selector cannot ask for several reasons, so it leaves out the frequent other ones."""

@@ -3,7 +3,7 @@
     Unobserved -> (taken) -> both are listed -> Listed -> Changed, Vanished ... -> one watch is lost -> Unobserved
 
 When either watch is lost, both begin again: only two lists that began after `Unobserved` was taken show together what
-does not exist. Two optional watches of events report why pods are not created, and why they do not start.
+does not exist. `events.py` adds what only Kubernetes' events show.
 
 While many runs are under way, their changes are batched: they share one loop iteration of the node and one fsync. A
 change that follows a silence is still delivered at once (docs/development/decisions/job-writes.md).
@@ -17,18 +17,17 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
 from typing import Final, NamedTuple, TypeVar
 
-import structlog
 import trio
 
 from slimjobs.core.orchestrators.kubernetes import objects, watch
 from slimjobs.core.orchestrators.kubernetes.api import Api
-from slimjobs.core.orchestrators.kubernetes.attempts import ms
+from slimjobs.core.orchestrators.kubernetes.events import EventWatches
 from slimjobs.core.orchestrators.kubernetes.numbering import AttemptLookup
 from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache, Update
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
 from slimjobs.core.orchestrators.kubernetes.summaries import JobSummary, PodSummary
-from slimjobs.core.ports import Changed, Listed, Observation, ObservedJob, Unobserved
+from slimjobs.core.ports import Listed, Observation, ObservedJob, Unobserved
 
 INITIAL_BACKOFF_SECONDS: Final = 0.1
 MAX_BACKOFF_SECONDS: Final = 10.0
@@ -42,15 +41,10 @@ BUFFER_SIZE: Final = 64
 POD_WAIT_SECONDS: Final = 10.0
 """How long an ended Job waits for its pod to be reported. Jobs share one timer, so it can take up to twice as long."""
 
-EVENTS_RETRY_SECONDS: Final = 60.0
-"""The pause after the warning events could not be read: an older Role does not allow that."""
-
 T = TypeVar("T")
 S = TypeVar("S")
 _ReducedJob = JobSummary | ObservedJob
 _JobEvent = watch.FullList[_ReducedJob] | watch.Put[_ReducedJob] | watch.Removal[_ReducedJob]
-
-_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 
 
 class _WatchLost(NamedTuple):
@@ -132,8 +126,8 @@ class _Watches:
             nursery.start_soon(self._watch, job_changes, self._apply_jobs, send)
             nursery.start_soon(self._watch, self._changes(pods, self._reduce_pod), self._apply_pods, send)
             nursery.start_soon(self._relist_if_pod_is_missing, send)
-            nursery.start_soon(self._watch_warnings, objects.FAILED_CREATE_EVENTS, self._cache.on_pod_rejected, send)
-            nursery.start_soon(self._watch_warnings, objects.FAILED_MOUNT_EVENTS, self._cache.on_pod_blocked, send)
+            await self._both_were_listed.wait()
+            await EventWatches(self._api, self._namespace, self._cache, send).run()
 
     def _reduce_job(self, job: objects.JobObject) -> _ReducedJob | None:
         if JobSummary in self._listed:
@@ -183,35 +177,6 @@ class _Watches:
             uids, self._awaiting_pods, self._job_awaits_pod = self._awaiting_pods, set(), trio.Event()
             await trio.sleep(POD_WAIT_SECONDS)
         await send(_WatchLost(""))
-
-    async def _watch_warnings(
-        self, fields: str, apply: Callable[[str, str, int], Changed | None], send: Send[Observation | _WatchLost]
-    ) -> None:
-        await self._both_were_listed.wait()
-        kind, logged = watch.ResourceKind(objects.events_path(self._namespace), objects.WarningEvent, fields=fields), ""
-        async with aclosing(watch.list_and_watch(self._api, kind)) as events:
-            async for event in events:
-                if isinstance(event, watch.Relisting) and event.detail:
-                    if event.detail != logged:
-                        _log.info(
-                            "cannot watch the events that say why pods are not created, or do not start",
-                            reason=event.detail,
-                        )
-                    logged = event.detail
-                    await trio.sleep(EVENTS_RETRY_SECONDS)
-                warnings = (
-                    event.items
-                    if isinstance(event, watch.FullList)
-                    else (event.item,)
-                    if isinstance(event, watch.Put)
-                    else ()
-                )
-                del event  # may be a whole list: freed before waiting
-                for each in warnings:
-                    at_ms = ms(each.last_timestamp) or _now_ms()
-                    update = apply(each.involved_object.uid, each.message, at_ms)
-                    if update is not None:
-                        await send(update)
 
     def _apply_jobs(self, event: _JobEvent) -> Observation | _WatchLost | None:
         match event:

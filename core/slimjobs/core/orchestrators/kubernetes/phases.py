@@ -4,7 +4,8 @@ Objects are reduced to the parts that matter as soon as they are read: ten thous
 
 A pod runs 22 ms after its Job was created, but the Job says `Complete` a full second after its pod has succeeded. So
 the pod's success ends the run. A failure ends it only when the Job says `Failed`. The earlier conditions
-`FailureTarget` and `SuccessCriteriaMet` end nothing. The success of a pod that was stopped fails the run.
+`FailureTarget` and `SuccessCriteriaMet` end nothing. The success of a pod that was stopped fails the run, unless the
+Job replaces that pod (`counted_stops.py`).
 """
 
 from __future__ import annotations
@@ -17,9 +18,9 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes import attempts as kubernetes_attempts
-from slimjobs.core.orchestrators.kubernetes import objects
+from slimjobs.core.orchestrators.kubernetes import counted_stops, interruptions, objects, stop_warnings
 from slimjobs.core.orchestrators.kubernetes.duplicates import NO_DUPLICATES, RAN_TWICE, Duplicates, survivor
-from slimjobs.core.orchestrators.kubernetes.interruptions import NO_ENDING, Ending, Verdict, ending_of, judged_attempts
+from slimjobs.core.orchestrators.kubernetes.interruptions import NO_ENDING, Ending, Verdict, judged_attempts
 from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptStarts, number_attempts
 from slimjobs.core.orchestrators.kubernetes.results import pod_result
 from slimjobs.core.orchestrators.kubernetes.summaries import (
@@ -115,6 +116,8 @@ def summarize_job(job: objects.JobObject) -> JobSummary | None:
         finishes_on_stop=job.spec.template.metadata.annotations.finishes_on_stop == "true",
         has_gate=_GATE in job.spec.template.spec.scheduling_gates,
         max_starts=0 if end or suspended or blocked else _max_starts(job),
+        failed_pods=counted_stops.failed_pods(job),
+        stops_its_pods=counted_stops.stops_its_pods(job),
     )
 
 
@@ -139,11 +142,13 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
         _pod_status(pod),
         kubernetes_attempts.attempts_of(pod),
         pod_result(pod),
-        ending_of(pod),
+        interruptions.ending_of(pod),
         kubernetes_attempts.ms(pod.metadata.deletion_timestamp),
         gated_name=pod.metadata.name if _GATE in pod.spec.scheduling_gates else "",
         state=_pod_state(pod),
         is_complete=pod.status.phase == "Succeeded",
+        others=interruptions.ending_of_others(pod),
+        warning=stop_warnings.in_status(pod),
     )
 
 
@@ -178,6 +183,8 @@ def observed(
     created. `starts` are its attempts in the log.
     """
     owner = job.owner if job is not None else pods[0].owner
+    if job is not None and job.failed_pods:
+        pods = counted_stops.judged_pods(pods, job.failed_pods - lost)
     groups = duplicates.by_attempt(pods, has_gate=job is not None and job.has_gate)
     numbered = [survivor(group) for group in groups]
     status = _combined_status(job, pods, lost, numbered[-1].ending if numbered else NO_ENDING)
@@ -195,6 +202,9 @@ def observed(
         last, cause = attempts[-1], numbered[-1].attempts.cause
         detail = describe_exhausted(last.number, last.reason, last.exit_code)
         status = PhaseStatus(Phase.FAILED, BACKOFF_LIMIT_EXCEEDED, f"{detail} ({cause})" if cause else detail)
+    warnings = [RAN_TWICE] if any(len(group) > 1 for group in groups) else []
+    if status.phase is Phase.SUCCEEDED and numbered:
+        warnings += stop_warnings.of_success(numbered[-1])
     has_result = numbered and status.phase in FINAL and (job is None or job.wants_result)
     return ObservedJob(
         name=owner.name,
@@ -213,7 +223,7 @@ def observed(
         next_attempt_at_ms=status.next_attempt_at_ms,
         kill_at_ms=min((pod.kill_at_ms for pod in pods if pod.kill_at_ms and not pod.terminated), default=None),
         gates=gates,
-        warning=RAN_TWICE if any(len(group) > 1 for group in groups) else "",
+        warning="\n".join(warnings),
     )
 
 
@@ -263,7 +273,7 @@ def _blocked_status(job: objects.JobObject) -> PhaseStatus | None:
 
 def _backoff_status(last: ObservedAttempt, failures: int, job: JobSummary) -> PhaseStatus:
     counted = job.pods.ended if job.has_failure_policy else failures  # the Job's counters lag behind its pods
-    if counted > job.retries or last.exit_code == 0:
+    if counted > job.retries or (last.exit_code == 0 and job.failed_pods < failures):
         return PENDING  # the Job is about to report its end
     seconds = backoff(failures, FIRST_BACKOFF_SECONDS)
     due_at_ms = None if last.ended_at_ms is None else last.ended_at_ms + round(seconds * 1000)
@@ -285,6 +295,8 @@ def _combined_status(job: JobSummary | None, all_pods: Sequence[PodSummary], los
         return PhaseStatus(Phase.SUCCEEDED)
     if any(pod.status is ONLY_SIDECARS_FAILED for pod in pods):
         return PhaseStatus(Phase.SUCCEEDED) if job is None or job.end is not None else ONLY_SIDECARS_FAILED
+    if job is not None and (result := counted_stops.result(job, pods, lost, last)) is not None:
+        return result
     if job is not None and job.end is not None:
         return _completion_status(job, pods, lost, last) if job.end.phase is Phase.SUCCEEDED else job.end
     for pod in pods:

@@ -60,6 +60,10 @@ class JobSummary(msgspec.Struct, frozen=True):
     has_gate: bool = False
     max_starts: int | None = None
     """As in `ObservedGates`; 0 if it wants no pod now."""
+    failed_pods: int = 0
+    """How many pods it has counted as failed, if it counts them as soon as they are being deleted. Otherwise 0."""
+    stops_its_pods: bool = False
+    """It fails for another reason than that count: its deadline, or the restarts of a container."""
 
 
 class PodSummary(msgspec.Struct, frozen=True):
@@ -79,6 +83,10 @@ class PodSummary(msgspec.Struct, frozen=True):
     """None if it has ended, and the Job controller has acted on that."""
     is_complete: bool = False
     """Kubernetes calls it `Succeeded`."""
+    others: Ending = NO_ENDING
+    """Like `ending`, for its other containers."""
+    warning: str = ""
+    """Why its status casts doubt on a success."""
 
     @property
     def has_finished(self) -> bool:

@@ -41,6 +41,9 @@ class Leader:
         while change and (events := events_for_observation(self.log.state, self.run, ObjectState(change.job, False))):
             self.log.append(events)
 
+    def logged(self, kind):
+        return [each.event for each in self.log.state.active_or_finished(self.run).events if type(each.event) is kind]
+
     def outcome(self, last=COMPLETE):
         self.record(self.cache.put_job(last))
         run = self.log.state.active_or_finished(self.run)

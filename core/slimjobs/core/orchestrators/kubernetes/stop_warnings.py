@@ -1,0 +1,94 @@
+"""Warnings for a pod that Kubernetes calls `Succeeded`, although some of its processes were stopped. Pure.
+
+The pod's status shows some such stops. Others show only in an event of the kubelet, which can arrive after the run has
+ended. None of them proves that the work is undone, so the run succeeds.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.orchestrators.kubernetes import objects
+from slimjobs.core.orchestrators.kubernetes.attempts import main_container_name
+from slimjobs.core.orchestrators.kubernetes.interruptions import may_have_been_stopped
+from slimjobs.core.orchestrators.kubernetes.summaries import PodSummary
+from slimjobs.core.ports import ObservedJob, Phase
+
+_EVICTED: Final = "Evicted"
+
+_FAILED_PROBE: Final = re.compile(r"Container ([a-z0-9-]+) failed (liveness|startup) probe")
+"""The message of a `Killing` event (kubernetes, pkg/kubelet/kuberuntime). That of a native sidecar begins differently.
+An `Unhealthy` event would not do, since a probe must fail several times in a row before its container is stopped.
+"""
+
+_DOUBT: Final = "so the job may not have finished its work"
+
+
+class Stop(NamedTuple):
+    """A stop that an event reports, at this time by the clock of the pod's machine."""
+
+    at_ms: int
+    warning: str
+
+
+def in_status(pod: objects.PodObject) -> str:
+    """The warning for a success of the pod in this state; empty if there is none."""
+    for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
+        ended = each.state.terminated
+        if (
+            ended is not None
+            and (ended.reason, ended.exit_code) == ("OOMKilled", 0)
+            and not _is_sidecar(pod, each.name)
+        ):
+            return f"a process in the container '{each.name}' was killed for lack of memory, {_DOUBT}"
+    return _eviction_warning(pod) if pod.status.reason == _EVICTED else ""
+
+
+def of_success(pod: PodSummary) -> Iterator[str]:
+    """The warnings for a run that has succeeded with this pod."""
+    if pod.warning:
+        yield pod.warning
+    if may_have_been_stopped(pod.others) and not may_have_been_stopped(pod.ending):
+        yield f"the pod was stopped while a second container still ran, {_DOUBT}"
+
+
+def reports_stop(event: objects.WarningEvent) -> bool:
+    """Whether the kubelet reports in this event that it evicts a pod, or stops a container for its probe."""
+    return event.reason == _EVICTED or (event.reason == "Killing" and _FAILED_PROBE.match(event.message) is not None)
+
+
+def in_event(event: objects.WarningEvent, pod: objects.PodObject) -> str:
+    """The warning for a success of this pod, about which the event `reports_stop`; empty if there is none."""
+    if (probe := _FAILED_PROBE.match(event.message)) is None:
+        return _eviction_warning(pod)
+    if _finishes_on_stop(pod) or _is_sidecar(pod, probe[1]):
+        return ""
+    return f"the container '{probe[1]}' was stopped because it failed its {probe[2]} probe, {_DOUBT}"
+
+
+def with_stop(job: ObservedJob, stop: Stop | None) -> ObservedJob:
+    """The object with the stop's warning, if it has succeeded in the attempt that was stopped."""
+    if stop is None or job.phase is not Phase.SUCCEEDED or stop.warning in job.warning:
+        return job
+    if any(each.number > 1 and each.started_at_ms >= stop.at_ms for each in job.attempts):
+        return job
+    return msgspec.structs.replace(job, warning=f"{job.warning}\n{stop.warning}".lstrip())
+
+
+def _eviction_warning(pod: objects.PodObject) -> str:
+    return "" if _finishes_on_stop(pod) else f"the pod was evicted for its use of disk space or memory, {_DOUBT}"
+
+
+def _finishes_on_stop(pod: objects.PodObject) -> bool:
+    return pod.metadata.annotations.finishes_on_stop == "true"
+
+
+def _is_sidecar(pod: objects.PodObject, container: str) -> bool:
+    is_beside_main = container != main_container_name(pod) and any(
+        each.name == container for each in pod.spec.containers
+    )
+    return container in pod.spec.sidecars or (is_beside_main and pod.metadata.annotations.stop_sidecars == "true")

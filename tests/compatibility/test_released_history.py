@@ -1,6 +1,8 @@
 """The history store of a released version keeps its rows, also those that no log has any more."""
 
 import json
+import sqlite3
+from contextlib import closing
 
 import pytest
 
@@ -16,6 +18,7 @@ from tests.compatibility.releases import (
     expectations,
 )
 from tests.support.builds import CURRENT, FIFTH_CODE, FOURTH_CODE, SECOND_CODE, THIRD_CODE, extract_release
+from tests.support.nodes import Node, configuration
 
 pytestmark = pytest.mark.slow
 
@@ -80,3 +83,27 @@ def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path):
         assert node.exit_code() == 2
         assert f"the cluster uses event level {new_level}, but this node supports only {level}" in node.output
     assert_serves_history(new, archive, root, expected, new_level)
+
+
+def test_release_goes_on_with_a_store_that_has_got_the_name_index(tmp_path):
+    old, directory, ids = extract_release(tmp_path / "released", release=FIFTH_CODE), tmp_path / "data", []
+
+    def run_new_version(build):
+        """Returns the names of the store's indexes, after it has been checked."""
+        jobs = configuration({"report": {"Command": ["true", str(len(ids))]}})
+        settings = {"SlimData__Directory": directory, "SlimFaas__JobsConfiguration": jobs}
+        with Node({**settings, "SlimData__HoldEventLevel": "true" if ids else None}, build=build) as node:
+            ids.insert(0, node.trigger("report"))
+            node.until_status("report", ids[0], "Succeeded")
+            assert [run["Id"] for job in node.get("/jobs/recent") for run in job["Runs"]] == ids
+            node.stop()
+        with closing(sqlite3.connect(directory / "history.sqlite")) as store:
+            assert store.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
+            store.execute("CREATE TABLE IF NOT EXISTS starts (build)")  # a store that was built again would lack it
+            with store:
+                store.execute("INSERT INTO starts VALUES (?)", (build.name,))
+            assert store.execute("SELECT count(*) FROM starts").fetchone() == (len(ids),)
+            return [row[1] for row in store.execute("PRAGMA index_list(definitions)")]
+
+    assert run_new_version(old) == []
+    assert [run_new_version(build) for build in (CURRENT, old, CURRENT)] == [["definitions_by_name"]] * 3

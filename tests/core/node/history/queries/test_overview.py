@@ -16,7 +16,8 @@ from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed
-from slimjobs.projections.history.views import HistoryStatus, JobLoad, RunFilter
+from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
+from slimjobs.projections.history.views import HistoryStatus, JobLoad, RunFilter, StatsFilter, SummedOver
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
 from tests.core.node.history.support.oracle import all_pages, fold_runs, ids_of
@@ -126,6 +127,56 @@ def test_recent_reads_few_rows_of_a_long_history(log, builder):
             connection.set_progress_handler(lambda: steps.append(100), 100)
             assert len(recent(history, 5)["fib"]) == 5
         assert sum(steps) < 5000
+
+
+def test_outcomes_of_ten_times_the_jobs_take_ten_times_the_steps(log, builder):
+    def steps_for(jobs):
+        names = [f"job-{jobs}-{number}" for number in range(jobs)]
+        for version in range(10):
+            builder.configure(dict.fromkeys(names, msgspec.structs.replace(FIB, args=(str(version),))))
+        for name in names:
+            ended(builder, name, exit_code=1)
+        with log.history() as history:
+            steps = []
+            history.tables.connection.set_progress_handler(lambda: steps.append(10), 10)
+            assert history.last_failures().keys() == recent(history, 5).keys() >= set(names)
+        return sum(steps)
+
+    small = steps_for(5)
+    assert steps_for(45) < 15 * small  # the history still has the first five
+
+
+@pytest.mark.parametrize("step", [60_000, 2 * HOUR_MS, DAY_MS])
+def test_sums_count_what_the_caller_may_see(log, builder, step, monkeypatch):
+    monkeypatch.setattr(overview, "MAX_STATS_ROWS", 3)
+    builder.configure({"fib": ONE_SLOT, "other": ONE_SLOT, "secret": PRIVATE})
+    builder.now = start = -(-builder.now // DAY_MS) * DAY_MS
+    ended(builder, "fib"), ended(builder, "secret", 1)
+    builder.now += 2 * step
+    ended(builder, "fib", 1), ended(builder, "other"), ended(builder, "other")
+    builder.delete("fib", builder.enqueue("fib"))
+
+    def rows(history, summed_over, job=None):
+        found = history.stats(StatsFilter(0, 1 << 50, step, job, summed_over)).value
+        assert {(each.wait_milliseconds, each.run_milliseconds) for each in found} == {(None, None)}
+        return [
+            (each.job, (each.from_ms - start) / step, (each.to_ms - start) / step, *msgspec.structs.astuple(each)[3:6])
+            for each in found
+        ]
+
+    public_by_job = [("fib", 0, 3, 1, 1, 1), ("other", 2, 3, 2, 0, 0)]
+    with log.history() as history:
+        with pytest.raises(HistoryTooLarge, match="sum=jobs"):
+            rows(history, None)
+        assert rows(history, SummedOver.JOBS) == [("", 0, 1, 1, 1, 0), ("", 2, 3, 2, 1, 1)]
+        assert rows(history, SummedOver.JOBS, "other") == [("", 2, 3, 2, 0, 0)]
+        assert rows(history, SummedOver.STEPS) == [*public_by_job, ("secret", 0, 1, 0, 1, 0)]
+        monkeypatch.setattr(overview, "MAX_STATS_ROWS", 2)
+        with pytest.raises(HistoryTooLarge, match="Choose a shorter range or one job"):
+            rows(history, SummedOver.STEPS)
+    with log.history(scope=public_jobs(builder.state)) as history:
+        assert rows(history, SummedOver.JOBS) == [("", 0, 1, 1, 0, 0), ("", 2, 3, 2, 1, 1)]
+        assert rows(history, SummedOver.STEPS) == public_by_job
 
 
 @pytest.mark.parametrize("seed", range(3))

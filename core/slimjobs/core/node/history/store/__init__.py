@@ -3,7 +3,8 @@
 There is one writer. It stores its position in the log with each transaction, so it continues there after a crash.
 Calls block on the disk, and a node makes them in a thread.
 
-- `schema` declares the tables and opens the file. `migrations` changes an older file in place.
+- `schema` declares the tables and opens the file. `migrations` changes an older file in place, and `name_index` adds
+  an index to it.
 - `tables` converts rows to SQL and back.
 - `writer` reads committed records from the log, and stores their rows.
 - `seeding` continues at a snapshot when the log has dropped the next record.

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from slimjobs.core.node.history.store.migrations import Migrator
+from slimjobs.core.node.history.store.name_index import add_name_index, has_name_index
 from slimjobs.core.node.history.store.schema import PAGE_BYTES, store_bytes, wal_of
 from slimjobs.core.node.history.store.trimming import trim_by_age, trim_by_size
 from slimjobs.core.node.history.store.writer import BATCH_BYTES, HistoryWriter, LogSource
@@ -102,6 +103,7 @@ class BoundedWriter(HistoryWriter):
         self._path, self._wal_path, self._ballast_path = path, wal_of(path), ballast_of(path)
         self._retention, self._migrator = retention, Migrator(self.tables.connection, log.files)
         self._limit = MIN_STORE_BYTES
+        self._is_index_checked = False
         self._release: _Release | None = None
         self._aged_at = 0
 
@@ -130,7 +132,7 @@ class BoundedWriter(HistoryWriter):
         if not node.demanded_bytes:
             self._keep_ballast(volume)
         if not node.is_tight and _spare_bytes(volume) > 0:
-            if self._migrator.step(node.level):
+            if self._add_missing_index() or self._migrator.step(node.level):
                 return True
             if self.progress.lacks_space and _spare_bytes(volume, 1.5) > 0:
                 self._begin_refill()
@@ -141,6 +143,14 @@ class BoundedWriter(HistoryWriter):
                 return True
             self._aged_at = node.now_ms
         return self.make_space()
+
+    def _add_missing_index(self) -> bool:
+        """Try that once after each opening. Returns whether it did."""
+        is_missing = not self._is_index_checked and not has_name_index(self.tables.connection)
+        self._is_index_checked = True
+        if is_missing:
+            add_name_index(self.tables.connection, self._path.parent)
+        return is_missing
 
     @property
     def has_rows_to_drop(self) -> bool:

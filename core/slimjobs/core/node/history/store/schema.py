@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.node.history.store.migrations import FIRST_VERSION
+from slimjobs.core.node.history.store.name_index import CREATE_NAME_INDEX
 from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
 from slimjobs.projections.history.rows import StoredRun, StoredTrigger
@@ -98,6 +99,7 @@ CREATE TABLE callers (name, caller, PRIMARY KEY (name, caller)) WITHOUT ROWID;
 CREATE TABLE periods (period INTEGER PRIMARY KEY, first_ended, last_enqueued);
 CREATE TABLE sums (key UNIQUE, job, private, body);
 CREATE TABLE definitions (number INTEGER PRIMARY KEY, name, has_template, args, replaced, body);
+{CREATE_NAME_INDEX};
 CREATE TABLE subjects (key UNIQUE, body);
 CREATE TABLE changes (seq INTEGER PRIMARY KEY, at, kind, job, caller, private, body);
 CREATE TABLE dependencies (seq INTEGER PRIMARY KEY, at, name, body);

@@ -68,7 +68,7 @@ _RUN_UPDATE: Final = "ON CONFLICT (seq) DO UPDATE SET " + ", ".join(
 _PERIOD_UPDATE: Final = """ON CONFLICT (period) DO UPDATE SET
     first_ended = min(first_ended, excluded.first_ended), last_enqueued = max(last_enqueued, excluded.last_enqueued)"""
 _OUTPUT_UPDATE: Final = """ON CONFLICT (seq, attempt) DO UPDATE SET failed = excluded.failed, body = excluded.body
-    WHERE failed AND NOT excluded.failed"""
+    WHERE NOT excluded.failed"""
 
 LAST_SEQ: Final = 2**63 - 1
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -11,7 +12,7 @@ from msgspec.structs import asdict, replace
 from slimjobs.core.configuration.rendering import render_definition
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.queries.conditions import LAST_MS, Scope, visible
-from slimjobs.core.node.history.queries.shared_waits import with_shared_waits
+from slimjobs.core.node.history.queries.shared_waits import SlotUsage, UsageBetween, shared_waits
 from slimjobs.core.node.history.store.schema import IS_ACTIVE
 from slimjobs.core.node.history.store.tables import LAST_SEQ, Tables, json_array
 from slimjobs.core.redaction import wait_detail
@@ -36,11 +37,18 @@ from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.follow_ups import follow_ups_of
 from slimjobs.projections.runs.listing import attempt_warnings
 from slimjobs.projections.runs.why import MAX_IDS
+from slimjobs.projections.views import WhyKind
 
 MAX_DEPENDENCY_CHANGES: Final = 200
 """For each dependency of a run, the last changes during its wait that are considered."""
 
 MAX_RETRIES_SHOWN: Final = 100
+
+RESULT_SIZE: Final = f"""coalesce(
+    (SELECT 4 * length(body) FROM outputs WHERE outputs.seq = runs.seq AND attempt = {RESULT_ATTEMPT}), 0
+) + (SELECT 20 * min(count(*), {MAX_RETRIES_SHOWN}) FROM runs AS retry INDEXED BY runs_by_original
+    WHERE retry.retry_of = runs.id)"""
+"""SQL for what `with_result` adds to the size of a row. A result counts four times, since JSON may escape each byte."""
 
 
 def run_detail(
@@ -57,14 +65,9 @@ def run_detail(
     resets = _clock_resets(tables, row)
     shows_group = bool(summary.group)
     events = _events(row if shows_group else replace(row, group=None), trigger, resets, viewer)
-    delay, due = waiting.split_at_delay(row, trigger.overrides.not_before)
-    if row.group is not None and due is not None and (found := tables.runs([row.group])):
-        held, due = waiting.split_at_group(due, found[0])
-        delay += held if shows_group else [replace(wait, ids=()) for wait in held]
-    waits = [waiting.rebased(wait, resets) for wait in delay]
-    if definition is not None and due is not None and (due.events or row.reason != OUTCOME_UNKNOWN):
-        waits += (waiting.rebased(wait, resets) for wait in _waits(tables, scope, due, definition))
-        waits += waiting.overtaking_of(due)
+    waits = run_waits(tables, scope, row, trigger, definition, resets, partial(SlotUsage, tables, scope))
+    if not shows_group:
+        waits = [replace(wait, ids=()) if wait.kind is WhyKind.GROUP else wait for wait in waits]
     select = "SELECT attempt FROM outputs WHERE seq = ? AND NOT failed"
     kept = {attempt for (attempt,) in tables.tuples(tuple[int], "attempt", select, (row.seq,))}
     left_queue_at = row.admitted_at if row.admitted_at >= 0 else row.ended_at
@@ -83,6 +86,36 @@ def run_detail(
         log_events=[rendering.log_event_json(each, row.job, viewer) for each in events],
         retries=_retries(tables, scope, row.id) if summary.retried else [],
     )
+
+
+def with_result(
+    tables: Tables, scope: Scope, row: StoredRun, summary: rendering.HistoryRunJson
+) -> rendering.ListedRunJson:
+    """Extend the `summary` of a run by only its result and its retries."""
+    retries = _retries(tables, scope, row.id) if summary.retried else []
+    return rendering.ListedRunJson(**asdict(summary), **result_fields(tables, row), retries=retries)
+
+
+def run_waits(
+    tables: Tables,
+    scope: Scope,
+    row: StoredRun,
+    trigger: StoredTrigger,
+    definition: Definition | None,
+    resets: Sequence[HistoryRunEvent],
+    usage_between: UsageBetween,
+) -> list[HistoryWait]:
+    """What a run waited for in its queue. `definition` includes its overrides, and `resets` are those of the clock."""
+    waits, due = waiting.split_at_delay(row, trigger.overrides.not_before)
+    if row.group is not None and due is not None and (found := tables.runs([row.group])):
+        held, due = waiting.split_at_group(due, found[0])
+        waits += held
+    waits = [waiting.rebased(wait, resets) for wait in waits]
+    if definition is not None and due is not None and (due.events or row.reason != OUTCOME_UNKNOWN):
+        when_due = _waits_when_due(tables, scope, due, definition, usage_between)
+        waits += (waiting.rebased(wait, resets) for wait in when_due)
+        waits += waiting.overtaking_of(due)
+    return waits
 
 
 def result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:
@@ -147,12 +180,16 @@ def _clock_resets(tables: Tables, row: StoredRun) -> list[HistoryRunEvent]:
     ]
 
 
-def _waits(tables: Tables, scope: Scope, row: StoredRun, definition: Definition) -> list[HistoryWait]:
+def _waits_when_due(
+    tables: Tables, scope: Scope, row: StoredRun, definition: Definition, usage_between: UsageBetween
+) -> list[HistoryWait]:
     changes = _changes(tables, row, {*definition.depends_on, *restriction_names(row, definition)}).__getitem__
     dependencies = {name: changes(name) for name in definition.depends_on}
     holders = partial(_holders, tables, scope, row)
-    waits = waiting.waits_of(row, definition.number_parallel_job, dependencies, holders)
-    waits = with_shared_waits(tables, scope, row, definition, waits, changes)
+    waits_of = partial(waiting.waits_of, row, definition.number_parallel_job, dependencies)
+    others = [wait for wait in waits_of(lambda *_: ()) if wait.kind is not WhyKind.CAP]
+    shared = shared_waits(tables, usage_between, row, definition, others, changes)
+    waits = [*others, *shared] if shared else waits_of(holders)
     return with_restrictions(row, definition, waits, changes, holders)
 
 

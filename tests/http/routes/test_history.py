@@ -305,6 +305,7 @@ async def test_bad_input_names_the_accepted_forms(client):
         f"/runs/{'a' * 16}/logs?attempt=0": "a whole number",
         "/stats?step=0": "5m",
         "/stats?step=367d": "366d",
+        "/stats?sum=all": "one of jobs, steps",
         "/stats?caller=x": "unknown parameter",
         "/changes?kind=Run": "Definition, Schedule",
     }.items():
@@ -388,6 +389,9 @@ async def test_stats(client, orchestrator):
         assert [sum(each[key] for each in steps) for key in ("Succeeded", "Failed", "Deleted")] == [2, 1, 0]
         assert {(each["Job"], each["To"] - each["From"]) for each in steps} == {("brief", step)}
         assert steps[0]["RunMilliseconds"]["P50"] <= steps[0]["RunMilliseconds"]["Max"]
+    for summed_over, job in (("jobs", ""), ("steps", "brief")):
+        (row,) = (await client.get(f"/stats?step=366d&sum={summed_over}")).json
+        assert (row["Job"], row["Succeeded"], row["Failed"], row["RunMilliseconds"]) == (job, 2, 1, None)
     assert (await client.get("/stats?job=slow")).json == (await client.get("/stats?to=2020-01-01")).json == []
 
 

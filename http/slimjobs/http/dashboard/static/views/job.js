@@ -96,7 +96,7 @@ function ledgerSection(ledger) {
 export function jobView(query, name) {
   const period = periodOf(query);
   const state = new Source(() => getJson("jobs/status", { job: name, rows: 0 }));
-  const stats = statsSource(period, name);
+  const stats = statsSource(period, { job: name });
   const timeline = new Source(
     () => getJson("runs", { job: name, started: true, from: rangeOf(period).from, limit: MAX_TIMELINE_RUNS }),
     4 * SECOND,

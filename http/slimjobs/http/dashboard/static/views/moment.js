@@ -43,7 +43,7 @@ export function momentView(query) {
   const queued = new Source(() => getJson("runs", { queuedAt: at, limit: MAX_RUNS }), 10 * SECOND);
   const stats = statsSource(
     period,
-    undefined,
+    { sum: "jobs" },
     at >= rangeOf(period).from ? undefined : at + (period.steps * period.step) / 2,
   );
 

@@ -174,7 +174,8 @@ export function overview(query) {
   const state = new Source(() => loadState(state.value?.inputs));
   const recent = new Source(() => loadRecent(recent.value?.nextTries), 4 * SECOND);
   const attention = new Source(() => getJson("attention"));
-  const stats = statsSource(period);
+  const stats = statsSource(period, { sum: "jobs" });
+  const jobStats = statsSource(period, { sum: "steps" });
   const failures = new Source(
     () => getJson("runs", { status: "Failed", from: rangeOf(period).from, limit: 4 * MAX_RUNS }),
     4 * SECOND,
@@ -189,8 +190,8 @@ export function overview(query) {
     const jobs = state.value.Definitions.filter(isInUse);
     const recentOf = (name) => recent.value?.jobs.find((each) => each.Job === name)?.Runs ?? [];
     const names = new Set(jobs.map((job) => job.Name));
-    const rowsByJob = Map.groupBy(stats.value?.rows ?? [], (row) => (names.has(row.Job) ? row.Job : DEFAULT_JOB));
-    const rateOf = (job) => failureRate(job, rowsByJob.get(job.Name) ?? [], stats.value?.from);
+    const rowsByJob = Map.groupBy(jobStats.value?.rows ?? [], (row) => (names.has(row.Job) ? row.Job : DEFAULT_JOB));
+    const rateOf = (job) => failureRate(job, rowsByJob.get(job.Name) ?? [], jobStats.value?.from);
     const problems = problemList(attention, state.value, recentOf, recent.value?.nextTries);
     const search =
       jobs.length > MAX_UNFILTERED_JOBS &&
@@ -242,5 +243,5 @@ export function overview(query) {
     ];
   }
 
-  return { section: "Overview", required: [state], optional: [attention, recent, stats, failures], draw };
+  return { section: "Overview", required: [state], optional: [attention, recent, stats, jobStats, failures], draw };
 }

@@ -258,15 +258,17 @@ class Client:
         *,
         limit: int | None = None,
         on_gap: Callable[[datetime, datetime], None] | None = None,
+        results: bool = False,
         **filters: Unpack[RunFilters],
     ) -> Iterator[JobRun]:
         """The matching runs, last triggered first, including expired and deleted ones. Reads a page at a time.
 
         If the filters reach into a period that the history lacks, `on_gap` gets its start and end. By default that is
-        a warning.
+        a warning. With `results`, each run has its `result`; that needs a server of 0.6.0 or later.
         """
         limit, query = arguments.checked_limit(limit), arguments.run_query(filters, self._clock)
-        path = transport.with_query("/runs", {**query, "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+        options = {"limit": min(limit or PAGE_ROWS, PAGE_ROWS), "results": "true" if results else None}
+        path = transport.with_query("/runs", {**query, **options})
         reported: set[tuple[datetime, datetime]] = set()
 
         def on_headers(headers: Message) -> None:

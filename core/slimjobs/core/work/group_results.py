@@ -6,16 +6,25 @@ its results are spread over several groups.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Final
 
 from slimjobs.core.work.pieces import ReadRun, RunRecord, earlier_runs, has_succeeded, runs_of_piece
+
+BATCH_RUNS: Final = 100
+"""The link to a batch's next page repeats its ids, and must fit the 4 KiB that nginx allows for all headers."""
+
+ReadBatch = Callable[[Sequence[str]], Iterable[RunRecord]]
+"""Finds some or all of these runs, newest first. They have `Result` and `Retries`, but no `Definition`."""
 
 
 class ResultsMissing(Exception):
     """Some items of a group, or their results, cannot be read."""
 
 
-def result_runs(group: RunRecord, read: ReadRun, list_items: Callable[[str], Sequence[str]]) -> Iterator[RunRecord]:
+def result_runs(
+    group: RunRecord, read: ReadRun, read_batch: ReadBatch, list_items: Callable[[str], Sequence[str]]
+) -> Iterator[RunRecord]:
     """One run for each item of the group as it was first triggered. Raises `ResultsMissing` at the end.
 
     `list_items` gives the ids of the last tries of a group's items, newest first.
@@ -27,14 +36,50 @@ def result_runs(group: RunRecord, read: ReadRun, list_items: Callable[[str], Seq
         first = earlier
     ids = list_items(first["Id"])
     is_complete = len(ids) == first["Progress"]["Total"] and (not first["RetryOf"] or bool(read(first["RetryOf"])))
-    for item in map(read, reversed(ids)):
-        run = item if item is None or first is group or has_succeeded(item) else _repetition(item, group, read)
-        if run is None or _lacks_result(run):
-            is_complete = False
-        if run is not None:
-            yield run
+    for batch in _batches(ids[::-1]):
+        runs = _Prefetched(read, read_batch)
+        if first is group:
+            runs.fetch(batch)
+        else:
+            runs.fetch_pieces(batch)
+        for item in map(runs.read, batch):
+            run = item if item is None or first is group or has_succeeded(item) else _repetition(item, group, runs.read)
+            if run is None or _lacks_result(run):
+                is_complete = False
+            if run is not None:
+                yield run
     if not is_complete:
         raise ResultsMissing
+
+
+class _Prefetched:
+    """Runs that were read in batches. Reading a run alone also explains its waits, which is slow in a large group."""
+
+    def __init__(self, read: ReadRun, read_batch: ReadBatch) -> None:
+        self._read, self._read_batch = read, read_batch
+        self._runs: dict[str, RunRecord] = {}
+
+    def fetch(self, ids: Sequence[str]) -> None:
+        for batch in _batches(ids):
+            for run in self._read_batch(batch):
+                self._runs.setdefault(run["Id"], run)
+
+    def fetch_pieces(self, ids: Sequence[str]) -> None:
+        """Fetch these runs, and all others of their pieces of work unless they have succeeded."""
+        while ids:
+            self.fetch(ids)
+            failed = [run for run in map(self._runs.get, ids) if run is not None and not has_succeeded(run)]
+            related = {each for run in failed for each in (run["RetryOf"], *run["Retries"])}
+            ids = sorted(each for each in related if each and each not in self._runs)
+
+    def read(self, run_id: str) -> RunRecord | None:
+        """A `ReadRun`. A partial run without a result is read alone: only its definition tells whether one was lost."""
+        run = self._runs.get(run_id)
+        return self._read(run_id) if run is None or (run["Partial"] and run.get("Result") is None) else run
+
+
+def _batches(ids: Sequence[str]) -> Iterator[Sequence[str]]:
+    return (ids[start : start + BATCH_RUNS] for start in range(0, len(ids), BATCH_RUNS))
 
 
 def _repetition(item: RunRecord, group: RunRecord, read: ReadRun) -> RunRecord | None:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 RunRecord = Mapping[str, Any]
-"""A run as JSON. Only one that was read by its id has `Retries`."""
+"""A run as JSON. Only one that was read by its id, or listed with its result, has `Retries`."""
 
 ReadRun = Callable[[str], RunRecord | None]
 """Finds a run by its id; None if the history lacks it, or the caller may not see it."""

@@ -55,7 +55,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     Progress: "Progress",
     BackupHead: "Head",
     rendering.HistoryEventJson: "HistoryEvent",
-    rendering.HistoryRunJson: "HistoryRun",
+    rendering.ListedRunJson: "HistoryRun",
     rendering.HistoryRunDetailJson: "HistoryRunDetail",
     HistoryStatus: "HistoryStatus",
     HookJson: "Hook",

@@ -126,6 +126,13 @@ STEP: Final[parameters.Parameter[int]] = parameters.Parameter(
     default=HOUR_MS,
     expected=f"{filters.DURATION_FORMS}, from 1s to 366d",
 )
+SUM: Final = parameters.one_of(
+    "sum",
+    list(views.SummedOver),
+    "jobs",
+    "With `jobs`, one row for each step, whose `Job` is empty. With `steps`, one row for each job, from the first to "
+    "the last step in which its runs ended. Such rows have only counts; their durations are null.",
+)
 IDS: Final[parameters.Parameter[tuple[RunId, ...]]] = parameters.Parameter(
     name="id",
     location="query",
@@ -140,6 +147,9 @@ ALL_COLUMNS: Final = parameters.switch(
     "allColumns",
     "Adds `ScheduledTimestamp`, `Group`, `ImageDigest`, `Parameters` and `ConcurrencyKey` to CSV. The last two are "
     "filled only for administrators.",
+)
+RESULTS: Final = parameters.switch(
+    "results", "Adds `Result`, `ResultTruncated`, `ResultMasked` and `Retries` to JSON and NDJSON."
 )
 RUN_FILTERS: Final = (
     JOB_FILTER,
@@ -180,12 +190,12 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
     "List live and expired runs",
     _list_response(
         "The runs, last triggered first.",
-        Sequence[rendering.HistoryRunJson],
+        Sequence[rendering.ListedRunJson],
         examples.PAST_RUN,
         run_csv([examples.PAST_RUN], True),
     ),
     refusals=REFUSALS,
-    parameters=(*RUN_FILTERS, *LIST_PARAMETERS, ALL_COLUMNS),
+    parameters=(*RUN_FILTERS, *LIST_PARAMETERS, ALL_COLUMNS, RESULTS),
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
     shared=True,
@@ -197,10 +207,10 @@ async def search_runs(
     stale = arguments[parameters.STALE]
     if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=stale)) is not None:
         return refusal
-    where = run_filter(arguments)
+    where, results = run_filter(arguments), arguments[RESULTS]
     return await HistoryList(
         "runs",
-        lambda history, limit, before: history.runs(where, limit, before),
+        lambda history, limit, before: (history.runs_with_results if results else history.runs)(where, limit, before),
         partial(run_csv, all_columns=arguments[ALL_COLUMNS]),
         max(where.from_ms or 0, where.active_at or 0, where.queued_at or 0),
         add_state=lambda run: _with_position(api, run),
@@ -266,7 +276,7 @@ async def compare_run(api: ApiContext, context: RequestContext, arguments: param
     ),
     right=Right.READ,
     refusals=REFUSALS,
-    parameters=(JOB_FILTER, FROM, TO, STEP, parameters.STALE),
+    parameters=(JOB_FILTER, FROM, TO, STEP, SUM, parameters.STALE),
     description="By default, the period begins 24 hours before `to` or now. It is widened to whole steps, which are "
     "counted from 1970 in UTC.",
     shared=True,
@@ -279,7 +289,7 @@ async def show_stats(api: ApiContext, context: RequestContext, arguments: parame
     if first is None:
         first = max(0, (api.service.wall_ms if last is None else last) - 24 * HOUR_MS)
     where = views.StatsFilter(
-        first, filters.MAX_TIME_MS if last is None else last, arguments[STEP], arguments[JOB_FILTER]
+        first, filters.MAX_TIME_MS if last is None else last, arguments[STEP], arguments[JOB_FILTER], arguments[SUM]
     )
 
     def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread: there may be 10,000 steps

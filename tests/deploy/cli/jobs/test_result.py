@@ -2,10 +2,13 @@
 
 import json
 import secrets
+from collections import Counter
 
 import pytest
 
+from slimjobs.client.transport import HttpTransport
 from tests.deploy.cli.support.commands import in_process
+from tests.support.builds import FIFTH_CODE, extract_release
 from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
@@ -18,7 +21,7 @@ DEFINITIONS = {
     "plain": {"Command": ["true"]},
     "count": {"Command": COUNT, **KEEPS},
     "flaky": {"Command": COUNT, "Requeue": {"Times": 1, "DelaySeconds": 1}, "KeepResult": True},
-    "all": {"GroupOf": ["count", "flaky", "plain"]},
+    "all": {"GroupOf": ["count", "flaky", "plain", "say"]},
 }
 TOKEN = secrets.token_hex(32)
 
@@ -78,6 +81,15 @@ def test_requeued_run_gives_its_last_try_even_if_that_failed(served, command, tm
 
 
 def test_retried_group_has_each_item_once(served, command, tmp_path):
+    check_retried_group(served, command, tmp_path)
+
+
+def test_older_node_is_asked_for_each_item(tmp_path, monkeypatch, capfd):
+    with node(tmp_path / "data", DEFINITIONS, build=extract_release(tmp_path / "code", release=FIFTH_CODE)) as older:
+        check_retried_group(older.ready(), in_process(older.url, monkeypatch, capfd), tmp_path)
+
+
+def check_retried_group(served, command, tmp_path):
     client, needs = served.client, [("count", 3), ("count", 1), ("count", 2), ("flaky", 4)]
     first = ended(served, "all", items=[{"Name": job, "Args": [f"{tmp_path}/{n}", str(n)]} for job, n in needs])
 
@@ -102,3 +114,41 @@ def test_hidden_items_make_the_list_incomplete(served, command, tmp_path, monkey
     printed = command(f"result {group.id}", code=1)
     assert results(printed) == [("Succeeded", None)]
     assert "incomplete" in printed.err
+
+
+@pytest.fixture
+def requests(monkeypatch):
+    """Counts the requests for a single run and for lists."""
+    counts, request = Counter(), HttpTransport.request
+
+    def counted(transport, method, path, *arguments, **options):
+        counts["list" if path.startswith("/runs?") else "single"] += 1
+        return request(transport, method, path, *arguments, **options)
+
+    monkeypatch.setattr(HttpTransport, "request", counted)
+    return counts
+
+
+def test_items_are_read_a_hundred_at_a_time(served, command, requests):
+    client, arguments = served.client, [[str(number)] for number in range(250)]
+    client.pause_queue("plain")
+    client.cancel(first := client.trigger("all", items=[{"Name": "plain", "Args": each} for each in arguments]))
+    client.cancel(second := client.retry(client.wait(first)))
+    client.wait(second)
+    client.resume_queue("plain")
+    # One page lists the ids. Each of three batches is read, and then the retries of its items.
+    for group, expected in ((first, {"single": 2, "list": 4}), (second, {"single": 3, "list": 7})):
+        requests.clear()
+        rows = [json.loads(line) for line in command(f"result {group.id}").out.splitlines()]
+        assert requests == expected
+        assert [row["Args"] for row in rows] == arguments
+        assert {row["Id"] for row in rows} == {each.id for each in client.runs(group=group)}
+
+
+def test_large_results_are_listed_in_shorter_pages(served, command):
+    texts = [f"{number}\x01".ljust(4000, "x") for number in range(36)]
+    group = ended(served, "all", items=[{"Name": "say", "Args": [text]} for text in texts])
+    assert results(command(f"result {group.id}")) == [("Succeeded", text) for text in texts]
+    assert [each.result for each in served.client.runs(group=group, results=True)] == texts[::-1]
+    assert {each.result for each in served.client.runs(group=group)} == {None}
+    assert len(served.client.request("GET", f"/runs?group={group.id}&results").body) < len(texts)

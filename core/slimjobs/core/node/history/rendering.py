@@ -64,14 +64,7 @@ class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
 
 
 class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown.
-
-    `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
-    `ScheduledTimestamp` is the instant that it is for, if any. A group has `Progress`, and its items have `Group`.
-    `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
-    `ImageDigest` is that of the last attempt that has one. `CpuSeconds` is the sum over its attempts, and
-    `PeakMemoryBytes` their maximum.
-    """
+    """What every view of a live or expired run has. `ListedRunJson` describes the fields for users."""
 
     id: str
     name: str
@@ -104,6 +97,22 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     image_digest: str | msgspec.UnsetType = msgspec.UNSET
     cpu_seconds: float | msgspec.UnsetType = msgspec.UNSET
     peak_memory_bytes: int | msgspec.UnsetType = msgspec.UNSET
+
+
+class ListedRunJson(HistoryRunJson, frozen=True):
+    """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown.
+
+    `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
+    `ScheduledTimestamp` is the instant that it is for, if any. A group has `Progress`, and its items have `Group`.
+    `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
+    `ImageDigest` is that of the last attempt that has one. `CpuSeconds` is the sum over its attempts, and
+    `PeakMemoryBytes` their maximum. With `results`, it has `Retries` and any `Result`, as in `HistoryRunDetail`.
+    """
+
+    retries: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
+    result: str | msgspec.UnsetType = msgspec.UNSET
+    result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
+    result_masked: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):

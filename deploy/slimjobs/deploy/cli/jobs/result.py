@@ -89,7 +89,7 @@ def _print_items(source: HistorySource, group: JobRun) -> None:
         return [row["Id"] for row in source.rows("runs", HistoryFilter(group=group_id), None)]
 
     try:
-        for item in result_runs(group.raw, source.run, list_items):
+        for item in result_runs(group.raw, source.run, source.runs_with_results, list_items):
             click.echo(json.dumps(_as_json(JobRun(item))))
     except ResultsMissing:
         cause = "the history no longer has them, or this caller may not see them"

@@ -74,6 +74,10 @@ class HistorySource(ABC):
         """Like `run`, but `Waits` is not valid. To explain a wait, an archive must read all of that period."""
         return self.run(run_id)
 
+    def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
+        """Up to 100 runs as `GET /runs?results` lists them, newest first. An archive and an older node yield none."""
+        return iter(())
+
     def comparison(self, run_id: str) -> Row | None:
         """The response of `GET /runs/{id}/comparison`. An archive and an older node have none."""
         return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import signal
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -136,6 +136,11 @@ class OfflineHistory(HistorySource):
 
 class _DirectoryHistory(OfflineHistory):
     _queries: HistoryQueries
+
+    def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
+        where = views.RunFilter(ids=tuple(filter(None, map(parse_run_id, run_ids))))
+        for page in self._pages(partial(self._queries.runs_with_results, where), None):
+            yield from plain_json(page)
 
     def comparison(self, run_id: str) -> Row | None:
         comparison = self._find(self._queries.comparison, run_id)

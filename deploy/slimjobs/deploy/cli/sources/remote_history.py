@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from email.message import Message
 
@@ -46,6 +46,14 @@ class RemoteHistory(HistorySource):
                 raise
             self._read_headers(refused.headers)
             return None
+
+    def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
+        path = with_query("/runs", {"id": ",".join(run_ids), "results": "true", "limit": PAGE_ROWS})
+        try:
+            yield from self._client.transport.pages(path)
+        except RequestRefused as refused:
+            if refused.status != 400:  # an older node refuses the parameter, and may serve any page during an upgrade
+                raise
 
     def comparison(self, run_id: str) -> Row | None:
         try:

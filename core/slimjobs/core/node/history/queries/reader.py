@@ -15,7 +15,7 @@ from slimjobs.core.node.history import api, rendering
 from slimjobs.core.node.history.queries import conditions as history_conditions
 from slimjobs.core.node.history.queries import overview, retries
 from slimjobs.core.node.history.queries.comparison import ComparisonQuery
-from slimjobs.core.node.history.queries.details import result_fields, run_detail
+from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_fields, run_detail, with_result
 from slimjobs.core.node.history.queries.groups import progress_of, without_hidden_groups
 from slimjobs.core.node.history.queries.triggers import TriggerReader
 from slimjobs.core.node.history.store.schema import is_damage
@@ -133,7 +133,22 @@ class HistoryReader:
         self, where: views.RunFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
         """See `HistoryQueries`."""
-        size = """length(body) + coalesce(
+        _, page = self._page_of_runs(where, limit, before, "0")
+        return page
+
+    @_query
+    def runs_with_results(
+        self, where: views.RunFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
+        """See `HistoryQueries`."""
+        rows, page = self._page_of_runs(where, limit, before, RESULT_SIZE)
+        return self._result(list(map(partial(with_result, self.tables, self._scope), rows, page.value)), page.next)
+
+    def _page_of_runs(
+        self, where: views.RunFilter, limit: int, before: int | None, further_size: str
+    ) -> tuple[list[history_rows.StoredRun], views.HistoryResult[list[rendering.HistoryRunJson]]]:
+        """A page as it is stored and as it is shown. `further_size` is SQL for the bytes that a row will gain."""
+        size = f"""{further_size} + length(body) + coalesce(
             (SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0
         ) + coalesce((SELECT length(args) FROM definitions WHERE number = definition), 0)"""
         index, conditions = self._search(where, before)
@@ -141,7 +156,7 @@ class HistoryReader:
         triggers = TriggerReader(self.tables, self._take_memory, PAGE_MEMORY_BYTES).read_leading(seqs)
         rows = sorted(self.tables.at(history_rows.StoredRun, "runs", triggers), key=lambda row: -row.seq)
         has_more |= len(rows) < len(seqs)
-        return self._result(self._runs_json(rows, triggers), rows[-1].seq if has_more else None)
+        return rows, self._result(self._runs_json(rows, triggers), rows[-1].seq if has_more else None)
 
     def _definition(self, number: int) -> Definition | None:
         if number not in self._definitions:

@@ -29,8 +29,13 @@ def sigchld_pipe() -> int:
 
 
 def has_children() -> bool:
+    return _has_child(os.P_ALL, 0)
+
+
+def _has_child(id_type: int, number: int) -> bool:
+    """Whether a child that is not reaped yet has this pid, or is in this group."""
     try:
-        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT | os.WNOHANG)
+        os.waitid(id_type, number, os.WEXITED | os.WNOWAIT | os.WNOHANG)
     except ChildProcessError:
         return False
     return True
@@ -45,20 +50,33 @@ def reap() -> Iterator[tuple[int, int]]:
         yield pid, status
 
 
+def kill_next_groups(first: int) -> bool:
+    """Send SIGKILL to the group `first` while a child is in it, and after that to the groups of all children.
+
+    Repeat this whenever a child has ended: its own children have then become those of this process. Most attempts have
+    only one group, and so end without a look at /proc. Returns whether each group had a process that got the signal.
+    """
+    # The child also proves that the group's number has not been given to another process.
+    return _kill_groups({first} if _has_child(os.P_PGID, first) else groups_of_children())
+
+
+def _kill_groups(groups: set[int]) -> bool:
+    killed = {group for group in groups if kill_group(group, signal.SIGKILL)}
+    return killed == groups
+
+
 def kill_descendants() -> set[int]:
     """Send SIGKILL to everything below this process. Returns the processes that it may not signal.
 
-    A process may fork meanwhile, so repeat this whenever a child has ended. Orphans become its own children.
+    This reads a file for each process of the machine. One may fork meanwhile, so repeat it whenever a child has ended.
     """
-    # Processes can fork faster than /proc is read, but none escapes a signal to its group.
-    for group in set(map(os.getpgid, children_of(os.getpid()))) - {os.getpgrp()}:
-        kill_group(group, signal.SIGKILL)
+    _kill_groups(groups_of_children())  # processes can fork faster than /proc is read, but none escapes this signal
     return {pid for pid in kill(descendants()) if _stat(pid)[:1] not in ([], [b"Z"])}
 
 
 def descendants() -> set[int]:
     found: set[int] = set()
-    parents = _parents()
+    parents = {pid: int(fields[1]) for pid in _pids() if (fields := _stat(pid))}
     generation = {os.getpid()}
     while generation := {pid for pid, parent in parents.items() if parent in generation}:
         found |= generation
@@ -74,13 +92,17 @@ def names_of(pids: set[int]) -> bytes:
     return b" ".join(sorted(names)[:_MAX_REPORTED_NAMES]) or b"?"
 
 
-def children_of(pid: int) -> set[int]:
-    return {child for child, parent in _parents().items() if parent == pid}
+# Not every kernel has /proc/PID/task/TID/children. Asking about each pid is far cheaper than reading its parent.
+def children() -> set[int]:
+    return {pid for pid in _pids() if _has_child(os.P_PID, pid)}
 
 
-def _parents() -> dict[int, int]:
-    pids = map(int, filter(str.isdecimal, os.listdir("/proc")))
-    return {pid: int(fields[1]) for pid in pids if (fields := _stat(pid))}
+def groups_of_children() -> set[int]:
+    return set(map(os.getpgid, children())) - {os.getpgrp()}
+
+
+def _pids() -> Iterator[int]:
+    return map(int, filter(str.isdecimal, os.listdir("/proc")))
 
 
 def _stat(pid: int) -> list[bytes]:
@@ -105,6 +127,10 @@ def kill(pids: set[int]) -> set[int]:
     return refused
 
 
-def kill_group(pid: int, signum: int) -> None:
-    with contextlib.suppress(ProcessLookupError, PermissionError):
-        os.killpg(pid, signum)
+def kill_group(group: int, signum: int) -> bool:
+    """Signal a process group. Returns whether any process got the signal."""
+    try:
+        os.killpg(group, signum)
+    except (ProcessLookupError, PermissionError):
+        return False
+    return True

@@ -13,7 +13,7 @@ from _socket import CMSG_LEN, socket
 
 from . import cgroups
 from .keeper import refusal, report, run_keeper
-from .processes import adopt_orphans, children_of, has_children, kill, reap, sigchld_pipe
+from .processes import adopt_orphans, children, has_children, kill, reap, sigchld_pipe
 
 # A terminal or an init system may send these to all processes, but only the node handles them. The guard ends after the
 # node.
@@ -35,12 +35,15 @@ def run_guard(cgroup: str, control_fd: int, lock_fd: int | None = None) -> None:
     gc.freeze()  # pages that the collector never touches stay shared with the keepers
     keepers: set[int] = set()
     _serve(socket(fileno=control_fd), keepers)
+    may_have_adopted = True
     while has_children():
-        if cgroup:  # a killed keeper may have left processes of another user
-            with contextlib.suppress(OSError):
-                cgroups.kill_attempts(cgroup)
-        kill(children_of(os.getpid()) - keepers)
-        os.waitpid(-1, 0)
+        if may_have_adopted or not keepers:
+            if cgroup:  # a killed keeper may have left processes of another user
+                with contextlib.suppress(OSError):
+                    cgroups.kill_attempts(cgroup)
+            kill(children() - keepers)
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
+        may_have_adopted = _reap_children(keepers)
     if cgroup:
         with contextlib.suppress(OSError):  # the init system may be removing it too
             cgroups.restore(cgroup)
@@ -55,7 +58,8 @@ def _serve(control: socket, keepers: set[int]) -> None:
         ready = {fd for fd, _ in poll.poll()}
         if sigchld in ready:
             os.read(sigchld, 4096)
-            _reap_keepers(keepers)
+            if _reap_children(keepers):
+                kill(children() - keepers)
         if control.fileno() in ready:
             message, ancillary, _, _ = control.recvmsg(1, CMSG_LEN(4))
             if not message:
@@ -84,12 +88,12 @@ def _fork_keeper(channel: int, control: socket, sigchld: int) -> set[int]:
     except OSError as error:
         sys.stderr.write(f"slimjobs: lost an attempt: {error}\n")
     finally:
-        os._exit(0)
+        os._exit(has_children())  # 0 tells the guard that it has adopted nothing
 
 
-def _reap_keepers(keepers: set[int]) -> None:
-    """Reap children, and kill the processes that were adopted because their keeper is gone."""
-    for pid, _ in reap():
-        keepers.discard(pid)
-    if has_children():
-        kill(children_of(os.getpid()) - keepers)
+def _reap_children(keepers: set[int]) -> bool:
+    """Reap the children that have ended. Returns whether one of them may have left processes to the guard."""
+    reaped = dict(reap())
+    may_have_adopted = any(status != 0 or pid not in keepers for pid, status in reaped.items())
+    keepers.difference_update(reaped)
+    return may_have_adopted

@@ -82,16 +82,16 @@ def test_status_shows_a_stop(states, text):
 def report(leader, reason, message, about, at=15):
     event = objects.WarningEvent(objects.InvolvedObject(), reason, message=message)
     if stop_warnings.reports_stop(event) and (text := stop_warnings.in_event(event, about)):
-        leader.record(leader.cache.on_pod_stopped(UID, stop_warnings.Stop(ms(at), text)))
+        leader.record(leader.cache.on_pod_stopped(UID, text, ms(at)))
 
 
 EVICTION = ("Evicted", 'Usage of EmptyDir volume "scratch" exceeds the limit "1Mi". ')
-LIVENESS = ("Killing", "Container main failed liveness probe")
+LIVENESS = ("Killing", "Stopping container main")
 EVENTS = {
     "eviction": (*EVICTION, {}, "was evicted"),
-    "liveness": (*LIVENESS, {}, "'main' was stopped because it failed its liveness probe"),
-    "startup": ("Killing", "Container main failed startup probe, will be restarted", {}, "its startup probe"),
-    "second container": ("Killing", "Container upload failed liveness probe", {}, "'upload' was stopped"),
+    "liveness": (*LIVENESS, {}, "stopped the container 'main'"),
+    "startup": ("Killing", "Container main failed startup probe, will be restarted", {}, "'main'"),
+    "second container": ("Killing", "Container upload failed liveness probe", {}, "'upload'"),
     "one failed probe": ("Unhealthy", "Liveness probe failed: ", {}, ""),
     "end of a native sidecar": ("Killing", "Stopping container proxy", {}, ""),
     "probe of a native sidecar": ("Killing", "Init container proxy failed liveness probe", {}, ""),
@@ -104,7 +104,7 @@ EVENTS = {
 @pytest.mark.parametrize("is_late", [False, True])
 @pytest.mark.parametrize(("reason", "message", "annotations", "text"), EVENTS.values(), ids=EVENTS)
 def test_event_shows_a_stop_before_or_after_the_end(reason, message, annotations, text, is_late):
-    leader, last = Leader(level=6), pod("Succeeded", DONE, DONE, annotations=annotations)
+    leader, last = Leader(level=6), pod("Succeeded", DONE, DONE, sidecar=DONE, annotations=annotations)
     leader.watch(summarize_pod(last if is_late else pod("Running", running(), running())))
     assert (leader.run in leader.log.state.finished) is is_late
     for _ in range(2):
@@ -113,6 +113,22 @@ def test_event_shows_a_stop_before_or_after_the_end(reason, message, annotations
     assert_warned(leader, text)
     assert text in leader.log.state.work["fib"].ended_last.warning
     assert len(leader.logged(runs.RunWarned)) == bool(text)
+
+
+def test_one_stop_gives_one_warning():
+    leader, last = Leader(level=6), pod("Succeeded", DONE)
+    report(leader, *EVICTION, last)
+    report(leader, *LIVENESS, last)
+    leader.watch(summarize_pod(last))
+    report(leader, *LIVENESS, last)
+    assert_warned(leader, "was evicted")
+
+
+def test_container_that_had_exited_before_its_deletion_is_not_in_doubt():
+    leader, last = Leader(level=6), pod("Succeeded", DONE, deleted=BEGUN)
+    leader.watch(summarize_pod(pod("Running", DONE, sidecar=running())), summarize_pod(last))
+    report(leader, *LIVENESS, last, at=50)
+    assert_warned(leader, "")
 
 
 def test_new_leader_does_not_repeat_a_warning():

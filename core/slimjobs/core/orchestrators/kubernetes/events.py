@@ -82,7 +82,7 @@ class EventWatches:
         pod = await self._read_pod(event.involved_object)
         if pod is None or not (warning := stop_warnings.in_event(event, pod)):
             return None
-        return self._cache.on_pod_stopped(pod.metadata.labels.owner_uid, stop_warnings.Stop(at_ms, warning))
+        return self._cache.on_pod_stopped(pod.metadata.labels.owner_uid, warning, at_ms)
 
     async def _read_pod(self, wanted: objects.InvolvedObject) -> objects.PodObject | None:
         """The pod, or None if it is gone. It is listed by name, which needs no further right."""

@@ -17,7 +17,7 @@ from slimjobs.core.orchestrators.kubernetes import interruptions
 from slimjobs.core.orchestrators.kubernetes.duplicates import NO_DUPLICATES, Duplicates
 from slimjobs.core.orchestrators.kubernetes.numbering import AttemptLookup, AttemptStarts, without_log
 from slimjobs.core.orchestrators.kubernetes.phases import FINAL, PENDING, observed, removed
-from slimjobs.core.orchestrators.kubernetes.stop_warnings import Stop, with_stop
+from slimjobs.core.orchestrators.kubernetes.stop_warnings import with_stop
 from slimjobs.core.orchestrators.kubernetes.summaries import JobSummary, PodSummary
 from slimjobs.core.ports import Changed, Listed, ObservedJob, Phase, PodState, Unobserved, Vanished
 
@@ -33,7 +33,7 @@ class _LiveObject(msgspec.Struct):
     `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `starts` are the
     attempts that the log had then. `blocked_reason` is why no pod is created, or why the latest does not start, if that
     was reported since a pod last changed. `unlisted` is how many of its pods were gone at the last list.
-    `stop` is the latest one that an event has reported.
+    `stops` are the warnings that follow from events, each with the time of its latest.
     """
 
     job: JobSummary | None = None
@@ -45,7 +45,7 @@ class _LiveObject(msgspec.Struct):
     reported: ObservedJob | None = None
     unlisted: int = 0
     duplicates: Duplicates = NO_DUPLICATES
-    stop: Stop | None = None
+    stops: dict[str, int] = {}
 
     @property
     def ungated(self) -> int:
@@ -226,14 +226,14 @@ class ObjectCache:
         live.blocked_reason = reason
         return self._report(uid, live)
 
-    def on_pod_stopped(self, uid: str, stop: Stop) -> Changed | None:
+    def on_pod_stopped(self, uid: str, warning: str, at_ms: int) -> Changed | None:
         """The kubelet has stopped a pod of this Job, or one of its containers."""
         if (ended := self._ended.get(uid)) is not None:
-            self._ended[uid] = warned = with_stop(ended, stop)
+            self._ended[uid] = warned = with_stop(ended, warning, at_ms)
             return None if warned is ended else Changed(warned)
         if (live := self._live.get(uid)) is None:
             return None
-        live.stop = max(stop, live.stop or stop)
+        live.stops[warning] = max(at_ms, live.stops.get(warning, at_ms))
         return self._report(uid, live)
 
     def on_pod_blocked(self, pod: str, reason: str) -> Changed | None:
@@ -273,7 +273,9 @@ class ObjectCache:
         state = observed(live.reportable_job, pods, live.lost or 0, live.blocked_reason, live.starts, live.duplicates)
         if before is not None and before.phase in FINAL:
             state = msgspec.structs.replace(state, phase=before.phase, reason=before.reason, detail=before.detail)
-        live.reported = state = with_stop(state, live.stop)
+        for warning, at_ms in live.stops.items():
+            state = with_stop(state, warning, at_ms)
+        live.reported = state
         if state.phase in FINAL and live.knows_all_pods and not live.has_running_pod:
             del self._live[uid]
             self._ended[uid] = state

@@ -341,11 +341,12 @@ class PodList(msgspec.Struct, frozen=True):
     items: tuple[PodObject, ...]
 
 
-class InvolvedObject(msgspec.Struct, frozen=True):
+class InvolvedObject(msgspec.Struct, frozen=True, rename="camel"):
     """The object that an event is about."""
 
     uid: str = ""
     name: str = ""
+    field_path: str = ""  # such as `spec.containers{main}`
 
 
 class WarningEvent(WithMessage, frozen=True, rename="camel"):

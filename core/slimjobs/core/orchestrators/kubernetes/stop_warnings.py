@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import Final
 
 import msgspec
 
@@ -20,19 +20,12 @@ from slimjobs.core.ports import ObservedJob, Phase
 
 _EVICTED: Final = "Evicted"
 
-_FAILED_PROBE: Final = re.compile(r"Container ([a-z0-9-]+) failed (liveness|startup) probe")
-"""The message of a `Killing` event (kubernetes, pkg/kubelet/kuberuntime). That of a native sidecar begins differently.
-An `Unhealthy` event would not do, since a probe must fail several times in a row before its container is stopped.
+_KILLING: Final = re.compile(r"Stopping container (?P<stopped>\S+)|Container (?P<probed>\S+) failed \w+ probe")
+"""The message of a `Killing` event (kubernetes, pkg/kubelet/kuberuntime). It names a failed probe only if the pod goes
+on. An `Unhealthy` event would not do, since a probe must fail several times in a row before its container is stopped.
 """
 
 _DOUBT: Final = "so the job may not have finished its work"
-
-
-class Stop(NamedTuple):
-    """A stop that an event reports, at this time by the clock of the pod's machine."""
-
-    at_ms: int
-    warning: str
 
 
 def in_status(pod: objects.PodObject) -> str:
@@ -57,26 +50,31 @@ def of_success(pod: PodSummary) -> Iterator[str]:
 
 
 def reports_stop(event: objects.WarningEvent) -> bool:
-    """Whether the kubelet reports in this event that it evicts a pod, or stops a container for its probe."""
-    return event.reason == _EVICTED or (event.reason == "Killing" and _FAILED_PROBE.match(event.message) is not None)
+    """Whether the kubelet reports in this event that it evicts a pod, or stops a container other than a sidecar."""
+    is_killing = event.reason == "Killing" and not event.involved_object.field_path.startswith("spec.initContainers")
+    return event.reason == _EVICTED or (is_killing and _KILLING.match(event.message) is not None)
 
 
 def in_event(event: objects.WarningEvent, pod: objects.PodObject) -> str:
     """The warning for a success of this pod, about which the event `reports_stop`; empty if there is none."""
-    if (probe := _FAILED_PROBE.match(event.message)) is None:
+    if (killing := _KILLING.match(event.message)) is None:
         return _eviction_warning(pod)
-    if _finishes_on_stop(pod) or _is_sidecar(pod, probe[1]):
+    container = killing["stopped"] or killing["probed"]
+    is_deletion = killing["stopped"] and pod.metadata.deletion_timestamp is not None  # `interruptions.py` judges those
+    if is_deletion or _finishes_on_stop(pod) or _is_sidecar(pod, container):
         return ""
-    return f"the container '{probe[1]}' was stopped because it failed its {probe[2]} probe, {_DOUBT}"
+    return f"the kubelet stopped the container '{container}', as it does after a failed liveness probe, {_DOUBT}"
 
 
-def with_stop(job: ObservedJob, stop: Stop | None) -> ObservedJob:
-    """The object with the stop's warning, if it has succeeded in the attempt that was stopped."""
-    if stop is None or job.phase is not Phase.SUCCEEDED or stop.warning in job.warning:
+def with_stop(job: ObservedJob, warning: str, at_ms: int) -> ObservedJob:
+    """The object with the warning of an event, if it has succeeded in the attempt that was stopped at this time.
+
+    One stop causes several events, of which the first is the most exact.
+    """
+    is_of_earlier_attempt = any(each.number > 1 and each.started_at_ms >= at_ms for each in job.attempts)
+    if job.phase is not Phase.SUCCEEDED or is_of_earlier_attempt or _DOUBT in job.warning:
         return job
-    if any(each.number > 1 and each.started_at_ms >= stop.at_ms for each in job.attempts):
-        return job
-    return msgspec.structs.replace(job, warning=f"{job.warning}\n{stop.warning}".lstrip())
+    return msgspec.structs.replace(job, warning=f"{job.warning}\n{warning}".lstrip())
 
 
 def _eviction_warning(pod: objects.PodObject) -> str:

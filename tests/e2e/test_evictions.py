@@ -24,12 +24,13 @@ class Scene:
         mark = self.folder / name
         return self.held.command(f"trap '{on_stop}' TERM; mkdir {mark} || exit 0; hold {name}")
 
-    def serve(self, **jobs):
+    def serve(self, gates=False, **jobs):
         kept = {"Image": "none", "TtlSecondsAfterFinished": 600}
         definitions = {name: {**kept, "Command": self.command(name), **keys} for name, keys in jobs.items()}
         return node(
             self.folder / "node",
             definitions | {name: {**kept, "Command": ["true"]} for name in ("next", "mend")},
+            SlimFaas__GatePods=str(gates),
             SlimFaas__Orchestrator="Kubernetes",
             SlimFaas__Namespace=self.namespace,
             SlimFaas__HttpHost="127.0.0.1",
@@ -86,6 +87,39 @@ def test_stopped_pod_fails_its_run_where_a_plain_job_is_retried(scene, admin):
     until(lambda: admin.get(f"{scene.jobs}/plain").body["status"].get("failed"), "the plain Job fails a pod", pause=0.1)
     until(lambda: admin.get(f"{scene.jobs}/plain").body["status"].get("succeeded"), "its next pod ends", pause=0.1)
     scene.held.release("stopping")
+
+
+def test_with_gates_an_evicted_pod_is_replaced_once_it_has_ended(scene, admin):
+    def pods():
+        return admin.get(scene.pods).body["items"]
+
+    job = {"Command": scene.command("drained", "hold stopping; exit 0"), "BackoffLimit": 1, "OnSuccess": ["next"]}
+    template = {"spec": {"terminationGracePeriodSeconds": 300}}
+    with scene.serve(gates=True, drained={**job, "PodTemplate": template}) as served:
+        run = served.trigger("drained")
+        scene.evict("drained")
+        served.until(lambda: len(pods()) == 2, "the Job creates a replacement", 90)
+        waiting = served.trigger("drained")
+        assert [served.row("drained", each)["Status"] for each in (run, waiting)] == ["Running", "Queued"]
+        assert sum("schedulingGates" in each["spec"] for each in pods()) == 1
+        scene.held.release("stopping")
+        row = end_of(served, "drained", run)
+        ends = [each["Detail"] for each in row["Events"] if each["Type"] == "AttemptEnded"]
+        assert (row["Status"], row.get("Warnings"), len(row["FollowUps"])) == ("Succeeded", None, 1)
+        assert ["Interrupted" in each for each in ends] == [True, False]
+
+
+def test_event_of_the_kubelet_adds_a_warning_to_a_run_that_has_ended(scene, admin):
+    with scene.serve() as served:
+        run = served.trigger("next")
+        assert end_of(served, "next", run).get("Warnings") is None
+        (pod,) = admin.get(scene.pods).body["items"]
+        about = {"kind": "Pod", **{key: pod["metadata"][key] for key in ("namespace", "name", "uid")}}
+        event = {"metadata": {"generateName": "e-"}, "involvedObject": about, "reason": "Evicted"}
+        assert admin.post(f"/api/v1/namespaces/{scene.namespace}/events", event).status == 201
+        served.until(lambda: served.row("next", run).get("Warnings"), "the run gets a warning")
+        assert ["was evicted" in each for each in served.get(f"/runs/{run}")["Warnings"]] == [True]
+        assert "was evicted" in str(served.get("/attention"))
 
 
 @pytest.mark.release_check

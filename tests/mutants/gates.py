@@ -37,4 +37,20 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ":",
         (f"{TESTS}::test_second_pod_waits_until_the_first_is_gone[terminating]",),
     ),
+    Mutant(
+        "evicted-pod-is-not-replaced",
+        "core/orchestrators/kubernetes/manifest.py",
+        "objects.REPLACE_TERMINATING if",
+        "objects.REPLACE_FAILED if",
+        SEEDS,
+    ),
+    Mutant(
+        "work-in-doubt-is-not-repeated",
+        "core/orchestrators/kubernetes/counted_stops.py",
+        "if position < failed else",
+        "if False else",
+        (
+            "core/orchestrators/kubernetes/test_counted_stops.py::test_pod_whose_second_container_is_stopped_is_repeated",
+        ),
+    ),
 )

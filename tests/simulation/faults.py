@@ -429,6 +429,12 @@ def duplicate_pods(simulation: Simulation) -> None:
         simulation.world.record_line("pods are created twice:", simulation.server.duplicates)
 
 
+def evict_pods(simulation: Simulation) -> None:
+    """Running pods are evicted, and the kubelet reports other stops after their runs have ended."""
+    simulation.server.evictions = simulation.random.choice([0.0, 0.3, 0.7])
+    simulation.world.record_line("pods are evicted:", simulation.server.evictions)
+
+
 def stop_failing_pods(simulation: Simulation) -> None:
     simulation.server.retries = simulation.server.lost_pods = simulation.server.image_failures = 0.0
 
@@ -629,6 +635,7 @@ TABLE: Final = (
     Fault("abandoned-calls", abandon_calls, 2),
     Fault("storm", storm, 1),
     Fault("duplicate-pods", duplicate_pods, 3, prepare=gate_pods),
+    Fault("evicted-pods", evict_pods, 3, prepare=gate_pods),
 )
 
 NAMES: Final = tuple(fault.name for fault in TABLE)

@@ -1,4 +1,4 @@
-"""Seeds in which the Job controller keeps creating duplicates, while leaders change and requests arrive late."""
+"""Seeds in which pods are duplicated and evicted, while leaders change and requests arrive late."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from tests.simulation.faults import TABLE
 from tests.simulation.scenario import Scenario
 from tests.simulation.simulation import Simulation
 
-RATES = {"duplicate-pods": 4, "transfer": 1, "held-requests": 1, "watch-ends": 1, "watch-skips": 1}
+RATES = {"duplicate-pods": 4, "evicted-pods": 3, "transfer": 1, "held-requests": 1, "watch-ends": 1, "watch-skips": 1}
 
 
 @pytest.mark.slow
@@ -19,3 +19,4 @@ def test_one_pod_runs_at_a_time(seed):
     simulation.world.moves_ms = (1, 60)
     simulation.run()
     assert simulation.server.checked.counts[Invariant.ONE_POD] > 0
+    assert simulation.server.checked.counts[Invariant.STOPPED_POD] > 0

@@ -77,13 +77,13 @@ func (n *node) stopSignal() syscall.Signal {
 	return syscall.SIGTERM
 }
 
-// gracePeriod returns the pod's termination grace period, capped at five seconds.
+// gracePeriod returns the pod's termination grace period. The default one is shortened to five seconds.
 func gracePeriod(pod *core.Pod) time.Duration {
 	seconds := pod.Spec.TerminationGracePeriodSeconds
-	if seconds == nil {
+	if seconds == nil || *seconds == core.DefaultTerminationGracePeriodSeconds {
 		return 5 * time.Second
 	}
-	return min(max(time.Duration(*seconds)*time.Second, time.Millisecond), 5*time.Second)
+	return max(time.Duration(min(*seconds, 3600))*time.Second, time.Millisecond)
 }
 
 func (n *node) openOutput(path string) (*os.File, error) {

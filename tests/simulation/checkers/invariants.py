@@ -11,6 +11,7 @@ class Invariant(enum.StrEnum):
 
     ONE_END = "an acknowledged trigger stays in the log and ends exactly once"
     ONE_RELEASE = "at most one object of a run is released, none after its deletion was acknowledged"
+    STOPPED_POD = "with gates, an evicted pod is replaced within BackoffLimit; a late warning is recorded at most once"
     ONE_POD = "with gates, only one chosen pod of a run runs, within BackoffLimit; without, two leave a warning"
     CANCELLED = "an acknowledged cancellation is in the log, the run ends as cancelled, and nothing of it starts"
     STOPPED = "stopping a run ends its tries, and a bulk action stops a group before its items"

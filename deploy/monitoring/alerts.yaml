@@ -90,19 +90,25 @@ groups:
 
       - alert: SlimjobsRunsFail
         # At least five failures, and more than successes: a single failed run concerns only its owner.
+        # Where jobs share a label, the successes may be those of other jobs, so five failures in a row also count.
         expr: >-
           sum by (job, definition) (max by (job, definition, outcome)
           (increase(slimfaas_jobs_outcomes_total{outcome!~"Succeeded|Deleted|Cancelled"}[30m]))) > 4.5
-          and on (job, definition)
+          and on (job, definition) (
           sum by (job, definition) (max by (job, definition, outcome)
           (increase(slimfaas_jobs_outcomes_total{outcome!~"Succeeded|Deleted|Cancelled"}[30m])))
           > sum by (job, definition) (max by (job, definition, outcome)
           (increase(slimfaas_jobs_outcomes_total{outcome="Succeeded"}[30m])))
+          or max by (job, definition) (slimfaas_jobs_consecutive_failures{definition=~"[(](others|hidden)[)]"}) >= 5)
         labels:
           severity: warning
         annotations:
-          summary: Most runs of {{ $labels.definition }} failed within the last half hour
-          description: slimjobs list {{ $labels.definition }} shows the reasons, and slimjobs logs the output.
+          summary: >-
+            {{ if match "^[(]" $labels.definition }}A job among {{ $labels.definition }} keeps failing{{ else
+            }}Most runs of {{ $labels.definition }} failed within the last half hour{{ end }}
+          description: >-
+            {{ if match "^[(]" $labels.definition }}slimjobs history --failed{{ else
+            }}slimjobs list {{ $labels.definition }}{{ end }} shows the reasons, and slimjobs logs the output.
 
       - alert: SlimjobsJobIsOverdue
         # For jobs that run too rarely for the rule above, or not at all. Only a job with ExpectSuccessSeconds can be overdue.

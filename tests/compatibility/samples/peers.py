@@ -539,6 +539,9 @@ VIEWS = {
     "Measures/overdue": Gauges(
         (DefinitionGauges("fib", TALLY, last_success=AT, overdue=1),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
     ),
+    "Measures/failures": Gauges(
+        (DefinitionGauges("fib", TALLY, failures_in_a_row=5),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
+    ),
     "Status/harmless": Status((), ("a",), harmless_problems=("a",)),
     "RunDetail/next_attempt": RunDetail(
         FAILED, "fib", "", "", Definition(), (), (Why(WhyKind.RETRY, "a", next_attempt_timestamp=AT),)

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events import schedules
+from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights
 from slimjobs.eventlog.events.runs import RunFailed
@@ -157,6 +158,28 @@ def test_definitions_beyond_100_share_counters() -> None:
     assert rows(restored) == gauges
     restored.queues["job-104"].counters.accepted += 1
     assert rows(restored)[OTHERS].counters.accepted == gauges[OTHERS].counters.accepted + 1
+
+
+@pytest.mark.parametrize(("viewer", "label"), [(ADMINISTRATOR, OTHERS), (EXTERNAL, HIDDEN)])
+def test_successes_of_other_jobs_do_not_hide_failures_in_a_row(viewer: Rights, label: str) -> None:
+    builder = LogBuilder()
+    builder.append((LevelRaised(6),))
+    builder.configure({f"job-{number:03}": FIB for number in range(MAX_NAMED + 5)})
+
+    def after(job: str, phase: Phase) -> int:
+        builder.observe(run := builder.enqueue(job), Phase.SUSPENDED)
+        builder.observe(run, phase, ObservedAttempt(1, 10, 20, int(phase is Phase.FAILED)))
+        return rows(restore(snapshot_frames(builder.state)), viewer=viewer)[label].failures_in_a_row
+
+    assert after("job-102", Phase.FAILED) == 1
+    for count in (1, 2, 3):
+        assert after("job-103", Phase.FAILED) == after("job-104", Phase.SUCCEEDED) == count
+    builder.cancel(builder.enqueue("job-103"))
+    builder.append((schedules.JobDismissed("job-103"),))
+    assert rows(builder.state, viewer=viewer)[label].failures_in_a_row == 1
+    assert after("job-103", Phase.FAILED) == 4
+    assert after("job-103", Phase.SUCCEEDED) == 1
+    assert after("job-102", Phase.SUCCEEDED) == 0
 
 
 @pytest.mark.parametrize("definition", [PRIVATE, None])

@@ -75,6 +75,7 @@ def _definition_samples(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
         yield Sample("outcomes_total", (row.definition, outcome), counters.outcomes.get(outcome, 0))
     if row.last_success >= 0:
         yield Sample("last_success_timestamp_seconds", labels, row.last_success / MS)
+    yield Sample("consecutive_failures", labels, row.failures_in_a_row)
     yield Sample("overdue", labels, row.overdue)
     yield Sample("requeued_total", labels, counters.requeued)
     yield Sample("requeues_dropped_total", labels, counters.requeues_dropped)

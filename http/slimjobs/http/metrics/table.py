@@ -57,6 +57,13 @@ METRICS: Final = (
         "Unix time of the last success. Absent before the first, and for `(hidden)` and `(others)`.",
     ),
     Metric(
+        "consecutive_failures",
+        G,
+        LOG,
+        BY_DEFINITION,
+        "Failed runs since the last success; 0 while dismissed. `(hidden)` and `(others)` have the highest count.",
+    ),
+    Metric(
         "overdue",
         G,
         LOG,

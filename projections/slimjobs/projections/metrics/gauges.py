@@ -32,6 +32,7 @@ HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BAC
 @added(2, "paused", "withheld_slots", "delayed", optional=True)
 @added(3, "last_success", "overdue", optional=True)
 @added(3, "waiting_for_key", optional=True)
+@added(6, "failures_in_a_row", optional=True)
 class DefinitionGauges(msgspec.Struct, array_like=True):
     """The gauges and counters of one definition, or of several together.
 
@@ -57,6 +58,8 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
     last_success: int = -1
     overdue: int = 0
     waiting_for_key: int = 0
+    failures_in_a_row: int = 0
+    """The most that one definition has. In the counters of several, the successes of the others would hide these."""
 
 
 @added(2, "most_keys", "webhooks", optional=True)
@@ -130,6 +133,8 @@ def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
     row.overdue += queue.name in state.health.overdue
     if row.definition == queue.name:
         row.last_success = state.health.of(queue.name).last_success
+    if (work := state.work.get(queue.name)) is not None and work.failure is not None:  # not once it is dismissed
+        row.failures_in_a_row = max(row.failures_in_a_row, work.failures_in_a_row)
     row.withheld_slots += queue.cap - queue.effective_cap
     blocked = sum(len(lane) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies))
     delayed = len(queue.delays)

@@ -62,6 +62,8 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
     dismissed_at: int | None = None
     pause_lost_at: int | None = None
     """When a paused schedule was last removed from its declaration without a successor."""
+    failures_in_a_row: int = 0
+    """How many of its runs have failed since the last success, in the order of their ends."""
 
     @property
     def is_known(self) -> bool:
@@ -83,6 +85,7 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
     def add(self, outcome: Outcome) -> None:
         """Note that a run has ended. Of several runs for one time, a success counts."""
         self.ended_last, due = outcome, self.due_last
+        self.failures_in_a_row = self.failures_in_a_row + 1 if outcome.has_failed else 0
         if self.started_last is None or self.started_last.admission < outcome.admission:
             self.started_last = outcome
         if due is None or (due.due_at, not due.has_failed) <= (outcome.due_at, not outcome.has_failed):

@@ -80,7 +80,8 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Histogram": "bounds counts total",
     "JobFailures": "last unreported",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
-    "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at",
+    "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
+    "failures_in_a_row",
     "LoggedEvent": "index at event",
     "Notification": "job outcome reason at details index pending_since output_lines requeues",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",

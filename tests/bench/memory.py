@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import tempfile
 from pathlib import Path
 
@@ -10,10 +11,12 @@ from tests.bench.served import served_node
 from tests.bench.table import Row
 from tests.bench.three_nodes import JOB, three_nodes
 from tests.eventlog.transport.support.certificates import Authority
+from tests.support.nodes import node as start_node
 from tests.support.processes import alive, descendants, memory_mib
 
 QUEUED = 50_000
 BATCH = 100
+RUNNING = 30
 
 
 def main() -> list[Row]:
@@ -42,7 +45,21 @@ def main() -> list[Row]:
             f"most {_most_of_three():.1f} MiB",
             "at most 74",
         ),
+        Row("a keeper, for each running process", f"{keeper_mib():.1f} MiB", "at most 2"),
     ]
+
+
+def keeper_mib() -> float:
+    """The mean memory that a keeper shares with no other process."""
+    with tempfile.TemporaryDirectory(dir=".") as folder:
+        (started := Path(folder, "started").resolve()).touch()
+        job = {"Command": ["/bin/sh", "-c", f"echo >> {started}; exec sleep 3600"], "NumberParallelJob": RUNNING}
+        with start_node(Path(folder, "data"), {"sleep": job}) as served:
+            served.client.request("POST", "/jobs", [{"Name": "sleep"}] * RUNNING)
+            served.until(lambda: started.stat().st_size == RUNNING, "all have started")
+            keepers = [pid for pid in descendants(served.pid) if len(descendants(pid)) == 1]
+            rollups = "".join(Path(f"/proc/{pid}/smaps_rollup").read_text() for pid in keepers)
+            return sum(map(int, re.findall(r"^Private_Dirty: +(\d+) kB", rollups, re.M))) / 1024 / len(keepers)
 
 
 def _most_of_three() -> float:

@@ -44,8 +44,9 @@ MAX_DEPENDENCY_CHANGES: Final = 200
 
 MAX_RETRIES_SHOWN: Final = 100
 
+# The `+` removes the column's integer affinity, with which SQLite could not use the index of the untyped `outputs.seq`.
 RESULT_SIZE: Final = f"""coalesce(
-    (SELECT 4 * length(body) FROM outputs WHERE outputs.seq = runs.seq AND attempt = {RESULT_ATTEMPT}), 0
+    (SELECT 4 * length(body) FROM outputs WHERE outputs.seq = +runs.seq AND attempt = {RESULT_ATTEMPT}), 0
 ) + (SELECT 20 * min(count(*), {MAX_RETRIES_SHOWN}) FROM runs AS retry INDEXED BY runs_by_original
     WHERE retry.retry_of = runs.id)"""
 """SQL for what `with_result` adds to the size of a row. A result counts four times, since JSON may escape each byte."""

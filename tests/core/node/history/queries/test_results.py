@@ -1,0 +1,37 @@
+"""Lists of runs with their results."""
+
+from contextlib import closing
+
+from slimjobs.eventlog.events import runs
+from slimjobs.eventlog.events.cluster import LevelRaised
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.projections.history.views import RunFilter
+from tests.core.decide.support.log_builder import LogBuilder
+from tests.core.node.history.support.logs import LoggedDirectory
+
+
+def test_results_of_a_batch_take_no_more_steps_in_a_larger_history(tmp_path):
+    builder = LogBuilder()
+    builder.append((LevelRaised(3),))
+    builder.configure({"fib": Definition(command=("fib",), keep_result=True, pool="all")}, all=1)
+
+    def run_with_result():
+        run = builder.enqueue("fib")
+        builder.append((runs.RunBound(run, run.hex()), runs.AttemptStarted(run, 1, builder.now)))
+        ended = runs.AttemptEnded(run, 1, builder.now, 0, "Completed")
+        builder.append((ended, runs.ResultKept(run, run.hex().encode()), runs.RunSucceeded(run)))
+        return run
+
+    def count_steps():
+        batch, steps = tuple(run_with_result() for _ in range(10)), []
+        with log.history() as history:
+            history.tables.connection.set_progress_handler(lambda: steps.append(None), 1)
+            listed = history.runs_with_results(RunFilter(ids=batch), 100).value
+        assert [each.result for each in listed] == [run.hex() for run in reversed(batch)]
+        return len(steps)
+
+    with closing(LoggedDirectory(tmp_path, builder)) as log:
+        before = count_steps()
+        for _ in range(200):
+            run_with_result()
+        assert count_steps() < before + 200

@@ -243,6 +243,7 @@ REPLIES = {
     "NoOutput": NoOutput(reason="collected", unknown=True),
     "ServicesListed": ServicesListed((SERVICE, ObservedService(name="web", ready=True))),
     "ServiceChanged": ServiceChanged(SERVICE),
+    "ServiceChanged/depends-on": ServiceChanged(ObservedService(name="web", ready=True, depends_on=("db", "cache"))),
     "ServiceVanished": ServiceVanished("db"),
     "DefinitionsFound": DefinitionsFound(
         (

@@ -35,11 +35,12 @@ class SimulatedDiscovery:
         replicas: int = 1,
         reason: str = "",
         scaling: ports.Scaling | None = None,
+        depends_on: tuple[str, ...] = (),
     ) -> None:
         """Add a service, or replace it."""
         self._versions += 1
         service = ports.ObservedService(
-            name, ready, "" if ready else reason or STARTS, replicas, f"v{self._versions}", scaling
+            name, ready, "" if ready else reason or STARTS, replicas, f"v{self._versions}", scaling, depends_on
         )
         self.services[name] = service
         self._publish(ports.ServiceChanged(service))

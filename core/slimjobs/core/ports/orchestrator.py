@@ -252,7 +252,7 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     kill_at_ms: int | None = None
     """When the grace period of a pod ends that is being deleted and has not terminated. None if there is none."""
     gates: ObservedGates | None = None
-    warning: str = ""  # as in `RunWarned`
+    warning: str = ""  # a line for each `RunWarned`. One may be added after the final phase
 
 
 class Listed(msgspec.Struct, frozen=True):
@@ -300,11 +300,12 @@ class Scaling(msgspec.Struct, frozen=True):
     sleep_after_seconds: int = 300
 
 
+@added(6, "depends_on")
 class ObservedService(msgspec.Struct, frozen=True):
     """A service that runs may depend on, as it is now. `reason` says why it is not ready.
 
     `replicas` is the desired number, `version` the one that `Scale` must carry. Without `scaling`, it must not be
-    scaled.
+    scaled. `depends_on` names the services that it needs itself; they need not exist, and may form cycles.
     """
 
     name: str
@@ -313,6 +314,7 @@ class ObservedService(msgspec.Struct, frozen=True):
     replicas: int = 0
     version: str = ""
     scaling: Scaling | None = None
+    depends_on: tuple[str, ...] = ()
 
 
 class Scale(msgspec.Struct, frozen=True, tag="Scale"):

@@ -66,6 +66,16 @@ def test_annotated_workload_is_scalable(template: bool) -> None:
     )
 
 
+@pytest.mark.parametrize("template", [True, False])
+@pytest.mark.parametrize(
+    ("text", "names"), [("a", ("a",)), (" b, a ,,b\n", ("b", "a")), ("", ()), ("No Such/Name", ("No Such/Name",))]
+)
+def test_own_dependencies_are_read_and_never_disable_scaling(template: bool, text: str, names: tuple[str, ...]) -> None:
+    found = workloads.observed_service(workload(1, 1, template=template, notes={"Function": "true", "DependsOn": text}))
+    assert (found.depends_on, found.ready, found.scaling) == (names, True, Scaling())
+    assert workloads.observed_service(workload(1, 1, template=template, notes={"DependsOn": text})).depends_on == names
+
+
 def test_pod_template_annotations_win() -> None:
     both = msgspec.structs.replace(
         workload(1, 1, notes={"Function": "true"}),

@@ -12,3 +12,8 @@ def parse_integer(text: str) -> int | None:
     """The whole number in this text, if it has at most 18 digits. (Python refuses to read more than 4,300.)"""
     match = _INTEGER.fullmatch(text)
     return None if match is None else int(match[1])
+
+
+def parse_list(text: str) -> list[str]:
+    """The words between the commas of this text, without spaces around them and without empty ones."""
+    return [word.strip() for word in text.split(",") if word.strip()]

@@ -31,7 +31,7 @@ from slimjobs.core.configuration.readers import MAX_INTEGER
 from slimjobs.core.configuration.severity import strict_warning
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import printable
-from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
+from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer, parse_list
 from slimjobs.core.orchestrators.kubernetes.cron_job_annotations import (
     ADOPTS,
     DECLARES,
@@ -292,7 +292,7 @@ def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
         with suppress(msgspec.DecodeError, RecursionError):
             return msgspec.json.decode(text)
     if text is not None and get_origin(field.type) is tuple and field.key != "Parameters":
-        return [word.strip() for word in text.split(",") if word.strip()]
+        return parse_list(text)
     if text is not None and field.type is int and (number := parse_integer(text)) is not None:
         return number
     if text is not None and field.type is bool:

@@ -8,11 +8,12 @@ from urllib.parse import quote
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
+from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer, parse_list
 from slimjobs.core.orchestrators.kubernetes.objects import object_path
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 from slimjobs.core.ports import ObservedService, Scaling
 
+DEPENDS_ON: Final = "SlimFaas/DependsOn"
 FUNCTION: Final = "SlimFaas/Function"
 REPLICAS_MIN: Final = "SlimFaas/ReplicasMin"
 REPLICAS_AT_START: Final = "SlimFaas/ReplicasAtStart"
@@ -83,7 +84,8 @@ def observed_service(workload: Workload) -> ObservedService:
         reason = f"{reason}; {error}" if reason else ""
         scaling = None
     version = workload.metadata.resource_version if scaling is not None else ""
-    return ObservedService(workload.metadata.name, is_ready, reason, replicas, version, scaling)
+    depends_on = tuple(dict.fromkeys(parse_list(_annotation(workload, DEPENDS_ON) or "")))
+    return ObservedService(workload.metadata.name, is_ready, reason, replicas, version, scaling, depends_on)
 
 
 def _unready_reason(replicas: int, status: WorkloadStatus, minimum: int, is_current: bool) -> str:

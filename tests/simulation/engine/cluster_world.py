@@ -25,7 +25,7 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.requests.queries import Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Changed, Effect, Outcome, Rejected, Scale, Unavailable
-from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
+from slimjobs.core.supervisor.output_reads import FollowOutput, OutputRead, ReadOutput, StopFollowing
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND, Timeline
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.schedules import Plan
@@ -379,6 +379,8 @@ class ClusterWorld:
                 self._start_effect(host, effect_id, output.unpack())
             case ReadOutput():
                 self._start_read(host, output)
+            case FollowOutput() | StopFollowing():
+                pass  # a simulated attempt's output stays as long as its object
             case machine_outputs.StartScaling(number, scale):
                 self._start_scaling(host, number, scale)
             case machine_outputs.StartDelivery():

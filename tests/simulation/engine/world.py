@@ -20,7 +20,7 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Effect, ObservedService, Outcome, ServicesListed, Unavailable
-from slimjobs.core.supervisor.output_reads import ReadOutput
+from slimjobs.core.supervisor.output_reads import FollowOutput, ReadOutput, StopFollowing
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, run_id_text
@@ -74,6 +74,7 @@ class World:
         self.wake_at: int | None = None
         self.in_flight: list[InFlight] = []
         self.output_reads: list[ReadOutput] = []
+        self.followed: dict[bytes, FollowOutput] = {}
         self.deliveries: list[outputs.StartDelivery] = []
         self.pending_requests: dict[machine_inputs.Token, commands.Command | Query] = {}
         self.responses: dict[machine_inputs.Token, outputs.Response] = {}
@@ -109,6 +110,7 @@ class World:
         self.disk.lose_power()
         self.pending_requests.clear()
         self.output_reads.clear()
+        self.followed.clear()
         self.deliveries.clear()
         self._expected.clear()
         self.orchestrator.watch = None
@@ -124,6 +126,11 @@ class World:
                     self.in_flight.append(InFlight(self.generation, effect_id, output.unpack()))
                 case ReadOutput():
                     self.output_reads.append(output)
+                case FollowOutput(run):
+                    assert run not in self.followed, "a run is followed twice"
+                    self.followed[run] = output
+                case StopFollowing(run):
+                    del self.followed[run]
                 case outputs.StartDelivery():
                     self.deliveries.append(output)
                 case outputs.StartScaling():

@@ -14,7 +14,7 @@ from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.requests.queries import View
 from slimjobs.core.ports import Effect, Scale
 from slimjobs.core.supervisor.creation import PackedCreate, PlannedEffect
-from slimjobs.core.supervisor.output_reads import ReadOutput
+from slimjobs.core.supervisor.output_reads import FollowOutput, ReadOutput, StopFollowing
 from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.requests import DiskRequest, SnapshotHeader
@@ -110,6 +110,8 @@ Output = (
     | Response
     | StartEffect
     | ReadOutput
+    | FollowOutput
+    | StopFollowing
     | StartScaling
     | StartDelivery
     | Observe

@@ -13,9 +13,9 @@ import trio
 from slimjobs.core.json.memory_cost import cost, shape_of_msgpack
 from slimjobs.core.machine.inputs import DiscoveryObserved, EffectEnded, Input, JobObserved, ScalingEnded, Tick
 from slimjobs.core.machine.outputs import StartEffect, StartScaling
+from slimjobs.core.node.followed_output import OutputFollowers
 from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.memory.reservations import Share
-from slimjobs.core.node.output_tail import read_output_tail
 from slimjobs.core.ports import Changed, Discovery, Orchestrator, ServicesListed, Vanished
 from slimjobs.core.supervisor.creation import PackedCreate
 from slimjobs.core.supervisor.output_reads import ReadOutput
@@ -42,6 +42,7 @@ class OrchestratorTasks:
         self._post = post
         self._turn_waiters = turn_waiters
         self._watch_scope = trio.CancelScope()
+        self.followers = OutputFollowers(orchestrator, self._memory)
 
     async def carry_out(self, started: StartEffect) -> None:
         """Request an effect from the orchestrator once there is memory to decode it, and report the outcome."""
@@ -52,7 +53,7 @@ class OrchestratorTasks:
 
     async def read_output(self, request: ReadOutput) -> None:
         """Read the end of an attempt's output, and report the result."""
-        self._post(await read_output_tail(self._orchestrator, request))
+        self._post(await self.followers.read(request))
 
     async def scale(self, started: StartScaling) -> None:
         """Request this many replicas of a service, and report the outcome."""

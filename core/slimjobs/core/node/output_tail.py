@@ -24,7 +24,7 @@ async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> O
     limit, tail = request.max_bytes, b""
     try:
         with trio.fail_after(READ_SECONDS):
-            for lines in (limit // SHORT_LINE_BYTES + 2, limit + 1):
+            for lines in (usual_lines(limit), limit + 1):
                 chunks = orchestrator.output(request.name, request.uid, request.attempt, lines, False)
                 tail = await _last_bytes(chunks, limit + 1)
                 if len(tail) > limit or tail.count(b"\n") + 1 < lines:
@@ -37,10 +37,15 @@ async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> O
     return output_read(request, tail)
 
 
-def output_read(request: ReadOutput, tail: bytes) -> OutputRead:
-    """The result for an output that ends with these bytes. Unless they are all of it, they must exceed the limit."""
+def usual_lines(max_bytes: int) -> int:
+    """How many lines usually have more than so many bytes."""
+    return max_bytes // SHORT_LINE_BYTES + 2
+
+
+def output_read(request: ReadOutput, tail: bytes, *, lacks_start: bool = False) -> OutputRead:
+    """The result for an output that ends with these bytes. It is truncated if they exceed the limit."""
     if len(tail) <= request.max_bytes:
-        return OutputRead(request, tail)
+        return OutputRead(request, tail, truncated=lacks_start)
     tail = tail[-request.max_bytes :]
     # Drop the rest of a UTF-8 character that was cut: up to three continuation bytes.
     return OutputRead(request, tail[:3].lstrip(bytes(range(0x80, 0xC0))) + tail[3:], truncated=True)

@@ -31,7 +31,7 @@ from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
 from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import Discovery, Orchestrator
 from slimjobs.core.ports.output import OutputPort, output_port
-from slimjobs.core.supervisor.output_reads import ReadOutput
+from slimjobs.core.supervisor.output_reads import FollowOutput, ReadOutput, StopFollowing
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, SnapshotHeader
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
@@ -272,6 +272,10 @@ class Node(MachineService):
                 self._save_snapshot(output, disk.snapshot_writer(output.header))
             case BackfillRequest() | BackfillResponse():
                 self.on_backfill(output)
+            case FollowOutput():
+                self._tasks.followers.start(output, nursery)
+            case StopFollowing(run):
+                self._tasks.followers.stop(run)
             case outputs.LogMessage(text, fields, warning):
                 (_log.warning if warning else _log.info)(text, **fields)
             case outputs.Stop(reason, detail):

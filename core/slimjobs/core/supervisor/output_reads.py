@@ -39,6 +39,24 @@ class ReadOutput(msgspec.Struct, frozen=True, gc=False):
     uid: str
     attempt: int
     max_bytes: int
+    is_followed: bool = False
+    """The attempt has ended, and the node holds its output since a `FollowOutput`."""
+
+
+class FollowOutput(msgspec.Struct, frozen=True, gc=False):
+    """Follow the output of a running attempt, and hold its last `max_bytes` until `StopFollowing`."""
+
+    run: RunId
+    name: str
+    uid: str
+    attempt: int
+    max_bytes: int
+
+
+class StopFollowing(msgspec.Struct, frozen=True, gc=False):
+    """End the run's `FollowOutput`."""
+
+    run: RunId
 
 
 class OutputRead(msgspec.Struct, frozen=True, gc=False):

@@ -16,6 +16,7 @@ from slimjobs.core.orchestrators.kubernetes import observer, outputs
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
 from slimjobs.core.orchestrators.kubernetes.observer import GATHER_FROM_RUNS, gather_seconds
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS
+from slimjobs.core.ports.output import OutputQuery
 from slimjobs.eventlog.events.definitions import Definition
 from tests.core.orchestrators.kubernetes.support.clients import jobs_of
 from tests.core.orchestrators.kubernetes.support.objects import (
@@ -376,19 +377,40 @@ async def test_followed_log_is_complete_only_if_its_container_has_ended(
         await anext(chunks)
 
 
-async def test_output_readers_do_not_block_effects(api: ApiServer, jobs: KubernetesJobs) -> None:
+async def test_output_readers_are_limited_and_do_not_block_kept_output(api: ApiServer, jobs: KubernetesJobs) -> None:
+    async def read_as_caller() -> None:
+        await anext(jobs.read_output(OutputQuery(NAME, UID)))
+
     api.free.clear()
     async with trio.open_nursery() as nursery:
         for _ in range(MAX_CONCURRENT_STREAMS):
-            nursery.start_soon(output, jobs)
+            nursery.start_soon(read_as_caller)
         await trio.testing.wait_all_tasks_blocked()
         with pytest.raises(ports.OutputUnavailable, match="100 outputs are already being read"):
-            await output(jobs)
+            await read_as_caller()
+        nursery.start_soon(output, jobs)  # a refusal would fail the nursery
+        await trio.testing.wait_all_tasks_blocked()
         nursery.cancel_scope.cancel()
     await trio.testing.wait_all_tasks_blocked()
     api.free.set()
     with pytest.raises(ports.OutputMissing, match="is gone"):
-        await output(jobs)
+        await read_as_caller()
+
+
+async def test_output_outlasts_its_job_while_the_pod_exists(api: ApiServer, jobs: KubernetesJobs) -> None:
+    api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
+    api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, b"stopping\n")
+    assert await output(jobs) == b"stopping\n"
+
+
+async def test_log_that_the_kubelet_cuts_short_is_unavailable(api: ApiServer, jobs: KubernetesJobs) -> None:
+    api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
+    error = b"failed to create fsnotify watcher: too many open files"
+    api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, b"2030-01-01T00:00:09.000000000Z one\n" + error)
+    chunks = jobs.output(NAME, UID, None, None, follow=True)
+    assert await anext(chunks) == b"one\n"
+    with pytest.raises(ports.OutputUnavailable, match="too many open files"):
+        await anext(chunks)
 
 
 async def test_output_of_another_uid_is_missing(api: ApiServer, jobs: KubernetesJobs) -> None:

@@ -33,3 +33,10 @@ def test_rotation_is_a_gap_only_if_it_took_the_position():
     for first in (4, 6):
         gap, *rest = parts(*LINES[first:], position=position)
         assert (gap.gap.cause, text(rest)) == ("engine", b"".join(TEXTS[first:]))
+
+
+@pytest.mark.parametrize("size", [1, 1000])
+def test_error_that_the_kubelet_appends_is_no_output(size):
+    error = b"rpc error: code = NotFound desc = an error occurred when try to find container"
+    log = LINES[0] + LINES[0][:36] + error + b"\n" + error
+    assert text(parts(*(log[at : at + size] for at in range(0, len(log), size)))) == b"one\n" + error + b"\n"

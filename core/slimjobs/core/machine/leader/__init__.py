@@ -4,7 +4,7 @@ Each part compares the state with the clock or with what the leader observes, an
 for the difference. None relies on what an earlier leader had in memory: a new leader starts its watches and compares
 again. In the same way, a record that finds no disk space is usually just decided again in a later call.
 
-`leader` calls the parts in a fixed order: `reconciler` for runs and their objects (with `follow_ups`, `kept_output` and
-`predecessors`), `scheduler` for schedules, `services` for dependencies, `discovery` for CronJobs, and `alerts` and
-`notifier` for webhooks. `transfer` gives up leadership when another node would serve better.
+`leader` calls the parts in a fixed order: `reconciler` for runs and their objects (with `follow_ups`, `kept_output`,
+`followed_attempts` and `predecessors`), `scheduler` for schedules, `services` for dependencies, `discovery` for
+CronJobs, and `alerts` and `notifier` for webhooks. `transfer` gives up leadership when another node would serve better.
 """

@@ -60,7 +60,7 @@ class RunReconciler:
         self._warns_without_gates = settings.gate_pods
         self._on_kubernetes = settings.image_required and not settings.has_runner
         self._predecessors = Predecessors(journal, supervisor, problems, outbox)
-        self._output_recorder = OutputRecorder(journal, supervisor, outbox)
+        self._output_recorder = OutputRecorder(journal, supervisor, outbox, on_kubernetes=self._on_kubernetes)
         self._orphans: dict[RunId, int] = {}
 
     def reconcile(self, now: Now) -> None:
@@ -131,7 +131,7 @@ class RunReconciler:
 
     def may_keep_output(self, run: RunId) -> bool:
         """Whether an `OutputKept` of this ended run may still be committed. Before the first list, that is unknown."""
-        return not self._supervisor.cache.listed or self._supervisor.output_reads.is_pending(run)
+        return not self._supervisor.cache.listed or self._output_recorder.is_pending(run)
 
     @property
     def watch_error(self) -> str | None:
@@ -153,6 +153,7 @@ class RunReconciler:
         self._orphans.clear()
         self._supervisor.on_step_down()
         self._predecessors.on_step_down()
+        self._output_recorder.on_step_down()
 
     def next_due_ns(self) -> int | None:
         """When a failed effect is due again, an expiry, or a record of other clusters' Jobs, on the monotonic clock."""

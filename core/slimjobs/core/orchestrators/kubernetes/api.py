@@ -17,6 +17,7 @@ import trio
 
 from slimjobs.core.orchestrators.kubernetes.access import Access
 from slimjobs.core.orchestrators.kubernetes.client import ApiClient, ApiRequest, NoResponse, StreamedResponse
+from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 from slimjobs.core.rate_limit import RateLimiter
 from slimjobs.eventlog.histogram import Histogram, histogram
@@ -151,7 +152,9 @@ class Api:
         return response
 
     @asynccontextmanager
-    async def stream(self, path: str, *, idle_seconds: float | None) -> AsyncIterator[AsyncIterator[bytes]]:
+    async def stream(
+        self, path: str, *, idle_seconds: float | None, chunk_bytes: int = CHUNK_BYTES
+    ) -> AsyncIterator[AsyncIterator[bytes]]:
         """Stream a response in chunks. `idle_seconds` is the longest silence between two; None: no limit.
 
         Raises `ApiError`, and `NoResponse`, also during iteration.
@@ -162,7 +165,7 @@ class Api:
             if response.status != _OK:
                 with _timeout(HEAD_SECONDS):
                     raise api_error(await _read_all(response, MAX_BYTES))
-            yield _Chunks(response, math.inf if idle_seconds is None else idle_seconds)
+            yield _Chunks(response, math.inf if idle_seconds is None else idle_seconds, chunk_bytes)
         finally:
             response.end()
 
@@ -180,13 +183,14 @@ class Api:
 
 
 class _Chunks(AsyncIterator[bytes]):
-    def __init__(self, response: StreamedResponse, idle_seconds: float) -> None:
+    def __init__(self, response: StreamedResponse, idle_seconds: float, chunk_bytes: int) -> None:
         self._response = response
+        self._chunk_bytes = chunk_bytes
         self._idle_seconds = idle_seconds
 
     async def __anext__(self) -> bytes:
         with trio.move_on_after(self._idle_seconds) as scope:
-            chunk = await self._response.read()
+            chunk = await self._response.read(self._chunk_bytes)
         if scope.cancelled_caught:
             raise NoResponse(f"no data received for {self._idle_seconds:g} s")
         if not chunk:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 import trio
 
 from slimjobs.core.orchestrators.kubernetes import access as kubernetes_access
-from slimjobs.core.orchestrators.kubernetes.connection import CONNECTION_ERRORS, ApiConnection, connect
+from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES, CONNECTION_ERRORS, ApiConnection, connect
 
 if TYPE_CHECKING:
     import h11
@@ -53,10 +53,10 @@ class StreamedResponse:
         self._connection = connection
         self._release = release
 
-    async def read(self) -> bytes:
+    async def read(self, max_bytes: int = CHUNK_BYTES) -> bytes:
         """The next chunk of the body. Empty at the end. Raises `NoResponse`."""
         try:
-            return await self._connection.read()
+            return await self._connection.read(max_bytes)
         except CONNECTION_ERRORS as error:
             raise NoResponse(_reason(error)) from error
 

@@ -64,8 +64,11 @@ class ApiConnection:
                 await self._receive()
         return event
 
-    async def read(self) -> bytes:
-        """The part of the response's body that has arrived, as soon as there is some. Empty at the end."""
+    async def read(self, max_bytes: int = CHUNK_BYTES) -> bytes:
+        """The part of the response's body that has arrived, as soon as there is some. Empty at the end.
+
+        `max_bytes` limits each read from the socket.
+        """
         chunks: list[bytes] = []
         while self._http.their_state is h11.SEND_BODY:
             event = self._http.next_event()
@@ -74,7 +77,7 @@ class ApiConnection:
             elif event is h11.NEED_DATA and chunks:
                 break
             elif event is h11.NEED_DATA:
-                await self._receive()
+                await self._receive(max_bytes)
         return b"".join(chunks)
 
     @property
@@ -90,8 +93,8 @@ class ApiConnection:
         """Close it at once. A task that waits for data gets `ClosedResourceError`."""
         self._socket.close()
 
-    async def _receive(self) -> None:
-        self._http.receive_data(bytes(await self._stream.receive_some(CHUNK_BYTES)))
+    async def _receive(self, max_bytes: int = CHUNK_BYTES) -> None:
+        self._http.receive_data(bytes(await self._stream.receive_some(max_bytes)))
 
 
 async def connect(target: Target) -> ApiConnection:

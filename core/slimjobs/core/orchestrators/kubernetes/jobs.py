@@ -97,19 +97,25 @@ class KubernetesJobs:
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
-        """The output as the kubelet keeps it. Errors are raised while reading. See the port."""
-        return OutputBytes(self.read_output(OutputQuery(name, uid, attempt, tail_lines, follow)))
+        """The output as the kubelet keeps it. Errors are raised while reading. See the port.
+
+        Only the node uses this, to keep output, and it limits its own streams. So callers cannot crowd it out.
+        """
+        return OutputBytes(self._pod_output(OutputQuery(name, uid, attempt, tail_lines, follow), None))
 
     def read_output(self, query: OutputQuery) -> AsyncIterator[OutputItem]:
         """See `OutputPort`."""
         if query.selection.stored:
             raise ports.OutputMissing("on Kubernetes, no output is stored")
+        return self._pod_output(query, self._output_readers)
+
+    def _pod_output(self, query: OutputQuery, readers: trio.Semaphore | None) -> PodOutput:
         run = parse_run_id(query.name.rpartition("-")[2])
         starts = NO_STARTS if run is None else self._attempt_starts(run)
         request = OutputRequest(
             query.name, query.uid, query.attempt, query.tail_lines, query.follow, starts, query.selection
         )
-        return PodOutput(self._api, self._namespace, self._nursery, self._output_readers, request)
+        return PodOutput(self._api, self._namespace, self._nursery, readers, request)
 
     async def delete_output(self, uid: str) -> None:
         """Nothing is stored: the output goes with the pod."""

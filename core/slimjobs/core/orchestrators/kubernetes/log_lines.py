@@ -2,6 +2,8 @@
 
 The kubelet rotates the log and serves only its newest file, so a count of bytes from the start would shift. A position
 is the latest time so far, and the count of the job's bytes from the first line that has it.
+
+If the kubelet fails after it has sent the status 200, it appends its error to the log, without a time or a line end.
 """
 
 from __future__ import annotations
@@ -19,6 +21,18 @@ _START_OF_TIME: Final = re.compile(rb"\d[\dTZ:.+-]{0,34} ?")
 _LINE: Final = re.compile(rb"[^\n]*\n|[^\n]+")
 _ROTATED: Final = OutputGap(None, ENGINE)
 
+_FAILURES: Final = (
+    b"failed to create fsnotify watcher: ",
+    b'failed to watch directory "',
+    b'failed to read log file "',
+)
+"""How the errors begin that cut a log short. Each followed log takes one of its machine's inotify instances."""
+
+_TRAILERS: Final = (*_FAILURES, b"rpc error: code = ")
+"""The last one comes at the end of the file, if the container was removed meanwhile (k8s.io/cri-client, `ReadLogs`)."""
+
+_MAX_TRAILER_BYTES: Final = 2048
+
 
 class LogLines:
     """Turns the chunks of one response into parts, without what precedes the selection's position."""
@@ -30,11 +44,16 @@ class LogLines:
         self._is_amid_line = False
         self._held = b""
 
+    @property
+    def failure(self) -> str:
+        """The error with which the kubelet has cut the log short, if the chunks so far end with one."""
+        return self._held.decode(errors="replace") if self._held.startswith(_FAILURES) else ""
+
     def feed(self, chunk: bytes) -> Iterator[OutputPart]:
         """The parts for a chunk. An empty one ends the response."""
         content, text, self._held = bytearray(), self._held + chunk, b""
         for match in _LINE.finditer(text):
-            if chunk and not self._is_amid_line and _START_OF_TIME.fullmatch(match[0]):
+            if not self._is_amid_line and not match[0].endswith(b"\n") and _is_held_back(match[0], is_end=not chunk):
                 self._held = match[0]
                 break
             time, line = self._count(match[0])
@@ -61,6 +80,13 @@ class LogLines:
         self._offset += len(line) - length
         self._is_amid_line = not line.endswith(b"\n")
         return line[:length], line[length:]
+
+
+def _is_held_back(start: bytes, *, is_end: bool) -> bool:
+    """Whether the start of a line may be the kubelet's own text, or at the end of the response, whether it is."""
+    if start.startswith(_TRAILERS):
+        return len(start) <= _MAX_TRAILER_BYTES
+    return not is_end and (bool(_START_OF_TIME.fullmatch(start)) or any(each.startswith(start) for each in _TRAILERS))
 
 
 @lru_cache(maxsize=1)

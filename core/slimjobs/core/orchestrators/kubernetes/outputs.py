@@ -6,6 +6,7 @@ Implements the port's `output`. Nothing is stored here: when Kubernetes has remo
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
 from typing import Final, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
@@ -26,7 +27,10 @@ IDLE_SECONDS: Final = 30.0
 """The longest silence while an output is read that is not followed."""
 
 MAX_CONCURRENT_STREAMS: Final = 100
-"""How many outputs are read at once, by all readers together: each needs a connection to the API server."""
+"""How many outputs all callers together may read at once: each needs a connection to the API server."""
+
+CHUNK_BYTES: Final = 8 << 10
+"""The most that is read from a socket at once. Every stream holds several copies of a chunk."""
 
 TIMEOUT_SECONDS: Final = 5.0
 """The limit for finding an output, since its reader waits."""
@@ -77,14 +81,15 @@ class ContainerRef(NamedTuple):
 class PodOutput(AsyncIterator[OutputPart]):
     """The output of an attempt. Raises `OutputMissing`, or `OutputUnavailable` if the API server does not respond.
 
-    It needs no closing: it ends with its last reference.
+    It takes one of the `readers`, if these are given. It needs no closing: it ends with its last reference.
     """
 
     def __init__(
-        self, api: Api, namespace: str, nursery: trio.Nursery, readers: trio.Semaphore, request: OutputRequest
+        self, api: Api, namespace: str, nursery: trio.Nursery, readers: trio.Semaphore | None, request: OutputRequest
     ) -> None:
+        source = _Source(api, namespace, request)
         self._chunks: Pump[OutputPart | OutputMissing] = Pump(
-            nursery, _Source(api, namespace, readers, request).produce
+            nursery, source.stream if readers is None else partial(source.stream_as_reader, readers)
         )
 
     async def __anext__(self) -> OutputPart:
@@ -97,26 +102,25 @@ class PodOutput(AsyncIterator[OutputPart]):
 class _Source:
     """Finds the output and streams it."""
 
-    def __init__(self, api: Api, namespace: str, readers: trio.Semaphore, request: OutputRequest) -> None:
+    def __init__(self, api: Api, namespace: str, request: OutputRequest) -> None:
         self._api = api
         self._namespace = namespace
-        self._readers = readers
         self._request = request
 
-    async def produce(self, send: Send[OutputPart | OutputMissing]) -> None:
+    async def stream_as_reader(self, readers: trio.Semaphore, send: Send[OutputPart | OutputMissing]) -> None:
         try:
-            self._readers.acquire_nowait()
+            readers.acquire_nowait()
         except trio.WouldBlock:
             await send(
                 OutputUnavailable(f"{MAX_CONCURRENT_STREAMS} outputs are already being read, which is the limit")
             )
             return
         try:
-            await self._stream(send)
+            await self.stream(send)
         finally:
-            self._readers.release()
+            readers.release()
 
-    async def _stream(self, send: Send[OutputPart | OutputMissing]) -> None:
+    async def stream(self, send: Send[OutputPart | OutputMissing]) -> None:
         lines = LogLines(self._request.selection)
 
         async def send_parts(chunk: bytes) -> None:
@@ -127,8 +131,10 @@ class _Source:
             ref, running = await self._find_container()
             path = log_path(self._namespace, ref, self._request)
             idle_seconds = None if self._request.follow else IDLE_SECONDS
-            async with self._api.stream(path, idle_seconds=idle_seconds) as chunks:
+            async with self._api.stream(path, idle_seconds=idle_seconds, chunk_bytes=CHUNK_BYTES) as chunks:
                 await pass_on_output(chunks, send_parts)
+            if lines.failure:
+                raise OutputUnavailable(f"the kubelet has ended the output: {lines.failure}")
             if self._request.follow and running is not None:
                 await self._confirm_exit(ref, running)
             await send_parts(b"")
@@ -147,17 +153,18 @@ class _Source:
                 return
         raise OutputUnavailable("the kubelet has ended the output, although the container still runs")
 
+    # By default, a Job that is deleted with kubectl is gone before its pods are.
     async def _find_container(self) -> tuple[ContainerRef, int | None]:
         """The container of the attempt, and its `_running_instance`."""
         name, uid, attempt, _, _, starts, _ = self._request
         response = await self._get(objects.jobs_path(self._namespace, name))
         job = None if response.status == 404 else _decode(response, objects.JobObject)
-        if job is None or job.metadata.uid != uid:
+        pods, lost = await self._list_pods(), 0
+        if job is not None and job.metadata.uid == uid:
+            terminated = sum(pod.status.phase in kubernetes_attempts.TERMINAL_PHASES for pod in pods)
+            lost = kubernetes_attempts.pod_counts(job).lost(len(pods), terminated)
+        elif not pods:
             raise OutputMissing(f"{name} is gone, and so is its output")
-        pods = await self._list_pods()
-        lost = kubernetes_attempts.pod_counts(job).lost(
-            len(pods), sum(pod.status.phase in kubernetes_attempts.TERMINAL_PHASES for pod in pods)
-        )
         ref = find_container(name, pods, lost, attempt, starts)
         return ref, _running_instance(pods, ref)
 

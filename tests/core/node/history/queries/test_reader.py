@@ -221,7 +221,8 @@ def test_first_readable_output_is_kept_even_after_expiry(log, builder):
     builder.append((OutputKept(run, "fib", 1, b"", error="no answer"),))
     with log.history() as history:
         assert history.output(run).value == views.HistoryOutput(1, b"", error="no answer")
-    builder.append((OutputKept(run, "fib", 1, b"\xffboom", True), OutputKept(run, "fib", 1, b"again")))
+    builder.append((OutputKept(run, "fib", 1, b"before the stop"),))
+    builder.append((OutputKept(run, "fib", 1, b"\xffboom", True), OutputKept(run, "fib", 1, b"", error="it is gone")))
     with log.history() as history:
         assert history.output(run).value == history.output(run, 1).value == views.HistoryOutput(1, b"\xffboom", True)
         assert history.output(run, 2).value is None

@@ -26,12 +26,11 @@ from .codes import KILL, NOT_FOUND, NOT_STARTED, NOTIFY_OUTPUT, START, TERMINATE
 from .output import TimedOutput
 from .processes import (
     adopt_orphans,
+    children,
     descendants,
-    groups_of_children,
     has_children,
     kill_descendants,
     kill_group,
-    kill_next_groups,
     names_of,
     reap,
     sigchld_pipe,
@@ -45,10 +44,6 @@ _READ_BYTES = 65536
 # Once the output exceeds its limit, it is read at no more than 64 KiB per pause, some 60 MB/s. The full pipe then slows
 # down the process that floods it, and leaves that processor time to the node.
 _FLOOD_PAUSE_SECONDS = 0.001
-
-# A killed process may not end, for example on a hung disk or under a debugger, and then keeps its children. So after
-# this time, the keeper searches all processes. If hundreds of keepers did that at once, it would take many seconds.
-_SEARCH_AFTER_SECONDS = 1.0
 
 
 class Request:
@@ -192,8 +187,6 @@ class Keeper:
         self._status: int | None = None
         self._in_grace_period = False
         self._is_killing = False
-        self._search_at: float | None = None  # set by the first kill
-        self._has_searched = False
         self._has_named_survivors = False
         self._has_node = True
         self._terminated_groups: set[int] = set()
@@ -208,7 +201,7 @@ class Keeper:
         for fd in (self._channel, self._pipe, sigchld):
             poll.register(fd, select.POLLIN)
         while True:
-            ready = {fd for fd, _ in poll.poll(self._ms_until_search())}
+            ready = {fd for fd, _ in poll.poll()}
             if self._pipe in ready and not self._copy_output():
                 poll.unregister(self._pipe)
             if sigchld in ready and signal.SIGTERM in os.read(sigchld, 4096):
@@ -223,26 +216,15 @@ class Keeper:
                 self._drain()
                 return self._status if self._has_node else None
             self._is_killing |= self._status is not None and not (self._in_grace_period or self._lingering_names)
-            if self._is_killing and (ready != {self._pipe} or self._ms_until_search() == 0):
+            if self._is_killing and ready != {self._pipe}:
                 self._kill()
             if self._wants_output and self._output.has_new_output:
                 self._wants_output = self._output.has_new_output = False
                 report(self._channel, b"output")
 
-    def _ms_until_search(self) -> float | None:
-        """None unless the first search for all descendants is still to come."""
-        if self._search_at is None or self._has_searched:
-            return None
-        return max(0, 1000 * (self._search_at - time.monotonic()))
-
     def _kill(self) -> None:
-        """Send SIGKILL group by group, and to all processes if that does not end them. Name those out of reach once."""
+        """Send SIGKILL to all processes. If some are out of reach, say so once."""
         has_killed_cgroup = self._cgroup is not None and self._cgroup.kill()
-        if self._search_at is None:
-            self._search_at = time.monotonic() + _SEARCH_AFTER_SECONDS
-        if self._ms_until_search() and kill_next_groups(self._pid):
-            return
-        self._has_searched = True
         survivors = kill_descendants()
         if self._cgroup is None:
             cause = b"that takes a cgroup, which jobs get with SlimFaas__EnforceResources"
@@ -285,8 +267,8 @@ class Keeper:
                 self._drain()  # the node syncs the output at this report
                 report(self._channel, b"lingering %d %s" % (_exit_code(self._status), self._lingering_names))
         if reaped and self._status is not None and self._in_grace_period and has_children():
-            for group in groups_of_children():
-                self._terminate_group(group)
+            for child in children():
+                self._terminate_group(os.getpgid(child))
 
     def _terminate_group(self, group: int) -> None:
         if group not in self._terminated_groups:

@@ -6,10 +6,14 @@ import contextlib
 import ctypes
 import os
 import signal
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 _MAX_REPORTED_NAMES = 8
 _PR_SET_CHILD_SUBREAPER = 36
+
+# This takes CONFIG_PROC_CHILDREN. Otherwise a search reads the parent of every process, and the cost of ending all
+# attempts at once grows with the square of their number.
+_KERNEL_LISTS_CHILDREN = os.path.exists("/proc/thread-self/children")
 
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -29,13 +33,8 @@ def sigchld_pipe() -> int:
 
 
 def has_children() -> bool:
-    return _has_child(os.P_ALL, 0)
-
-
-def _has_child(id_type: int, number: int) -> bool:
-    """Whether a child that is not reaped yet has this pid, or is in this group."""
     try:
-        os.waitid(id_type, number, os.WEXITED | os.WNOWAIT | os.WNOHANG)
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT | os.WNOHANG)
     except ChildProcessError:
         return False
     return True
@@ -50,36 +49,24 @@ def reap() -> Iterator[tuple[int, int]]:
         yield pid, status
 
 
-def kill_next_groups(first: int) -> bool:
-    """Send SIGKILL to the group `first` while a child is in it, and after that to the groups of all children.
-
-    Repeat this whenever a child has ended: its own children have then become those of this process. Most attempts have
-    only one group, and so end without a look at /proc. Returns whether each group had a process that got the signal.
-    """
-    # The child also proves that the group's number has not been given to another process.
-    return _kill_groups({first} if _has_child(os.P_PGID, first) else groups_of_children())
-
-
-def _kill_groups(groups: set[int]) -> bool:
-    killed = {group for group in groups if kill_group(group, signal.SIGKILL)}
-    return killed == groups
-
-
 def kill_descendants() -> set[int]:
     """Send SIGKILL to everything below this process. Returns the processes that it may not signal.
 
-    This reads a file for each process of the machine. One may fork meanwhile, so repeat it whenever a child has ended.
+    A process may fork meanwhile, so repeat this whenever a child has ended. Orphans become its own children.
     """
-    _kill_groups(groups_of_children())  # processes can fork faster than /proc is read, but none escapes this signal
+    # Processes can fork faster than /proc is read, but none escapes a signal to its group.
+    for group in set(map(os.getpgid, children())) - {os.getpgrp()}:
+        kill_group(group, signal.SIGKILL)
     return {pid for pid in kill(descendants()) if _stat(pid)[:1] not in ([], [b"Z"])}
 
 
 def descendants() -> set[int]:
     found: set[int] = set()
-    parents = {pid: int(fields[1]) for pid in _pids() if (fields := _stat(pid))}
-    generation = {os.getpid()}
-    while generation := {pid for pid, parent in parents.items() if parent in generation}:
-        found |= generation
+    children_of = _children_finder()
+    for _ in range(2):  # if a parent ends during the first pass, its children move to a list that was already read
+        generation = {os.getpid()}
+        while generation := children_of(generation) - found:
+            found |= generation
     return found
 
 
@@ -92,17 +79,29 @@ def names_of(pids: set[int]) -> bytes:
     return b" ".join(sorted(names)[:_MAX_REPORTED_NAMES]) or b"?"
 
 
-# Not every kernel has /proc/PID/task/TID/children. Asking about each pid is far cheaper than reading its parent.
 def children() -> set[int]:
-    return {pid for pid in _pids() if _has_child(os.P_PID, pid)}
+    """The children of this process. None is missed: the kernel's list loses entries only when this process reaps."""
+    return _children_finder()({os.getpid()})
 
 
-def groups_of_children() -> set[int]:
-    return set(map(os.getpgid, children())) - {os.getpgrp()}
+def _children_finder() -> Callable[[set[int]], set[int]]:
+    """A function that finds the children of some processes, for one search."""
+    if _KERNEL_LISTS_CHILDREN:
+        return lambda generation: {child for pid in generation for child in _listed_children(pid)}
+    pids = map(int, filter(str.isdecimal, os.listdir("/proc")))
+    parents = {pid: int(fields[1]) for pid in pids if (fields := _stat(pid))}
+    return lambda generation: {pid for pid, parent in parents.items() if parent in generation}
 
 
-def _pids() -> Iterator[int]:
-    return map(int, filter(str.isdecimal, os.listdir("/proc")))
+def _listed_children(pid: int) -> list[int]:
+    """Each thread has a list of its own. The process or a thread may end at any time."""
+    found: list[int] = []
+    gone_or_hidden = contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError)
+    with gone_or_hidden:
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with gone_or_hidden, open(f"/proc/{pid}/task/{thread}/children", "rb") as listed:
+                found += map(int, listed.read().split())
+    return found
 
 
 def _stat(pid: int) -> list[bytes]:
@@ -127,10 +126,6 @@ def kill(pids: set[int]) -> set[int]:
     return refused
 
 
-def kill_group(group: int, signum: int) -> bool:
-    """Signal a process group. Returns whether any process got the signal."""
-    try:
-        os.killpg(group, signum)
-    except (ProcessLookupError, PermissionError):
-        return False
-    return True
+def kill_group(pid: int, signum: int) -> None:
+    with contextlib.suppress(ProcessLookupError, PermissionError):
+        os.killpg(pid, signum)

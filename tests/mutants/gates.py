@@ -47,8 +47,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "work-in-doubt-is-not-repeated",
         "core/orchestrators/kubernetes/counted_stops.py",
-        "if position < failed else",
-        "if False else",
+        "is_given_up=position < given_up",
+        "is_given_up=False",
         (
             "core/orchestrators/kubernetes/test_counted_stops.py::test_pod_whose_second_container_is_stopped_is_repeated",
         ),

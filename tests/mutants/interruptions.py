@@ -13,14 +13,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "evicted-pod-succeeds",
         "core/orchestrators/kubernetes/interruptions.py",
-        "Verdict.INTERRUPTED if is_later else",
-        "Verdict.FINISHED if is_later else",
+        "Ending(Verdict.INTERRUPTED, cause, deleted_at, exited_at)",
+        "Ending(Verdict.FINISHED, cause, deleted_at, exited_at)",
         (f"{TESTS}::test_order_of_exit_and_stop_decides[exits at once]",),
     ),
     Mutant(
         "new-leader-forgets-an-interruption",
         "core/decide/runs/observation.py",
-        "if ends[-1].reason == runs.INTERRUPTED:",
+        "if last.reason == runs.INTERRUPTED:",
         "if False:",
         (f"{TESTS}::test_new_leader_uses_what_the_log_knows[before0-listed0-Interrupted]",),
     ),

@@ -118,6 +118,7 @@ def test_other_ends_keep_their_reasons(last, reason):
 
 
 ONLY_UPLOAD_RUNS = pod("Running", ended(until=20), running())
+UPLOAD_STOPPED = pod("Succeeded", ended(until=20), ended(until=55), deleted=BEGUN)
 DONE = {
     "a sidecar outlasts it": (
         [pod("Running", ended(until=50)), pod("Running", ended(until=50), deleted=BEGUN)],
@@ -142,7 +143,7 @@ IN_DOUBT = {
     "gone": [],
     "first seen after its deletion": [pod("Succeeded", ended(until=55), deleted=COMPLETED)],
     "first seen with equal times": [pod("Succeeded", ended(until=50), deleted=COMPLETED, conditions=EVICTED)],
-    "a second container was stopped": [pod("Succeeded", ended(until=20), ended(until=55), deleted=BEGUN)],
+    "a second container was stopped": [UPLOAD_STOPPED],
 }
 
 
@@ -157,8 +158,40 @@ def test_new_leader_repeats_work_that_may_be_undone(listed):
 
 def test_pod_whose_second_container_is_stopped_is_repeated():
     leader = started(ONLY_UPLOAD_RUNS, pod("Running", ended(until=20), running(), deleted=BEGUN), COUNTED, SECOND)
-    see(leader, pod("Succeeded", ended(until=20), ended(until=55), deleted=BEGUN))
+    see(leader, UPLOAD_STOPPED)
     assert (chosen(leader), ends(leader)) == (["a", "b"], [(1, "Interrupted")])
+
+
+@pytest.mark.parametrize("last", [UPLOAD_STOPPED, pod("Succeeded", ended(until=20), deleted=COMPLETED)])
+def test_pod_in_doubt_waits_for_a_lagging_watch_of_jobs(last):
+    leader = started(RUNS, last, SECOND, REPLACED)
+    assert (chosen(leader), leader.run in leader.log.state.active) == (["a", "b"], True)
+    leader = started(RUNS, last)
+    assert leader.outcome(job(condition("Complete"), succeeded=1)) == "warning"
+
+
+UNCOUNTED = {
+    "duplicate": pod("Pending", uid="z", created=0, spec={"schedulingGates": GATES}, deleted=(1, 0)),
+    "suspension": pod("Failed", ended(143, 0, 1), uid="z", created=0, deleted=(0, 30)),
+}
+
+
+@pytest.mark.parametrize("earlier", UNCOUNTED.values(), ids=UNCOUNTED)
+def test_earlier_pod_that_the_job_has_not_counted_changes_nothing(earlier):
+    def after(*changes):
+        leader = started()
+        leader.record(leader.cache.remove_pod(earlier, ms(1)))
+        see(leader, RUNS, *changes)
+        return leader
+
+    leader = after(ONLY_UPLOAD_RUNS, COUNTED, UPLOAD_STOPPED, SECOND, REPLACED)
+    assert (chosen(leader), leader.run in leader.log.state.active) == (["a", "b"], True)
+    see(leader, SECOND_SUCCEEDS)
+    assert leader.outcome(COMPLETE) == "Succeeded"
+    failed, before, done = job(*EXHAUSTED, retries=0, failed=1), *DONE["a sidecar outlasts it"][:2]
+    assert after(*before, done).outcome(failed) == "Succeeded"
+    assert after(STOPS, EXITS).outcome(failed) == "Interrupted"
+    assert after(UPLOAD_STOPPED).outcome(failed) == "Interrupted"
 
 
 def test_replacement_that_nobody_saw_is_not_judged_by_the_attempt_before():

@@ -124,10 +124,11 @@ def test_one_stop_gives_one_warning():
     assert_warned(leader, "was evicted")
 
 
-def test_container_that_had_exited_before_its_deletion_is_not_in_doubt():
+@pytest.mark.parametrize("event", [LIVENESS, ("Evicted", "Evicted pod: Underutilized")], ids=["kubelet", "Karpenter"])
+def test_container_that_had_exited_before_its_deletion_is_not_in_doubt(event):
     leader, last = Leader(level=6), pod("Succeeded", DONE, deleted=BEGUN)
     leader.watch(summarize_pod(pod("Running", DONE, sidecar=running())), summarize_pod(last))
-    report(leader, *LIVENESS, last, at=50)
+    report(leader, *event, last, at=50)
     assert_warned(leader, "")
 
 

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from slimjobs.core.orchestrators.kubernetes import attempts, objects
 from slimjobs.core.orchestrators.kubernetes.interruptions import Ending, Verdict, may_have_been_stopped
-from slimjobs.core.orchestrators.kubernetes.summaries import JobSummary, PhaseStatus, PodSummary
-from slimjobs.core.ports import Phase
+from slimjobs.core.orchestrators.kubernetes.summaries import PENDING, JobSummary, PhaseStatus, PodSummary
+from slimjobs.core.ports import Phase, PodState
 from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, describe_interruption
 from slimjobs.eventlog.events.runs import INTERRUPTED
 
@@ -30,27 +30,36 @@ def stops_its_pods(job: objects.JobObject) -> bool:
     return bool(reasons) and not (is_exhausted and reasons == {BACKOFF_LIMIT_EXCEEDED})
 
 
-def judged_pods(pods: Sequence[PodSummary], failed: int) -> list[PodSummary]:
-    """The pods, oldest first, of which the Job has counted so many as failed."""
-    ordered = sorted(pods, key=lambda pod: pod.attempts.created_at_ms)
-    return [_judged(pod) if position < failed else pod for position, pod in enumerate(ordered)]
+# The count alone is not enough. Its watch may lag, and it leaves out duplicates and the pods of a suspended Job.
+def judged_pods(job: JobSummary, pods: Sequence[PodSummary], lost: int) -> list[PodSummary]:
+    """The pods, oldest first. The Job has given up those that it has counted or replaced, and all if it has failed."""
+    ordered = sorted(pods, key=lambda pod: (pod.state is PodState.GATED, pod.attempts.created_at_ms))
+    replaced = max((position for position, pod in enumerate(ordered) if pod.state is not PodState.UNUSED), default=0)
+    given_up = len(pods) if _has_failed(job) else max(job.failed_pods - lost, replaced)
+    return [_judged(pod, is_given_up=position < given_up) for position, pod in enumerate(ordered)]
 
 
 # A plain Job would repeat the pod in any case. So we do too, unless all of its containers are known to have finished.
-def _judged(pod: PodSummary) -> PodSummary:
+def _judged(pod: PodSummary, *, is_given_up: bool) -> PodSummary:
     stopped = next(filter(may_have_been_stopped, (pod.ending, pod.others)), None)
     if stopped is None or pod.ending.verdict in (Verdict.NONE, Verdict.STOPPING):
         return pod
-    return replace(pod, ending=replace(stopped, verdict=Verdict.INTERRUPTED))
+    if is_given_up:
+        return replace(pod, ending=replace(stopped, verdict=Verdict.INTERRUPTED))
+    return replace(pod, status=PENDING) if pod.terminated else pod  # the Job has yet to say how it counts the pod
 
 
 def result(job: JobSummary, pods: Sequence[PodSummary], lost: int, last: Ending) -> PhaseStatus | None:
     """The run's result where it differs from the Job's. `pods` have ended, and `last` is the latest one's ending."""
-    unseen = job.failed_pods - lost - len(pods)
-    if unseen < 0 or job.stops_its_pods:
+    if not job.failed_pods or job.stops_its_pods:
         return None
-    if any(pod.has_finished for pod in pods):
+    unseen = job.failed_pods - lost - len(pods)
+    if (unseen >= 0 or _has_failed(job)) and any(pod.has_finished for pod in pods):
         return PhaseStatus(Phase.SUCCEEDED)
-    if job.end is not None and not unseen and last.verdict is Verdict.INTERRUPTED:
+    if unseen <= 0 and _has_failed(job) and last.verdict is Verdict.INTERRUPTED:
         return PhaseStatus(Phase.FAILED, INTERRUPTED, describe_interruption(last.cause))
     return None
+
+
+def _has_failed(job: JobSummary) -> bool:
+    return job.end is not None and job.end.phase is Phase.FAILED

@@ -16,9 +16,9 @@ import msgspec
 from slimjobs.core.orchestrators.kubernetes import interruptions
 from slimjobs.core.orchestrators.kubernetes.duplicates import NO_DUPLICATES, Duplicates
 from slimjobs.core.orchestrators.kubernetes.numbering import AttemptLookup, AttemptStarts, without_log
-from slimjobs.core.orchestrators.kubernetes.phases import FINAL, PENDING, observed, removed
+from slimjobs.core.orchestrators.kubernetes.phases import FINAL, observed, removed
 from slimjobs.core.orchestrators.kubernetes.stop_warnings import with_stop
-from slimjobs.core.orchestrators.kubernetes.summaries import JobSummary, PodSummary
+from slimjobs.core.orchestrators.kubernetes.summaries import PENDING, JobSummary, PodSummary
 from slimjobs.core.ports import Changed, Listed, ObservedJob, Phase, PodState, Unobserved, Vanished
 
 Update = Changed | Vanished | Unobserved | None

@@ -25,6 +25,7 @@ from slimjobs.core.orchestrators.kubernetes.numbering import NO_STARTS, AttemptS
 from slimjobs.core.orchestrators.kubernetes.results import pod_result
 from slimjobs.core.orchestrators.kubernetes.summaries import (
     ONLY_SIDECARS_FAILED,
+    PENDING,
     JobSummary,
     Owner,
     PhaseStatus,
@@ -71,9 +72,6 @@ MAX_CLOCK_SKEW_SECONDS: Final = 10
 
 _STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
-
-PENDING: Final = PhaseStatus(Phase.PENDING)
-
 _GATE: Final = objects.SchedulingGate(objects.GATE)
 _GATED: Final = PhaseStatus(Phase.PENDING, "SchedulingGated", "its pod waits for the leader to lift its gate")
 
@@ -116,6 +114,7 @@ def summarize_job(job: objects.JobObject) -> JobSummary | None:
         finishes_on_stop=job.spec.template.metadata.annotations.finishes_on_stop == "true",
         has_gate=_GATE in job.spec.template.spec.scheduling_gates,
         max_starts=0 if end or suspended or blocked else _max_starts(job),
+        counts_stops=job.spec.pod_replacement_policy == objects.REPLACE_TERMINATING,
         failed_pods=counted_stops.failed_pods(job),
         stops_its_pods=counted_stops.stops_its_pods(job),
     )
@@ -183,8 +182,8 @@ def observed(
     created. `starts` are its attempts in the log.
     """
     owner = job.owner if job is not None else pods[0].owner
-    if job is not None and job.failed_pods:
-        pods = counted_stops.judged_pods(pods, job.failed_pods - lost)
+    if job is not None and job.counts_stops:
+        pods = counted_stops.judged_pods(job, pods, lost)
     groups = duplicates.by_attempt(pods, has_gate=job is not None and job.has_gate)
     numbered = [survivor(group) for group in groups]
     status = _combined_status(job, pods, lost, numbered[-1].ending if numbered else NO_ENDING)

@@ -57,11 +57,14 @@ def reports_stop(event: objects.WarningEvent) -> bool:
 
 def in_event(event: objects.WarningEvent, pod: objects.PodObject) -> str:
     """The warning for a success of this pod, about which the event `reports_stop`; empty if there is none."""
-    if (killing := _KILLING.match(event.message)) is None:
+    killing = _KILLING.match(event.message)
+    # `interruptions.py` judges deletions. Karpenter reports its own as `Evicted`.
+    if pod.metadata.deletion_timestamp is not None and not (killing and killing["probed"]):
+        return ""
+    if killing is None:
         return _eviction_warning(pod)
     container = killing["stopped"] or killing["probed"]
-    is_deletion = killing["stopped"] and pod.metadata.deletion_timestamp is not None  # `interruptions.py` judges those
-    if is_deletion or _finishes_on_stop(pod) or _is_sidecar(pod, container):
+    if _finishes_on_stop(pod) or _is_sidecar(pod, container):
         return ""
     return f"the kubelet stopped the container '{container}', as it does after a failed liveness probe, {_DOUBT}"
 

@@ -60,8 +60,10 @@ class JobSummary(msgspec.Struct, frozen=True):
     has_gate: bool = False
     max_starts: int | None = None
     """As in `ObservedGates`; 0 if it wants no pod now."""
+    counts_stops: bool = False
+    """It counts a pod as failed as soon as that is being deleted."""
     failed_pods: int = 0
-    """How many pods it has counted as failed, if it counts them as soon as they are being deleted. Otherwise 0."""
+    """How many pods it has counted as failed, if it `counts_stops`. Otherwise 0."""
     stops_its_pods: bool = False
     """It fails for another reason than that count: its deadline, or the restarts of a container."""
 
@@ -94,6 +96,8 @@ class PodSummary(msgspec.Struct, frozen=True):
         is_interrupted = self.ending.verdict is Verdict.INTERRUPTED
         return (self.is_complete and not is_interrupted) or self.status is ONLY_SIDECARS_FAILED
 
+
+PENDING: Final = PhaseStatus(Phase.PENDING)
 
 ONLY_SIDECARS_FAILED: Final = PhaseStatus(Phase.PENDING, SIDECARS_TO_STOP, "its own container has succeeded")
 """The status of a pod that its Job counts as failed, and must not replace."""

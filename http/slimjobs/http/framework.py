@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from contextvars import ContextVar
 from functools import cache, partial
 from typing import Final
@@ -20,6 +22,7 @@ from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import ROUTES
+from slimjobs.http.server.budgets import SHORT_BYTES
 
 BODY_SECONDS: Final = 30
 
@@ -110,11 +113,21 @@ class QuartApp(QuartTrio):
     def _response(self, result: HttpResponse | StreamingResponse) -> Response:
         headers = {name.decode(): value.decode() for name, value in result.header_list(self._api.newest_index)}
         if isinstance(result, StreamingResponse):
-            return TrioResponse(result.chunks, 200, headers)
+            return TrioResponse(_released_when_sent(result.chunks), 200, headers)
         response = TrioResponse(result.body, result.status, headers)
         if result.status in WITHOUT_CONTENT:
             del response.headers["Content-Type"], response.headers["Content-Length"]  # the framework adds them
         return response
+
+
+async def _released_when_sent(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+    """Follow each long chunk with an empty one. Quart keeps the last chunk while it waits for the next."""
+    async with aclosing(chunks):
+        async for chunk in chunks:
+            yield chunk
+            if len(chunk) > SHORT_BYTES:
+                del chunk
+                yield b""
 
 
 async def _not_found(**_: str) -> Response:

@@ -79,7 +79,7 @@ class MachineService(ABC):
         """See `NodeService`."""
         return await self._request(lambda token: machine_inputs.QueryRequest(token, query, stale))
 
-    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
+    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone | Unavailable:
         """See `NodeService`."""
         assert self._feed is not None, "the node is not running yet"
         return await self._feed.events(cursor, query)

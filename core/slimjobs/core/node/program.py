@@ -181,7 +181,7 @@ class Node(MachineService):
                 token.run_sync_soon(self._on_disk_result, result)
 
         disk = self._start_disk(from_disk_thread, from_disk_thread)
-        self._feed = EventFeed(self._machine, disk.read_page, self.next_turn, self.memory.reservations)
+        self._feed = EventFeed(self._machine, disk.read_page, self.next_turn)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._run_timer)
             if self.memory.limit is not None:

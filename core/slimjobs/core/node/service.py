@@ -55,9 +55,9 @@ class NodeService(Protocol):
     def job_output(self) -> OutputPort:
         """The output of runs, as the orchestrator has it."""
 
-    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
+    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone | Unavailable:
         """The next events from a cursor on, all committed and in the order of the log. Waits for them without a limit.
-        A page is empty if none of the new events are wanted.
+        A page is empty if none of the new events are wanted. It is refused if the caller's reservation does not fit.
         """
 
     async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | Unavailable:

@@ -11,6 +11,7 @@ lost watch starts again with a complete list.
 
 `kubernetes/` implements this with Jobs, and `process/` with a runner of child processes. `containers/` lets that runner
 use Docker or Podman instead. `shared/` puts a runner behind a socket, so that several nodes can use it.
+`output_turns` bounds the memory of those who read a runner's output.
 
 The module `ports` here only keeps the interface's released import path.
 Nothing here may import the supervisor, the machine or the node, or read the event log.

@@ -64,7 +64,10 @@ class FrameReader:
             return None
         self._position = begin + length
         if isinstance(self._bytes, bytes):
-            return self._bytes[begin : self._position]
+            body = self._bytes[begin : self._position]
+            if self._position == len(self._bytes):  # an idle connection must not keep its last chunk
+                self._bytes, self._position = b"", 0
+            return body
         body = bytes(memoryview(self._bytes)[begin : self._position])
         del self._bytes[: self._position]  # a long frame is not kept while its message is handled
         self._position = 0

@@ -2,7 +2,7 @@
 
 Both read the log page by page, and read a page only after the previous one was sent. So nothing is buffered for a
 client that reads slowly; it only falls behind. One that does not read at all is dropped by its connection. If the log
-no longer has the events that a client needs next, it gets that as the last message.
+no longer has the events that a client needs next, or the node lacks the memory for them, that is the last message.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.core.decide.errors import EventsGone
+from slimjobs.core.decide.errors import EventsGone, Unavailable
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.event_feed import cursor as event_feed_cursor
@@ -140,6 +140,7 @@ class EventStreamer:
                 )
             while chunk := await (self._next_frames() if self._live else self._next_lines()):
                 yield chunk
+                del chunk  # it is counted only while it is sent
         finally:
             streams[has_role] -= 1
 
@@ -147,7 +148,7 @@ class EventStreamer:
         """The next lines of NDJSON; empty at the end."""
         while self._remaining and self.index and self._cursor.index <= self.index:
             page = await self._next_page()
-            if isinstance(page, EventsGone):
+            if isinstance(page, EventsGone | Unavailable):
                 return self._end(page)
             events = [event for event in self._consume(page) if event.cursor.index <= self.index]
             if events:
@@ -165,6 +166,8 @@ class EventStreamer:
                 return b""
             if isinstance(page, EventsGone):
                 return b"event: gone\ndata: %b\n" % self._end(page)
+            if isinstance(page, Unavailable):
+                return b"event: refused\ndata: %b\n" % self._end(page)
             if page is not None and (events := self._consume(page)):
                 return b"".join([b"id: %b\ndata: %b\n\n" % (str(each.cursor).encode(), each.json) for each in events])
             if trio.current_time() >= heartbeat_at:
@@ -172,7 +175,7 @@ class EventStreamer:
                 return b"id: %b\n\n" % event_feed_cursor.id_before(self._cursor).encode()
         return b""
 
-    async def _next_page(self) -> event_feed_cursor.EventPage | EventsGone:
+    async def _next_page(self) -> event_feed_cursor.EventPage | EventsGone | Unavailable:
         first, self._first = self._first, None
         return first or await self._api.service.events(self._cursor, self._query)
 
@@ -183,10 +186,10 @@ class EventStreamer:
         self._remaining -= len(events)
         return events
 
-    def _end(self, gone: EventsGone) -> bytes:
-        """End the stream with the problem document that a new request would get now: the log is gone from here on."""
+    def _end(self, refusal: EventsGone | Unavailable) -> bytes:
+        """End the stream with the problem document that a new request would get now."""
         self._remaining = 0
-        return refusal_response(gone, self._context.path).body
+        return refusal_response(refusal, self._context.path).body
 
 
 @group.add(
@@ -239,7 +242,7 @@ async def read_events(
     if max(begin.index, 1) <= end:
         # Only a read shows whether these events still exist, and the status and the headers depend on it.
         page = await api.service.events(begin, query)
-        if isinstance(page, EventsGone):
+        if isinstance(page, EventsGone | Unavailable):
             return msgspec.structs.replace(refusal_response(page, context.path), index=reply.index)
         first = page
     elif live and begin.index > reply.index + 1:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from typing import Final
 
 import msgspec
@@ -103,8 +102,8 @@ async def output_response(
     summary = first if isinstance(first, OutputSummary) else OutputSummary()
     headers = _headers(arguments, "stored" if selection.stored else "live", stored_attempt, summary)
     if preferred(arguments.request.headers.get(b"accept"), list(MEDIA)) == NDJSON_TYPE:
-        return StreamingResponse(_as_json(first, items), NDJSON_TYPE.encode(), headers, 0)
-    return StreamingResponse(_as_text(first, items), PLAIN_TEXT, headers, 0)
+        return StreamingResponse(_chunks(first, items, _as_json, KEEP_ALIVE_SECONDS), NDJSON_TYPE.encode(), headers, 0)
+    return StreamingResponse(_chunks(first, items, _as_text, math.inf), PLAIN_TEXT, headers, 0)
 
 
 def kept_response(arguments: parameters.RouteArguments, kept: HistoryOutput, key: str) -> HttpResponse:
@@ -129,34 +128,37 @@ def _headers(
     return NO_SNIFFING, *((name.encode(), str(value).encode()) for name, value in values.items())
 
 
-async def _as_text(first: OutputItem | None, rest: AsyncIterator[OutputItem]) -> AsyncGenerator[bytes, None]:
-    async with aclosing(_parts(first, rest, math.inf)) as parts:
-        async for part in parts:
-            yield part.content
+def _as_text(part: OutputPart | None) -> bytes:
+    return b"" if part is None else part.content
 
 
-async def _as_json(first: OutputItem | None, rest: AsyncIterator[OutputItem]) -> AsyncGenerator[bytes, None]:
-    async with aclosing(_parts(first, rest, KEEP_ALIVE_SECONDS)) as parts:
-        async for part in parts:
-            position = None if part.position is None else _position_text(part.position)
-            size, cause = (None, None) if part.gap is None else (part.gap.size, part.gap.cause)
-            yield json_body(_PartJson(part.content, position, size, cause))
-    yield json_body(_PartJson(end=True))  # a proxy may end a broken response as if it were complete
+def _as_json(part: OutputPart | None) -> bytes:
+    if part is None:
+        return json_body(_PartJson(end=True))  # a proxy may end a broken response as if it were complete
+    position = None if part.position is None else _position_text(part.position)
+    size, cause = (None, None) if part.gap is None else (part.gap.size, part.gap.cause)
+    return json_body(_PartJson(part.content, position, size, cause))
 
 
-async def _parts(
-    item: OutputItem | None, rest: AsyncIterator[OutputItem], idle_seconds: float
-) -> AsyncGenerator[OutputPart, None]:
-    """The parts from this item on, and an empty one after each silence. Always closes the source."""
+# The server counts a chunk while it sends it. Nothing would count a part or a chunk that stayed in a variable here.
+async def _chunks(
+    item: OutputItem | None,
+    rest: AsyncIterator[OutputItem],
+    encode: Callable[[OutputPart | None], bytes],
+    idle_seconds: float,
+) -> AsyncGenerator[bytes, None]:
+    """The encoded parts from this item on, an empty one after each silence, and None for the end. Closes the source."""
     empty = OutputPart(b"", None)
     try:
         while item is not None:
-            yield item if isinstance(item, OutputPart) else empty
-            item = empty
+            chunk, item = encode(item if isinstance(item, OutputPart) else empty), empty
+            yield chunk
+            del chunk
             with trio.move_on_after(idle_seconds):
                 item = await anext(rest, None)
     finally:
         await close_output(rest)
+    yield encode(None)
 
 
 def _position_text(position: OutputPosition) -> str:

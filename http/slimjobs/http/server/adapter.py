@@ -37,7 +37,7 @@ from hypercorn.typing import (
 
 from slimjobs.core.ports import OutputMissing
 from slimjobs.http.problems import DETAILS
-from slimjobs.http.server.budgets import ResponseBudget
+from slimjobs.http.server.budgets import SHORT_BYTES, ResponseBudget
 from slimjobs.http.server.client_stream import CLIENT_STREAM, WRITE_BYTES, ClientStream
 from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_response, head_length
 
@@ -139,8 +139,10 @@ class AsgiRequest(TaskGroup, ABC):
             self.is_responding = True
         elif event["type"] == "http.response.body":
             body, responses = event["body"], self._context.responses
+            # The chunks of a stream go on until the socket's buffer is full, so shorter ones get stuck too.
+            is_counted = len(body) > (SHORT_BYTES if event["more_body"] else WRITE_BYTES)
             for start in range(0, len(body) or 1, WRITE_BYTES):
-                if len(body) > WRITE_BYTES:
+                if is_counted:
                     responses.hold(self._abort, body, trio.current_time())
                 self._is_last_part = not event["more_body"] and start + WRITE_BYTES >= len(body)
                 part = body[start : start + WRITE_BYTES]

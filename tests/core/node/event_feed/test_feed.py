@@ -117,11 +117,11 @@ async def test_records_skip_a_gap_unless_another_node_may_fill_it() -> None:
     assert (await first_page()).first == last
 
 
-def feed_of(world, reservations=None):
+def feed_of(world):
     def read(index, near, through, max_bytes):
         return Page([world.disk.history[each] for each in range(index, through + 1)], BatchPosition("", 0))
 
-    return EventFeed(world.machine, read, trio.lowlevel.checkpoint, reservations)
+    return EventFeed(world.machine, read, trio.lowlevel.checkpoint)
 
 
 async def test_cached_page_does_not_keep_a_released_state_in_memory() -> None:
@@ -138,8 +138,30 @@ async def test_page_with_a_large_event_waits_for_memory() -> None:
     world, memory = World({"web": Definition(command=("run",))}), MemoryBudget(1 << 50)
     world.settle()
     world.request(Trigger((RunRequest(run_of(1), "web", Overrides(args=("x" * 100_000,))),), True))
-    feed, other = feed_of(world, memory.reservations), memory.reservation(Share.ROLE)
+    feed, other = feed_of(world), memory.reservation(Share.ROLE)
     assert other.extend(10 << 20)
     memory.free = lambda needed=0: trio.lowlevel.current_trio_token().run_sync_soon(other.release) or 0
-    assert (await feed.events(OLDEST, EVERYTHING)).events
-    assert memory.reservations.total == 0, "the page came before the other work had ended"
+    with memory.reservation(Share.ROLE):
+        assert (await feed.events(OLDEST, EVERYTHING)).events
+        assert memory.reservations.total == 0, "the page came before the other work had ended"
+
+
+async def test_page_that_waits_for_memory_holds_up_only_its_share() -> None:
+    world, memory = World({"web": Definition(command=("run",))}), MemoryBudget(1)
+    world.settle()
+    world.request(Trigger((RunRequest(run_of(1), "web", Overrides(args=("x" * 100_000,))),), True))
+    feed = feed_of(world)
+    memory.free = lambda needed=0: 0
+    assert memory.reservation(Share.EXTERNAL).extend(2 << 20)
+
+    async def read_as_external() -> None:
+        with memory.reservation(Share.EXTERNAL):
+            await feed.events(OLDEST, EventQuery(None, viewer=EXTERNAL))
+        pytest.fail("the page did not wait")
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(read_as_external)
+        await trio.testing.wait_all_tasks_blocked(0.01)
+        with memory.reservation(Share.ROLE):
+            assert (await feed.events(OLDEST, EVERYTHING)).events
+        nursery.cancel_scope.cancel()

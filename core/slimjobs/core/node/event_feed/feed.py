@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import math
 import weakref
+from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple, Protocol
 
@@ -20,11 +21,12 @@ import trio
 from slimjobs.core.decide.errors import EventsGone, Unavailable, UnavailableKind
 from slimjobs.core.json.memory_cost import cost, shape_of_msgpack
 from slimjobs.core.machine.machine import Machine
+from slimjobs.core.machine.memory_gauge import REMEDY
 from slimjobs.core.node.event_feed.cursor import END, OLDEST, Cursor, EventPage, EventQuery, RenderedEvent
 from slimjobs.core.node.event_feed.filter import EventFilter, StateResolver, known_from
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.event_feed.rendering import render_event
-from slimjobs.core.node.memory.reservations import Reservation, Reservations, Share, current_reservation
+from slimjobs.core.node.memory.reservations import Share, current_reservation
 from slimjobs.eventlog.events.record import Record, decode_event, split_record
 from slimjobs.eventlog.raft.types import EntryKind, Index
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
@@ -81,26 +83,23 @@ class EventFeed:
     While it waits, it refers to the state only weakly: a node has no memory for a released state beside its next one.
     """
 
-    def __init__(
-        self,
-        machine: Machine,
-        read: ReadPage,
-        next_turn: Callable[[], Awaitable[None]],
-        reservations: Reservations | None = None,
-    ) -> None:
+    def __init__(self, machine: Machine, read: ReadPage, next_turn: Callable[[], Awaitable[None]]) -> None:
         self._machine, self._read, self._next_turn = machine, read, next_turn
-        self._reservations = reservations
-        self._page_lock = trio.Lock()
+        self._turns = defaultdict[Share, trio.Lock](trio.Lock)  # a page that waits for memory holds up only its share
         self._thread = trio.CapacityLimiter(1)  # an abandoned thread counts until it returns
         self._cache: dict[tuple[tuple[Index, int], EventQuery], tuple[float, weakref.ref[State], EventPage]] = {}
 
-    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
+    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone | Unavailable:
         """See `NodeService.events`."""
+        reservation = current_reservation()
+        reservation.release()
         while True:
             await self._until_settled(max(cursor.index, FIRST))
-            async with self._page_lock:
-                with Reservation(self._reservations, Share.EFFECT):  # a stream that has begun cannot be refused either
+            async with self._turns[reservation.share]:
+                try:
                     page = self._cached_page(cursor, query) or await self._build_page(cursor, query)
+                finally:
+                    reservation.release()
                 state, state_index = weakref.ref(self._machine.state), self._machine.state.index
             if page is not None and (query.viewer.is_admin or await self._is_committed(state, state_index)):
                 return page
@@ -160,7 +159,7 @@ class EventFeed:
             else None
         )
 
-    async def _build_page(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone | None:
+    async def _build_page(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone | Unavailable | None:
         """The page at this cursor; None if the state, which knows the jobs of runs, was rebuilt meanwhile."""
         begin = Cursor(self._known_from(query)) if cursor == OLDEST else cursor
         found = await self._read_from(begin)
@@ -178,7 +177,8 @@ class EventFeed:
         if not found.records:
             return EventPage((), begin, _complete_from(cursor, begin))
         largest = max((event for _, _, events in found.records for event in events), key=len, default=b"")
-        await current_reservation().reserve(cost(shape_of_msgpack(bytes(largest))))
+        if not await current_reservation().reserve(cost(shape_of_msgpack(bytes(largest)))):
+            return Unavailable(f"this node is short of memory. {REMEDY}", kind=UnavailableKind.MEMORY)
         if self._machine.settled < found.records[-1][0]:
             return None
         if begin.index < (known_from := self._known_from(query)):

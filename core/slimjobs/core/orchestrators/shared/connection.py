@@ -80,6 +80,18 @@ class RunnerConnection(Generic[W]):
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise self.lost("closed the connection") from error
 
+    async def wait_for_message(self, timeout_seconds: float) -> None:
+        """Wait until a message has begun to arrive, without reading it. Raises `ConnectionLost`."""
+        if self._frames.buffered_bytes:
+            return
+        try:
+            with trio.move_on_after(timeout_seconds):
+                await trio.lowlevel.wait_readable(self._stream.socket)
+                return
+        except trio.ClosedResourceError as error:
+            raise self.lost("closed the connection") from error
+        raise self.lost(f"sent nothing for {timeout_seconds:g} s")
+
     async def _receive_frame(self, timeout_seconds: float) -> bytes:
         with trio.move_on_after(timeout_seconds):
             while chunk := await self._stream.receive_some(READ_BYTES):

@@ -8,6 +8,7 @@ from typing import Final
 from slimjobs.core import ports
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.configuration.setting_types import RunnerAddress
+from slimjobs.core.orchestrators.output_turns import output_turns
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
 from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, dial
 from slimjobs.core.orchestrators.shared.protocol import (
@@ -167,7 +168,11 @@ class RemoteOutput(AsyncIterator[bytes | OutputItem]):
         if not self._is_requested:
             await self._connection.send(NEXT)
             self._is_requested = True
-        reply = await _receive_reply(self._connection)
+        reply: Reply = KeepAlive()
+        while isinstance(reply, KeepAlive):
+            await self._connection.wait_for_message(IDLE_TIMEOUT_SECONDS)
+            async with output_turns():
+                reply = await self._connection.receive(IDLE_TIMEOUT_SECONDS)
         self._is_requested = False
         if not isinstance(reply, Output):
             raise self._connection.lost("sent a message that is not output")

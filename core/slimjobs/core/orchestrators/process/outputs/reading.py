@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, Protocol
 
 import trio
 
+from slimjobs.core.orchestrators.output_turns import output_turns
 from slimjobs.core.orchestrators.process.executor import LiveAttempt
 from slimjobs.core.orchestrators.process.guard.output import HAS_LOSS, LOST_POWER, MARK_BYTES
 from slimjobs.core.orchestrators.process.outputs.tracks import CHUNK_BYTES, Extent, Track, tail_position
@@ -24,7 +25,7 @@ from slimjobs.core.ports.output import (
 )
 from slimjobs.eventlog.utc import utc_millis
 
-_MAX_TIMED_LINES: Final = 4096
+_MAX_TIMED_LINES: Final = 1024
 """In one part. The times of short lines take many times the space of the lines."""
 
 _RECHECK_SECONDS: Final = 1.0
@@ -187,7 +188,7 @@ class OutputStream(AsyncIterator[OutputItem]):
             # Checked before the read, so that nothing written in between is missed.
             live = None if self._live is None or self._live.ended else self._live
             try:
-                if item := await trio.to_thread.run_sync(self._read):
+                if item := await trio.to_thread.run_sync(self._read, limiter=output_turns()):
                     return item
             except OutputMissing:
                 if live is None:  # otherwise the attempt has only just begun

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.errors import DiskFull
 from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS, DiskGauge
+from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.requests.executor import CommandExecutor
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.storage import requests
@@ -109,5 +110,16 @@ def test_request_is_not_decided_again_while_it_waits_for_preallocation(monkeypat
         world.pass_time(DEMAND_WAIT_NS // 10)
         world.turn(replace(usage, writable_bytes=usage.headroom + 6_000))
     world.turn(replace(usage, writable_bytes=world.disk.writable_bytes))
+    wait(world, 1)
+    assert type(world.value_of(token)) is RunsAccepted
+
+
+def test_memory_that_a_request_took_before_it_waited_is_not_counted_against_it():
+    world, usage = World({"job": definition(1, KEPT)}), GaugedDisk().gauge.space
+    wait(world, 2)
+    world.turn(replace(usage, writable_bytes=usage.headroom + 5_000), MemoryMeasured(2 << 20))
+    runs = tuple(RunRequest(run_id(number), "job", Overrides(args=("x" * 100_000,))) for number in range(2))
+    [token] = world.call_together([Trigger(runs, True)])
+    world.turn(replace(usage, writable_bytes=world.disk.writable_bytes), MemoryMeasured(1))
     wait(world, 1)
     assert type(world.value_of(token)) is RunsAccepted

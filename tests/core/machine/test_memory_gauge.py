@@ -173,3 +173,29 @@ def test_status_lists_fewer_queued_runs_while_memory_is_short(monkeypatch):
         world.turn(measured)
         [status] = (each for each in world.request(ShowStatus(True)).definitions if each.name == "fib")
         assert (status.queued, [row.position_in_queue for row in status.queue]) == (20, [*range(1, rows + 1)])
+
+
+DENSE = Overrides(args=("ab",) * 1000, depends_on=("absent",))
+"""Ten of these take 0.72 MB when decoded, and their record 0.03 MB."""
+
+
+@pytest.mark.parametrize(
+    ("receiver", "tight", "is_accepted"),
+    [(0, 0, True), (1, 0, True), (1, 1, True), (0, 1, False), (1, 2, False)],
+    ids=["leader", "leader of a forwarded batch", "its sender", "follower", "other follower"],
+)
+def test_batch_is_not_counted_again_on_nodes_that_have_decoded_it(receiver, tight, is_accepted):
+    world = three_nodes()
+    names = [each.name for each in (leader_of(world), *followers(world))]
+    for runs, free, expected in ((range(10), 800_000, False), (range(10, 20), 1_200_000, is_accepted)):
+        world.deliver(names[tight], MemoryMeasured(free), Tick())
+        world.run_for(1)
+        assert is_refused(world.request(names[receiver], trigger(*runs, overrides=DENSE))) != expected
+
+
+def test_single_node_needs_no_copies_for_peers():
+    world, batch = one_node(), trigger(*range(10), overrides=Overrides(args=("x" * 10_000,), depends_on=("absent",)))
+    world.turn(MemoryMeasured(350_000))
+    assert is_refused(world.request(batch))
+    world.turn(MemoryMeasured(450_000))
+    assert isinstance(world.request(batch), commands.RunsAccepted)

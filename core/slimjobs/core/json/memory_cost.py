@@ -21,6 +21,9 @@ DECODED_COPIES: Final = 2
 ENCODED_COPIES: Final = 6
 """Data becomes a record, an entry, a batch for the disk, a part of the state, and a message for each peer."""
 
+PEER_COPIES: Final = 2
+"""Those of the encoded copies that a node without peers does not make."""
+
 JSON_COPIES: Final = 4
 """JSON is encoded into a growing buffer, and then becomes part of a row or a request."""
 

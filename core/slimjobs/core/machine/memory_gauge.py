@@ -7,14 +7,15 @@ continues, and so does a minimum of new work (`MINIMUM`), which fits into the bu
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
 from slimjobs.core.attention import AttentionEntry
+from slimjobs.core.decide.commands import Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import QueueFull, Refusal, Unavailable, UnavailableKind
-from slimjobs.core.json.memory_cost import DECODED_COPIES, ENCODED_COPIES, shape_of_msgpack
+from slimjobs.core.json.memory_cost import DECODED_COPIES, ENCODED_COPIES, PEER_COPIES, shape_of_msgpack
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.inputs import MemoryMeasured
@@ -24,6 +25,7 @@ from slimjobs.core.machine.requests.queries import View
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ScheduleAdded
+from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.views import DryRun, RunDetail, RunPage, ScheduleList, Status
 
 MINIMUM: Final = {
@@ -53,6 +55,19 @@ TIGHT_BYTES: Final = 32 << 20
 
 REMEDY: Final = "Reduce the load, or give the nodes more memory (the container's limit, or SlimFaas__MaxMemoryBytes)"
 REQUEST_REFUSED: Final = f"This node is short of memory; nothing was done. Try again later. {REMEDY}."
+
+
+class HeldTrigger(NamedTuple):
+    """A trigger that is being decided. The leader has decoded it, and so has the `sender` that forwarded it, if any."""
+
+    trigger: Trigger
+    sender: NodeId | None
+
+    @property
+    def decoded_bytes(self) -> int:
+        runs = self.trigger.runs
+        of_items = sum(item.overrides.decoded_bytes for run in runs for item in run.items)
+        return of_items + sum(run.overrides.decoded_bytes for run in runs)
 
 
 class MemoryGauge:
@@ -99,17 +114,27 @@ class MemoryGauge:
         """Whether this node should prefer little memory to speed."""
         return self._measured is not None and self._measured.free < TIGHT_BYTES
 
-    def _short_nodes(self, needed: int = 0) -> list[str]:
-        """The members that have fewer free bytes. A follower knows only its own."""
-        others = [self._members.name_of(node) for node, free in self._reports.free_memory.items() if free < needed]
-        return others if (own := self.free) is None or own >= needed else [self._name, *others]
+    def _short_nodes(self, needed: int = 0, held: HeldTrigger | None = None) -> list[str]:
+        """The members that have fewer free bytes. A follower knows only its own.
 
-    def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal:
+        A member that holds the trigger needs one decoded copy less, since its measurement includes that already.
+        """
+        rest, sender = (max(needed - held.decoded_bytes, 0), held.sender) if held and needed else (needed, None)
+        others = [
+            self._members.name_of(node)
+            for node, free in self._reports.free_memory.items()
+            if free < (rest if node == sender else needed)
+        ]
+        return others if (own := self.free) is None or own >= rest else [self._name, *others]
+
+    def decide_new_work(
+        self, decide: Callable[[Limits], Decision | Refusal], held: HeldTrigger | None = None
+    ) -> Decision | Refusal:
         """Decide by the configured limits. If a member lacks the memory, refuse what would exceed the minimum."""
         decision = decide(self._limits)
         if (self._measured is None and not self._reports.free_memory) or not isinstance(decision, Decision):
             return decision
-        refusal = self.refusal(decision)
+        refusal = self.refusal(decision, held)
         return decision if refusal is None or isinstance(decide(self._minimum_for(decision)), Decision) else refusal
 
     # A run leaves the queue when it starts. So in a job with many slots, large runs could pass the minimum one by one.
@@ -122,11 +147,12 @@ class MemoryGauge:
         left = max(self._minimum.queued_bytes - self._journal.state.input_bytes, 0)
         return msgspec.structs.replace(self._minimum, queued_bytes=left)
 
-    def refusal(self, decision: Decision) -> QueueFull | None:
+    def refusal(self, decision: Decision, held: HeldTrigger | None = None) -> QueueFull | None:
         """The refusal of a decision for which a member lacks the memory; None if all have it."""
         short: list[str] = []
-        for needed in _record_bytes(decision):
-            if not (short := self._short_nodes(needed)):
+        copies = ENCODED_COPIES if len(self._journal.state.members) > 1 else ENCODED_COPIES - PEER_COPIES
+        for needed in _record_bytes(decision, copies):
+            if not (short := self._short_nodes(needed, held)):
                 return None
         advice = "Try again later" if self._short_nodes() else "Split the request, or try again later"
         cause = f"Memory is short on {', '.join(short)}; nothing was added"
@@ -166,7 +192,7 @@ class MemoryGauge:
             )
 
 
-def _record_bytes(decision: Decision) -> Iterator[int]:
+def _record_bytes(decision: Decision, encoded_copies: int) -> Iterator[int]:
     """The memory that every member needs to store and apply a decision. The reserve covers one run or schedule.
 
     Inspecting wide text is slow, so an upper bound comes first.
@@ -176,7 +202,7 @@ def _record_bytes(decision: Decision) -> Iterator[int]:
     if len(added) < 2:
         yield 0
         return
-    size = ENCODED_COPIES * len(encode(decision.events)) + DECODED_COPIES * sum(each.decoded_bytes for each in added)
+    size = encoded_copies * len(encode(decision.events)) + DECODED_COPIES * sum(each.decoded_bytes for each in added)
     if not (encoded := encode(added)).decode(errors="ignore").isascii():
         yield size + DECODED_COPIES * 3 * len(encoded)  # each byte becomes four
         size += DECODED_COPIES * shape_of_msgpack(encoded).widening

@@ -61,6 +61,10 @@ class Outbox:
         """Whether this request was forwarded by another node."""
         return token in self._origins
 
+    def sender_of(self, token: Token) -> NodeId | None:
+        """The node that has forwarded this request; None if it is this node's own."""
+        return self._origins[token][0] if token in self._origins else None
+
     def unregister_forwarded(self, token: Token) -> tuple[NodeId, int]:
         """Forget a forwarded request, and return its sender and the sender's token."""
         origin = self._origins.pop(token)

@@ -14,7 +14,7 @@ from slimjobs.core.decide.commands import (
     Transferred,
     Trigger,
 )
-from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal
 from slimjobs.core.decide.runs.dry_run import dry_run_of
 from slimjobs.core.decide.runs.stopping import run_to_stop
@@ -27,7 +27,7 @@ from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.first_instants import FirstInstants
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
-from slimjobs.core.machine.memory_gauge import MemoryGauge
+from slimjobs.core.machine.memory_gauge import HeldTrigger, MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.pending import PendingRequest, Value
@@ -79,6 +79,7 @@ class CommandExecutor:
         self._responses = responses
         self._outbox = outbox
         self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
+        self._limits = settings.limits
         self._retries = RecentRetries(journal.state.index)
         self._waiting_for_disk: Token | None = None
         self._first_instants = FirstInstants(timetables)
@@ -109,7 +110,7 @@ class CommandExecutor:
         if request.token == self._waiting_for_disk and journal.disk.is_preallocating:
             return False  # every turn of the machine asks again, and deciding a large batch takes 0.2 s
         level = journal.state.level
-        decision = self._gate.refusal(command, message.actor, level) or self._decide(command, now)
+        decision = self._gate.refusal(command, message.actor, level) or self._decide(command, request.token, now)
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, message.actor, level, decision.events) or decision
         if type(command) is Configure and isinstance(decision, Decision) and not command.only_first:
@@ -129,21 +130,27 @@ class CommandExecutor:
             self._hold(request, decision.result)
         return True
 
-    def dry_run(self, query: CheckTrigger, now: Now) -> DryRun | Refusal:
+    def dry_run(self, query: CheckTrigger, token: Token, now: Now) -> DryRun | Refusal:
         """Decide a trigger without appending anything."""
         journal = self._journal
-        decision = self._gate.refusal(query, None, journal.state.level) or self._decide(query.trigger, now)
+        decision = self._gate.refusal(query, None, journal.state.level) or self._decide(query.trigger, token, now)
         if not isinstance(decision, Decision):
             return decision
         if decision.events and (journal.disk.is_full or journal.quorum_lacks_space):
             return DiskFull()
         return dry_run_of(journal.state, query.trigger, decision, journal.observed, now.wall_ms)
 
-    def _decide(self, command: Command, now: Now) -> Decision | Refusal:
+    def _decide(self, command: Command, token: Token, now: Now) -> Decision | Refusal:
         decide, state = COMMANDS[type(command)].decide, self._journal.state
-        return self._memory.decide_new_work(
-            lambda limits: decide(command, DecisionContext(state, limits, now.wall_ms, self._leader))
-        )
+
+        def decide_within(limits: Limits) -> Decision | Refusal:
+            return decide(command, DecisionContext(state, limits, now.wall_ms, self._leader))
+
+        # It had the memory before it waited for the disk. A new measurement would count its first decision against it.
+        if token == self._waiting_for_disk:
+            return decide_within(self._limits)
+        held = HeldTrigger(command, self._outbox.sender_of(token)) if type(command) is Trigger else None
+        return self._memory.decide_new_work(decide_within, held)
 
     def _append(self, request: PendingRequest, message: CommandRequest, decision: Decision, now: Now) -> bool:
         command = message.command

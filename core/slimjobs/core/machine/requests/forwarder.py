@@ -160,7 +160,7 @@ class Forwarder:
 
     def _read_locally(self, request: PendingRequest, message: QueryRequest, now: Now) -> None:
         assert not isinstance(message.query, request_queries.CheckTrigger), "only the leader decides a trigger"
-        view = self._queries.read_locally(message.query, self._journal.state.dependencies, now)
+        view = self._queries.read_locally(message.query, message.token, self._journal.state.dependencies, now)
         self._outbox.respond(request.token, self._journal.applied_index, view)
 
     # Forwarding -----------------------------------------------------------------------------------------------------

@@ -74,7 +74,7 @@ class QueryServer:
     ) -> None:
         """Compute the view and hold it until it may be sent, or begin a long poll."""
         query, stale = message.query, message.stale
-        view = self._view(query, dependencies_seen, now)
+        view = self._view(query, request.token, dependencies_seen, now)
         if isinstance(query, ShowRun) and query.wait_seconds > 0 and isinstance(view, RunDetail):
             if view.row.status not in _FINAL:
                 until = now.monotonic_ns + int(query.wait_seconds * 1e9)
@@ -92,7 +92,7 @@ class QueryServer:
         else:
             self._responses.hold_read(fresh, self._journal.seal(), view)
 
-    def read_locally(self, query: Query, dependencies_seen: Collection[str], now: Now) -> Value:
+    def read_locally(self, query: Query, token: Token, dependencies_seen: Collection[str], now: Now) -> Value:
         """The view of this node's state as it is now. Followers use this too."""
         context = QueryContext(
             state=self._journal.state,
@@ -104,7 +104,7 @@ class QueryServer:
             kept_since=self._kept_since(now.wall_ms),
             count_faults=lambda: self._count_faults(now),
             cluster=lambda: self._cluster(now),
-            dry_run=lambda each: self._executor.dry_run(each, now),
+            dry_run=lambda each: self._executor.dry_run(each, token, now),
         )
         return self._memory.admit_view(QUERIES[type(query)].read(query, context))
 
@@ -118,8 +118,8 @@ class QueryServer:
             return count
         return count + count_late_jobs(self._journal.state, holdups, self._attention.of_cluster(now), now.wall_ms)
 
-    def _view(self, query: Query, dependencies_seen: Collection[str], now: Now) -> Value:
-        view = self.read_locally(query, dependencies_seen, now)
+    def _view(self, query: Query, token: Token, dependencies_seen: Collection[str], now: Now) -> Value:
+        view = self.read_locally(query, token, dependencies_seen, now)
         if isinstance(query, ShowRun) and isinstance(view, RunDetail) and view.row.status not in _FINAL:
             stuck = self._attention.stuck_runs.why(self._journal.state, query.run, now.wall_ms)
             return msgspec.structs.replace(view, why=(*view.why, *stuck, *self._retry_reasons(query.run, view)))
@@ -157,7 +157,9 @@ class QueryServer:
         self.status_waits.drop(token)
         query = msgspec.structs.replace(wait.query, wait_seconds=0.0)
         request = PendingRequest(QueryRequest(token, query), wait.request.until_ns)
-        self._hold_view(request, _without_definition(self._view(query, dependencies_seen, now)), now, stale=False)
+        self._hold_view(
+            request, _without_definition(self._view(query, request.token, dependencies_seen, now)), now, stale=False
+        )
 
     def on_step_down(self) -> list[PendingRequest]:
         """End all long polls. Returns their requests, to be sent to the next leader."""

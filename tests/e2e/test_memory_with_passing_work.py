@@ -4,6 +4,7 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import yaml
 
 from tests.e2e.support.limited_pods import SETTLE_SECONDS, limited_node
 from tests.support.processes import until
@@ -89,3 +90,48 @@ def test_start_names_a_file_that_does_not_fit(tmp_path):
     (stray := tmp_path / "jobs/records.json").write_text(STRAY_FILES["records.json"]())
     with limited_node(tmp_path / "data", **settings) as ended:
         assert (ended.exit_code(), f"lacks the memory to load {stray}" in ended.output) == (2, True)
+
+
+def write_small_jobs(file, count, word="hello"):
+    """Each job has six keys and a schedule. Only the first one has this word."""
+    jobs, schedules = {}, {}
+    for number in range(count):
+        jobs[f"job-{number}"] = {
+            "Image": "example/job:1",
+            "Command": ["sh", "-c", f"echo {'hello' if number else word} {number}"],
+            "Environments": [{"Name": "NUMBER", "Value": str(number)}],
+            "NumberParallelJob": 2,
+            "BackoffLimit": 1,
+            "Visibility": "Public",
+        }
+        schedule = {"Schedule": f"{number % 60} {number % 24} 29 2 *", "TimeZone": "Europe/Paris", "Args": ["-a", "-b"]}
+        schedules[f"job-{number}"] = [schedule]
+    dump = json.dumps if file.suffix == ".json" else yaml.safe_dump
+    file.with_name("new").write_text(dump({"Configurations": jobs, "Schedules": schedules}))
+    file.with_name("new").rename(file)
+    return {"SlimFaas__JobsConfiguration": None, "SlimFaas__JobsConfigurationFile": file}
+
+
+@pytest.mark.release_check
+@pytest.mark.parametrize("name", ["jobs.json", "jobs.yaml"])
+@pytest.mark.parametrize(("count", "words"), [(2000, ["one", "two", "three"]), (2800, [])], ids=["change", "start"])
+def test_thousands_of_small_jobs_start_and_change(tmp_path, record_property, name, count, words):
+    with limited_node(tmp_path / "data", **write_small_jobs(tmp_path / name, count)) as node:
+        node.expect_log("new configuration active", seconds=SETTLE_SECONDS)
+        for times, word in enumerate(words, start=2):
+            write_small_jobs(tmp_path / name, count, word)
+            node.expect_log("new configuration active", times=times, seconds=SETTLE_SECONDS)
+        node.until_status("job-0", node.trigger("job-0"), "Succeeded")
+        node.settle(SETTLE_SECONDS)
+        record_property("MiB", node.cgroup.take_peak_mib())
+        node.stop()
+    assert not node.logged("the changed configuration")
+
+
+@pytest.mark.release_check
+def test_start_with_too_many_of_the_smallest_jobs_is_refused_instead_of_killed(tmp_path):
+    settings = settings_for(tmp_path)
+    jobs = {f"job-{number}": {"Command": ["true"]} for number in range(7500)}
+    (tmp_path / "jobs/jobs.json").write_text(json.dumps({"Configurations": jobs}))
+    with limited_node(tmp_path / "data", **settings) as ended:
+        assert (ended.exit_code(), "lacks the memory to load" in ended.output) == (2, True)

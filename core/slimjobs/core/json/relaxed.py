@@ -16,6 +16,7 @@ import msgspec
 
 from slimjobs.core.json import credentials, tree
 from slimjobs.core.json.characters import TYPOGRAPHIC_QUOTES, EncodingError, syntax_hint, to_utf8, visible
+from slimjobs.core.json.offsets import Offsets, OffsetTable
 
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
 MAX_DEPTH: Final = 64  # a pod template nests about fifteen deep
@@ -53,14 +54,6 @@ class ConfigurationProblem(msgspec.Struct, frozen=True):
         return ": ".join(filter(None, (self.file, place, self.text)))
 
 
-class Offsets(msgspec.Struct):
-    """Where a value and its key begin in the text. The children mirror the members or items of the value."""
-
-    key: int = 0
-    value: int = 0
-    children: Sequence[Offsets] = ()
-
-
 class RelaxedDocument(tree.JsonDocument):
     """A parsed text, or parsed bytes in UTF-8 or UTF-16, and its errors.
 
@@ -87,6 +80,7 @@ class RelaxedDocument(tree.JsonDocument):
         self.size = len(text)  # YAML adds what its aliases stand for
         self._reported: set[int] = set()
         self._newlines = [match.start() for match in re.finditer("\n", text)]
+        self.offset_table = OffsetTable()
         self._offsets = Offsets()
         self._value: tree.JsonValue = _UNREADABLE
         if error:
@@ -161,7 +155,9 @@ class RelaxedDocument(tree.JsonDocument):
         return line + 1, offset - start + 1
 
     def _offsets_of(self, location: tree.JsonLocation) -> Offsets:
-        return self._offsets if location.parent is None else self._offsets_of(location.parent).children[location.index]
+        if location.parent is None:
+            return self._offsets
+        return self.offset_table.child(self._offsets_of(location.parent), location.index)
 
 
 def _path_segment(step: str | int) -> str:
@@ -184,6 +180,7 @@ class _Parser:
         self.text = text
         self.document = document
         self.at = 0
+        self.strings: dict[str, str] = {}  # equal keys and values share one string
         self.path: list[str | int] = []
 
     def parse(self) -> tuple[tree.JsonValue, Offsets]:
@@ -231,10 +228,8 @@ class _Parser:
         self.document.count_value()
         offsets.value = self.at
         match self.peek():
-            case "{":
-                return tree.JsonMembers(self.members(self.at, self.enter(offsets)))
-            case "[":
-                return list(self.items(self.at, self.enter(offsets)))
+            case "{" | "[":
+                return self.container(offsets)
             case '"':
                 return self.string()
             case "," | "}" | "]" | "":
@@ -243,15 +238,16 @@ class _Parser:
             case _:
                 return self.word()
 
-    def enter(self, offsets: Offsets) -> list[Offsets]:
-        """Skip an opening bracket. Returns the list for the offsets of the container's content."""
+    def container(self, offsets: Offsets) -> tree.JsonValue:
         if len(self.path) >= MAX_DEPTH:
             raise self.stop(self.at, f"nested deeper than {MAX_DEPTH}")
+        opened, children = self.at, list[Offsets]()
         self.at += 1
         self.skip_space()
-        children: list[Offsets] = []
-        offsets.children = children
-        return children
+        is_object = self.text[opened] == "{"
+        value = tree.JsonMembers(self.members(opened, children)) if is_object else list(self.items(opened, children))
+        self.document.offset_table.set_children(offsets, children)
+        return value
 
     def items(self, opened: int, offsets: list[Offsets]) -> Iterator[tree.JsonValue]:
         while self.peek() != "]":
@@ -343,7 +339,7 @@ class _Parser:
         simple = _PLAIN_STRING.match(self.text, self.at)
         if simple is not None:
             self.at = simple.end()
-            return simple.group(1)
+            return self.strings.setdefault(simple[1], simple[1])
         opened = self.at
         self.at += 1
         problems = len(self.document.problems)

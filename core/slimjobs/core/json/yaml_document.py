@@ -11,11 +11,13 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
+import msgspec
 import yaml
 
 from slimjobs.core.json import tree
 from slimjobs.core.json.characters import visible
-from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_DEPTH, Offsets, RelaxedDocument, StopParsing
+from slimjobs.core.json.offsets import Offsets, OffsetTable
+from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_DEPTH, RelaxedDocument, StopParsing
 from slimjobs.core.json.yaml_scalars import NULLS, kubectl_value
 
 MIN_VALUE_SIZE: Final = 16
@@ -34,10 +36,6 @@ class _StoppedAtTab(StopParsing):
     """PyYAML has refused a tab, which YAML may allow."""
 
 
-class _UnquotedOffsets(Offsets):
-    """Marks a scalar without quotes."""
-
-
 class YamlDocument(RelaxedDocument):
     """A parsed YAML text and its errors."""
 
@@ -47,12 +45,13 @@ class YamlDocument(RelaxedDocument):
         except _StoppedAtTab:
             self.problems, self.advice, self._reported = [], [], set()
             self.size, self.values, self.unlisted = len(text), 0, 0
+            self.offset_table = OffsetTable()
         from slimjobs.core.json.yaml_tabs import parse_with_tabs  # few files need it
 
         return _Builder(text, self, parse_with_tabs(text, _LOADER, self.count_value)).build()[:2]
 
     def typed_value(self, location: tree.JsonLocation) -> tree.JsonValue:
-        return _typed(location.value, self._offsets_of(location))
+        return _typed(location.value, self._offsets_of(location), self.offset_table)
 
     def report_mismatch(self, location: tree.JsonLocation, expected: str) -> None:
         if expected == "a string" and location.value is None:
@@ -62,13 +61,13 @@ class YamlDocument(RelaxedDocument):
         super().report_mismatch(location, expected)
 
 
-def _typed(value: tree.JsonValue, offsets: Offsets) -> tree.JsonValue:
+def _typed(value: tree.JsonValue, offsets: Offsets, table: OffsetTable) -> tree.JsonValue:
     if isinstance(value, tree.JsonMembers):
-        members = zip(value, offsets.children, strict=True)
-        return tree.JsonMembers((key, _typed(member, child)) for (key, member), child in members)
+        members = zip(value, table.children(offsets), strict=True)
+        return tree.JsonMembers((key, _typed(member, child, table)) for (key, member), child in members)
     if isinstance(value, list):
-        return list(map(_typed, value, offsets.children))
-    return kubectl_value(value) if isinstance(value, str) and isinstance(offsets, _UnquotedOffsets) else value
+        return [_typed(item, child, table) for item, child in zip(value, table.children(offsets), strict=True)]
+    return kubectl_value(value) if isinstance(value, str) and offsets.is_unquoted else value
 
 
 class _Node(NamedTuple):
@@ -88,7 +87,7 @@ class _Builder:
         self.document = document
         self.events = events
         self.anchors: dict[str, _Node] = {}
-        self.keys: dict[str, str] = {}  # equal keys share one string
+        self.strings: dict[str, str] = {}  # equal keys and values share one string
         self.path: list[str | int] = []
 
     def build(self) -> _Node:
@@ -124,8 +123,9 @@ class _Builder:
         if event.tag is not None:
             raise self.stop(at, _NO_TAGS)
         if isinstance(event, yaml.ScalarEvent):
-            value = event.value if event.style or event.value not in NULLS else None
-            offsets = Offsets(value=at) if event.style else _UnquotedOffsets(value=at)
+            is_null = not event.style and event.value in NULLS
+            value = None if is_null else self.strings.setdefault(event.value, event.value)
+            offsets = Offsets(value=at, is_unquoted=not event.style)
             node = _Node(value, offsets, max(len(event.value), MIN_VALUE_SIZE))
         else:
             self.check_depth(1, at)
@@ -146,7 +146,7 @@ class _Builder:
         self.document.size += node.size
         if self.document.size > MAX_CHARACTERS:
             raise self.stop(at, f"with its aliases expanded, the text has more than {MAX_CHARACTERS} characters")
-        return node._replace(offsets=type(node.offsets)(value=at, children=node.offsets.children))
+        return node._replace(offsets=msgspec.structs.replace(node.offsets, key=0, value=at))
 
     def sequence(self, at: int) -> _Node:
         items: list[_Node] = []
@@ -155,14 +155,14 @@ class _Builder:
             items.append(self.node(event))
             self.path.pop()
         self.advise_on_commas(items)
-        offsets = Offsets(value=at, children=[each.offsets for each in items])
+        self.document.offset_table.set_children(offsets := Offsets(value=at), (each.offsets for each in items))
         return _container([each.value for each in items], offsets, items)
 
     def advise_on_commas(self, items: list[_Node]) -> None:
         """Note a comma that seems to be part of an entry, as in `[--keep=a,b]` or `[cut, -f, 1,2]`."""
         has_spaces = any(self.text[each.offsets.value - 1].isspace() for each in items[1:])
         for index, ((value, offsets, *_), following) in enumerate(pairwise(items)):
-            if isinstance(value, str) and isinstance(offsets, _UnquotedOffsets):
+            if isinstance(value, str) and offsets.is_unquoted:
                 is_joined = self.text[offsets.value : following.offsets.value] == f"{value},"
                 if is_joined and (has_spaces or _OPTION_WITH_VALUE.match(value)):
                     advice = "the comma ends this entry; put text that contains commas in quotes, or add a space"
@@ -200,7 +200,7 @@ class _Builder:
                 members[key] = node.value, node.offsets
             written.setdefault(key, node._replace(size=node.size + len(key)))
             self.path.pop()
-        offsets = Offsets(value=at, children=[child for _, child in members.values()])
+        self.document.offset_table.set_children(offsets := Offsets(value=at), (child for _, child in members.values()))
         pairs = tree.JsonMembers((key, value) for key, (value, _) in members.items())
         return _container(pairs, offsets, list(written.values()))
 
@@ -210,15 +210,16 @@ class _Builder:
             raise self.stop(event.start_mark.index, f"a key must be plain text; {advice}")
         if event.tag or event.anchor:
             self.node(event)
-        return self.keys.setdefault(event.value, event.value)
+        return self.strings.setdefault(event.value, event.value)
 
     def merged(self, node: _Node) -> Iterator[tuple[str, tree.JsonValue, Offsets]]:
         """The members that `<<` adds, in the order of their precedence."""
-        sources = zip(node.value, node.offsets.children, strict=True) if isinstance(node.value, list) else [node[:2]]
+        children = self.document.offset_table.children
+        sources = zip(node.value, children(node.offsets), strict=True) if isinstance(node.value, list) else [node[:2]]
         for source, offsets in sources:
             if not isinstance(source, tree.JsonMembers):
                 raise self.stop(offsets.value, "'<<' takes objects, as in '<<: *defaults' or '<<: [*first, *second]'")
-            yield from ((key, value, child) for (key, value), child in zip(source, offsets.children, strict=True))
+            yield from ((key, value, child) for (key, value), child in zip(source, children(offsets), strict=True))
 
     # A line may hold a secret, so only a cron expression is quoted.
     def syntax_error(self, error: Any) -> tuple[int, str]:

@@ -9,16 +9,16 @@ import os
 import time
 from collections.abc import Callable
 from hashlib import blake2b
-from itertools import chain
 from pathlib import Path
 from typing import Final
+
+import msgspec
 
 from slimjobs.core.configuration.job_warnings import configuration_warnings
 from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_texts
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.severity import InputWarning
 from slimjobs.core.configuration.texts import ConfigurationText, ReserveMemory, is_yaml_name, reserve_nothing
-from slimjobs.core.json.memory_cost import cost, shape_of_msgpack
 from slimjobs.core.json.relaxed import ConfigurationProblem
 from slimjobs.core.node.configuration.files import (
     ConfigurationTooLarge,
@@ -26,7 +26,7 @@ from slimjobs.core.node.configuration.files import (
     advice_about,
     texts_at,
 )
-from slimjobs.eventlog.events.levels import encode
+from slimjobs.core.node.configuration.memory import proposal_cost, sharing_unchanged
 
 POLL_SECONDS: Final = 1.0
 
@@ -117,9 +117,12 @@ class ConfigurationSource:
         if self.is_absent:
             return ConfigurationResult(EMPTY)
         result = read_texts(texts, lambda name, size: reserve(name or self.name, size))
-        if result.configuration is not None:
-            largest = max(texts, key=lambda text: len(text.content))
-            reserve(largest.name or self.name, _proposal_cost(result.configuration))
+        if result.configuration is None:
+            return result
+        previous, largest = self.configuration or EMPTY, max(texts, key=lambda text: len(text.content))
+        configuration = sharing_unchanged(result.configuration, previous)
+        result = msgspec.structs.replace(result, configuration=configuration)  # frees the copies before measuring
+        reserve(largest.name or self.name, proposal_cost(configuration, previous))
         return result
 
     # Half a JSON file is invalid. Half a folder, or half a YAML file that is being saved, can be valid and lack jobs.
@@ -127,13 +130,6 @@ class ConfigurationSource:
         if self.file is None:
             return False
         return os.path.isdir(self.file) or (is_yaml_name(self.file.name) and self.configuration is not None)
-
-
-def _proposal_cost(configuration: Configuration) -> int:
-    """What a configuration takes on its way into the log and the state. One decoded copy exists already."""
-    parts = [*configuration.definitions.values(), *chain.from_iterable(configuration.schedules.values())]
-    shapes = (shape_of_msgpack(encode(each))._replace(objects=1) for each in parts)
-    return sum(cost(shape) - shape.decoded for shape in shapes)
 
 
 def _digest(texts: list[ConfigurationText], error: str) -> bytes:

@@ -56,8 +56,8 @@ def main() -> list[Row]:
         short, long = map(statistics.median, zip(*alternating, strict=True))
         rows.append(Row(f"{name}, {SHORT:,} queued", f"{short:.0f} us", ""))
         rows.append(Row(f"the same, {LONG:,} queued", f"{long / short:.2f} times that", "at most 2"))
-    shared = statistics.median(samples(SHORT, KEYS["no keys"], jobs=100))
-    return [*rows, Row("100 jobs wait for one pool", f"{shared:.0f} us", "")]
+    one, many = (statistics.median(samples(SHORT, KEYS["no keys"], jobs)) for jobs in (1, 100))
+    return [*rows, Row("100 jobs wait for one pool", f"{many / one:.1f} times that without keys", "")]
 
 
 if __name__ == "__main__":

@@ -15,8 +15,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "pool-ignores-priorities",
         "core/decide/runs/admission.py",
-        "(place >> ORDINAL_BITS, ",
-        "(0, ",
+        "Offer(place >> ORDINAL_BITS, ",
+        "Offer(0, ",
         (f"{POOLS}::test_pool_admits_by_priority_then_age",),
     ),
     Mutant(
@@ -25,6 +25,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "state.changed_queues.add(EVERY_QUEUE)",
         "pass",
         (f"{POOLS}::test_pool_admits_by_priority_then_age",),
+    ),
+    Mutant(
+        "offers-outlast-a-change-of-readiness",
+        "core/decide/runs/admission.py",
+        "offers.outdated.update(state.queues)",
+        "pass",
+        (f"{POOLS}::test_free_slot_goes_to_a_run_whose_dependency_became_ready_while_the_pool_was_full",),
     ),
     Mutant(
         "pool-slot-stays-when-a-job-moves",

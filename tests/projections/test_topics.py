@@ -71,6 +71,7 @@ def test_every_part_of_the_state_is_saved_or_rebuilt():
         "named",
         "needed",
         "notification_bytes",
+        "offers",
         "pool_use",
         "queued_bytes",
         "restored_from",

@@ -29,6 +29,7 @@ from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HealthTable
 from slimjobs.projections.notifications.tables import Notifications
 from slimjobs.projections.queues.keys import DIGEST_BYTES, KeyIndex
+from slimjobs.projections.queues.offers import Offers
 from slimjobs.projections.queues.order import PlaceSet, QueueOrder
 from slimjobs.projections.queues.sorted_pairs import TIME_BYTES, SortedPairs
 from slimjobs.projections.runs.group_table import Groups
@@ -563,6 +564,7 @@ class State:
     - `retired_pools`: those that the configuration has dropped, but that still limit the jobs in them
     - `removed_while_restricted`: when the last few jobs were removed for which `is_restricted` held
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
+    - `offers`: admission's cache of the next run of each queue. No fold may depend on it
     - `last_quiet`: the times around a recent long gap between two records. No fold may depend on it
     - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
     """
@@ -604,6 +606,7 @@ class State:
         self.removed_while_restricted: dict[str, int] = {}
         self.dropped_follow_ups: dict[str, DroppedFollowUps] = {}
         self.queued = PackedTable()
+        self.offers = Offers(self.queued.compare)
         self.queued_bytes = 0
         self.notification_bytes: dict[RunId, int] = {}
         self.active: dict[RunId, Run] = {}
@@ -667,6 +670,11 @@ class State:
             run = msgspec.structs.replace(run)
             run.set_input(*unpack_input(packed))
         return run
+
+    def note_change(self, queue: Queue) -> None:
+        """Tells admission that the slots of a queue have changed."""
+        self.changed_queues.add(queue.name)
+        self.offers.outdated.add(queue.name)
 
     def queue_of(self, definition: int) -> Queue:
         """The queue of the definition with this version."""

@@ -20,6 +20,7 @@ from slimjobs.projections.state import Queue, QueuedRun, State, queued_numbers, 
 def enter_lane(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
     """Adds the run at this place to the lane that it belongs to."""
     names, key = state.depends_on(definition, queued.overrides), queued.overrides.concurrency_key
+    state.offers.outdated.add(queue.name)
     if queued.debounce_until is not None:
         queue.replaceable.add(_subject(queued.job, key), place)
     if (instant := queued.overrides.not_before) is not None and queued.due is None:
@@ -39,6 +40,7 @@ def enter_lane(state: State, queue: Queue, place: int, definition: int, queued: 
 def leave_lane(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
     """Reverts `enter_lane`."""
     names, key = state.depends_on(definition, queued.overrides), queued.overrides.concurrency_key
+    state.offers.outdated.add(queue.name)
     if queued.debounce_until is not None:
         queue.replaceable.remove(_subject(queued.job, key), place)
     if (instant := queued.overrides.not_before) is not None and queued.due is None:

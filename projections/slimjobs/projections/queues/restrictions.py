@@ -44,7 +44,7 @@ def update_operator_limit(state: State, name: str) -> None:
     if (queue := state.queues.get(name)) is not None:
         strictest = state.restrictions.pauses.get(name) or state.restrictions.limits.get(name)
         queue.operator_limit = None if strictest is None else strictest.slots
-        state.changed_queues.add(name)
+        state.note_change(queue)
 
 
 def is_halted(state: State, queue: Queue) -> bool:

@@ -27,7 +27,7 @@ def take_slot(state: State, queue: Queue, run: RunId, key: str | None, *, pooled
         _count_in_pools(state, queue, 1)
     else:
         queue.unpooled[run] = None
-    state.changed_queues.add(queue.name)
+    state.note_change(queue)
 
 
 def release_slot(state: State, queue: Queue, run: RunId, started_at: int | None) -> None:
@@ -40,7 +40,7 @@ def release_slot(state: State, queue: Queue, run: RunId, started_at: int | None)
         _count_in_pools(state, queue, -1)
         if started_at is not None:
             add_holds(state, queue, started_at)
-    state.changed_queues.add(queue.name)
+    state.note_change(queue)
 
 
 def set_predecessors(state: State, queue: Queue, slots: int) -> None:
@@ -48,7 +48,7 @@ def set_predecessors(state: State, queue: Queue, slots: int) -> None:
     _count_in_pools(state, queue, slots - queue.predecessors)
     queue.predecessors = slots
     queue.keys.set_cap(queue.keys.cap, slots)
-    state.changed_queues.add(queue.name)
+    state.note_change(queue)
 
 
 def set_shared_limits(state: State, queue: Queue, pool: str | None, key_cap: int | None) -> None:
@@ -58,7 +58,7 @@ def set_shared_limits(state: State, queue: Queue, pool: str | None, key_cap: int
     queue.pools = (POOL_OF_ALL,) if pool is None or pool == POOL_OF_ALL else (pool, POOL_OF_ALL)
     _count_in_pools(state, queue, taken)
     queue.keys.set_cap(key_cap, queue.predecessors)
-    state.changed_queues.add(queue.name)
+    state.note_change(queue)
 
 
 def _count_in_pools(state: State, queue: Queue, change: int) -> None:

@@ -292,4 +292,5 @@ def _drop_queue_if_unused(state: State, name: str) -> None:
     del state.queues[name]
     state.work.pop(name, None)
     state.changed_queues.discard(name)
+    state.offers.forget(name)
     state.counters.end(name, is_public=queue.is_public)

@@ -8,14 +8,15 @@ from msgspec.structs import replace
 from slimjobs.core.decide.commands import PausePool
 from slimjobs.core.decide.errors import OutcomeUnknown
 from slimjobs.core.decide.runs import restrictions
-from slimjobs.core.decide.runs.admission import without_pool_slot, would_start
+from slimjobs.core.decide.runs.admission import admit, without_pool_slot, would_start
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.queues import PoolChanged, PoolPaused, PoolResumed
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import RunDeleted, run_id_text
+from slimjobs.projections.fold import apply_events
 from slimjobs.projections.metrics.gauges import gauges_of
 from slimjobs.projections.queues import sorted_pairs
 from slimjobs.projections.queues.restrictions import needed_now
@@ -27,6 +28,7 @@ from tests.core.decide.support.discovery import Cluster, valid
 from tests.core.decide.support.index_checker import check_indexes
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.seeds import seeds
+from tests.support.work import lines_of
 
 JOB = replace(FIB, number_parallel_job=3, pool="db", number_parallel_per_key=1)
 JOBS = ("import", "report", "other")
@@ -177,6 +179,35 @@ def test_admission_reads_no_blocked_run(monkeypatch):
     monkeypatch.setattr(packed_table.PackedTable, "__getitem__", lambda table, run: read.add(run) or get(table, run))
     run = builder.enqueue("import", SMALL)
     assert (run in builder.state.active, read) == (True, {run})
+
+
+@pytest.mark.parametrize("depends_on", [(), ("web",)])
+def test_cost_of_a_free_slot_does_not_grow_with_the_waiting_jobs(depends_on):
+    def lines(count):
+        builder, names = builder_with(), [f"job-{number}" for number in range(count)]
+        builder.configure(dict.fromkeys(names, replace(JOB, depends_on=depends_on)), db=1)
+        builder.depend("web", ready=True)
+        builder.trigger(*names)
+        state, counted = builder.state, []
+        for _ in range(3):
+            apply_events(state, (RunDeleted(*state.active),))
+            counted.append(lines_of(lambda: admit(state, builder.observed)))
+        assert [run.job for run in state.active.values()] == [names[3]]
+        return counted[-1]
+
+    assert lines(60) == lines(6)
+
+
+def test_free_slot_goes_to_a_run_whose_dependency_became_ready_while_the_pool_was_full():
+    builder = builder_with(db=1)
+    builder.depend("web", ready=False)
+    first = builder.enqueue("import")
+    oldest = builder.enqueue("report", Overrides(depends_on=("web",)))
+    second, _ = builder.enqueue("import"), builder.enqueue("import")
+    builder.observe(first, Phase.SUCCEEDED)
+    builder.depend("web", ready=True)
+    builder.observe(second, Phase.SUCCEEDED)
+    assert list(builder.state.active) == [oldest]
 
 
 def random_configuration(builder, rng):

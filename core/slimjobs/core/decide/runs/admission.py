@@ -6,6 +6,7 @@ the runs that waited for a dependency or for a leader get a record of their own.
 
 A run takes the slots of its job, its key and its pools together, and is passed over while any of them lacks one.
 Admission looks only at `State.changed_queues`, and there only at the first candidate of each lane (see `queues.keys`).
+When a pool gets a free slot, any queue may be next. `queues.offers` finds it, and asks only those that have changed.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from __future__ import annotations
 import heapq
 from collections import Counter
 from collections.abc import Collection, Iterator
-from functools import cmp_to_key
+from functools import partial
 from itertools import islice
 
 from slimjobs.eventlog.events.cluster import DependencyChanged
@@ -21,6 +22,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted, RunId
 from slimjobs.projections.fold import apply_events
+from slimjobs.projections.queues.offers import Offer
 from slimjobs.projections.queues.order import ORDINAL_BITS
 from slimjobs.projections.queues.slots import has_pool_slot, pool_holders
 from slimjobs.projections.runs.why import not_ready
@@ -47,7 +49,8 @@ def would_start(state: State, version: Version, overrides: Overrides, observed: 
     if (overrides.not_before or 0) > wall_ms or not_ready(state, state.depends_on(version.number, overrides), observed):
         return False
     queue = state.queues[version.name]
-    return queue.free > 0 and not queue.keys.is_full(overrides.concurrency_key) and _fits_pools(state, queue, version)
+    fits_pools = has_pool_slot(state, queue) or not version.takes_pool_slot
+    return queue.free > 0 and not queue.keys.is_full(overrides.concurrency_key) and fits_pools
 
 
 def _admissions(state: State, observed: Collection[str]) -> Iterator[RunAdmitted]:
@@ -55,32 +58,53 @@ def _admissions(state: State, observed: Collection[str]) -> Iterator[RunAdmitted
 
     Each queue offers its first run. Applying an admission marks its queue as changed, which then offers the next.
     """
-    changed, queued = state.changed_queues, state.queued
-    by_arrival = cmp_to_key(queued.compare)  # within one record
-    heap: list[tuple[int, int, object, RunId, Version]] = []
+    changed, asks_all = state.changed_queues, False
+    heap: list[tuple[object, Offer]] = []
     offered: set[str] = set()
     while changed or heap:
-        if EVERY_QUEUE in changed or not offered.isdisjoint(changed):  # an entry of the heap may be outdated
-            changed.update(state.queues if EVERY_QUEUE in changed else offered)
-            changed.discard(EVERY_QUEUE)
+        asks_all |= EVERY_QUEUE in changed
+        changed.discard(EVERY_QUEUE)
+        if not offered.isdisjoint(changed):  # an entry of the heap may be outdated
+            changed.update(offered)
             heap, offered = [], set()
+        if asks_all:
+            changed.update(_next_in_each_pool(state, observed) - offered)
         while changed:
-            queue = state.queues[changed.pop()]
-            if queue.lanes and queue.free > 0 and (place := _first_place(state, queue, observed)) is not None:
-                numbers = queued_numbers(queued[run := queue.order.run_at(place)])
-                version = state.versions[numbers.definition]
-                index = (unpack_queued(queued[run]).place_index if queue.replaceable else None) or numbers.index
-                heapq.heappush(heap, (place >> ORDINAL_BITS, index, by_arrival(run), run, version))
-                offered.add(queue.name)
-        if heap:
-            *_, run, version = heapq.heappop(heap)
-            offered.remove(version.name)
-            if _fits_pools(state, state.queues[version.name], version):
-                yield RunAdmitted(run)
+            if (offer := _offer(state, observed, changed.pop())) is not None:
+                heapq.heappush(heap, (state.offers.rank(offer), offer))
+                offered.add(offer.queue)
+        while heap:
+            _, offer = heapq.heappop(heap)
+            offered.remove(offer.queue)
+            if _fits_pools(state, offer):
+                yield RunAdmitted(offer.run)
+                break
 
 
-def _fits_pools(state: State, queue: Queue, version: Version) -> bool:
-    return has_pool_slot(state, queue) or not version.takes_pool_slot
+def _next_in_each_pool(state: State, observed: Collection[str]) -> set[str]:
+    """The queues among which the next run of all is found: one for each pool that has a free slot."""
+    offers = state.offers
+    readiness = dict.fromkeys(state.needed, True) | dict.fromkeys(not_ready(state, state.needed, observed), False)
+    if any(offers.readiness.get(name, is_ready) != is_ready for name, is_ready in readiness.items()):
+        offers.outdated.update(state.queues)
+    offers.readiness = readiness
+    offers.update(partial(_offer, state, observed))
+    return {offer.queue for offer in offers.firsts() if _fits_pools(state, offer)}
+
+
+def _offer(state: State, observed: Collection[str], name: str) -> Offer | None:
+    queue = state.queues[name]
+    if queue.lanes and queue.free > 0 and (place := _first_place(state, queue, observed)) is not None:
+        packed = state.queued[run := queue.order.run_at(place)]
+        numbers = queued_numbers(packed)
+        index = (unpack_queued(packed).place_index if queue.replaceable else None) or numbers.index
+        pools = queue.pools if state.versions[numbers.definition].takes_pool_slot else ()
+        return Offer(place >> ORDINAL_BITS, index, run, name, pools)
+    return None
+
+
+def _fits_pools(state: State, offer: Offer) -> bool:
+    return not offer.pools or has_pool_slot(state, state.queues[offer.queue])
 
 
 def _first_place(state: State, queue: Queue, observed: Collection[str]) -> int | None:

@@ -3,21 +3,36 @@
 It does if a capacity is overloaded (see `load`). Capacities can also block each other, or be taken by more urgent runs,
 which only the simulated runs show. A queue may rise for most of a day and be empty at night, so those runs are compared
 over whole cycles of the schedules that affect them.
+
+One monthly job in a pool makes that cycle a month. A long delay may then be a backlog behind that job, which drains
+again. A *trial* tells the two apart: it simulates the period without the rare schedules. A queue that grows even
+without their work also grows with it.
 """
 
 from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import pairwise
-from typing import Final
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import groupby, pairwise
+from typing import Final, NamedTuple
 
 from slimjobs.deploy.simulation.findings import Finding, FindingKind, RunTimes
 from slimjobs.deploy.simulation.load import Capacity, JobKey, Load, common_cycle_ms, overloads
+from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.statistics import DAY_MS
 
 MIN_CYCLES: Final = 4
+
+
+class _Related(NamedTuple):
+    """The schedules that can affect each other's runs, through any chain of capacities, groups and follow-ups."""
+
+    cycle_ms: int
+    started_cycle_ms: int
+    """The cycle of those of which a run has started."""
+    last_started: Mapping[Capacity, int]
+    """When the newest run that has started in each capacity was due."""
 
 
 class Backlogs:
@@ -31,15 +46,38 @@ class Backlogs:
             for run in runs:
                 if run.due_at in period:
                     self._runs.setdefault(JobKey(job, run.key), []).append(run)
-        self._related = _related_loads(loads)
+        self._pools = {load.runs: load.capacity for load in reversed(loads) if load.capacity.kind == "pool"}
+        self._all = self._relate(loads)
+        self._related: dict[JobKey, _Related] = {}
+        for connected in _connected_loads(loads):
+            self._related |= dict.fromkeys((load.runs for load in connected), self._relate(connected))
         self._overloads = overloads(loads)
         self._growing = {*map(self._most_delayed, self._overloads)}
         self._growing |= {each for each in self._runs if self._grows(each) or self._starves(each)}
 
+    def trials(self) -> Iterator[frozenset[ScheduleId]]:
+        """The schedules of each trial that may show growth. Pass its result to `learn_from` before the next.
+
+        Schedules with work that may be discarded stay out too: they could bring more of it without the others.
+        """
+        every = frozenset(load.schedule for load in self._loads)
+        uncertain = {load.schedule for load in self._loads if not load.slots}
+        certain = [load for load in self._loads if load.schedule not in uncertain]
+        judgeable = [load for load in certain if MIN_CYCLES * load.cycle_ms <= self._end - self._start]
+        for longest_ms in sorted({max(DAY_MS, load.cycle_ms) for load in judgeable}):
+            kept = [load for load in judgeable if load.cycle_ms <= longest_ms]
+            schedules = frozenset(load.schedule for load in kept)
+            if schedules != every and any(map(self._is_far_behind, {load.runs for load in kept} - self._growing)):
+                yield schedules
+
+    def learn_from(self, trial: Backlogs) -> None:
+        """The queues that grow in a trial count as growing, if they are far behind here too."""
+        self._growing |= {each for each in trial._runs if trial._grows(each) and self._is_far_behind(each)}
+
     def findings(self) -> Iterator[Finding]:
         """One for each job. It names the keys, unless all runs of the job are affected."""
-        for job in sorted({each.job for each in self._growing}):
-            keys = sorted(each.key for each in self._growing if each.job == job)
+        for job, growing in groupby(sorted(self._growing), key=lambda each: each.job):
+            keys = [each.key for each in growing]
             runs = [run for run in self._runs_by_job.get(job, ()) if run.key in keys]
             waited = [run for run in runs if self._wait_ms(run) > 0]
             detail = f"ever longer waits; {sum(run.left_queue_at is None for run in runs)} still queued at the end"
@@ -49,12 +87,16 @@ class Backlogs:
                 detail += f" with the key {' or '.join(map(repr, keys))}"
             yield Finding(FindingKind.GROWING_QUEUE, job, 1, waited[0].due_at if waited else self._end, detail)
 
+    def unclear(self) -> list[JobKey]:
+        """The runs for which the period is too short to tell."""
+        judged = {each.job for each in self._growing}
+        return [each for each in self._runs if each.job not in judged and self._is_unclear(each)]
+
     def notes(self) -> Iterator[str]:
         """The overloaded capacities, and the jobs that need a longer period."""
         for capacity, ratio in self._overloads.items():
             yield f"{capacity} gets {math.ceil(100 * ratio)}% of the work that its slots can do"
-        judged = {each.job for each in self._growing}
-        if unclear := [each for each in self._runs if each.job not in judged and self._is_unclear(each)]:
+        if unclear := self.unclear():
             needed_ms = max(MIN_CYCLES * max(map(self._cycle_ms, unclear)), 2 * (self._end - self._start))
             jobs = ", ".join(sorted({each.job for each in unclear}))
             yield (
@@ -71,20 +113,50 @@ class Backlogs:
         return max((load for load in self._loads if load.capacity == capacity and load.slots), key=delay).runs
 
     def _grows(self, job_key: JobKey) -> bool:
+        return bool(self._quarters(job_key)) and (self._queue_grows(job_key) or self._delay_grows(job_key))
+
+    def _queue_grows(self, job_key: JobKey) -> bool:
         """Whether the queue got longer on average in each quarter, and was never empty in the last two."""
         runs, bounds = self._runs[job_key], self._quarters(job_key)
         return self._waits_rise(runs, bounds) and self._queued_since(runs) <= bounds[2]
 
+    def _delay_grows(self, job_key: JobKey) -> bool:
+        """Whether each run waited longer than the one a cycle earlier, until one waited for a day and for a cycle.
+
+        This finds slow growth sooner: a daily group of 25 hours has an empty queue on each of its first 24 days.
+        """
+        runs, cycle_ms, since = self._runs[job_key], self._cycle_ms(job_key), self._quarters(job_key)[0]
+        per_cycle = round(sum(run.due_at > since for run in runs) * cycle_ms / (self._end - since))
+        waits = [self._wait_ms(run) for run in runs if run.left_queue_at]
+        if not 0 < MIN_CYCLES * per_cycle <= len(waits) or max(map(self._wait_ms, runs)) < max(DAY_MS, cycle_ms):
+            return False
+        return all(earlier < later for earlier, later in zip(waits, waits[per_cycle:], strict=False))
+
+    def _is_far_behind(self, job_key: JobKey) -> bool:
+        """Whether a run has waited for a day, and still did in the second half of the period."""
+        runs, middle = self._runs.get(job_key, ()), (self._start + self._end) // 2
+        return any(self._wait_ms(run) >= max(DAY_MS, middle - run.due_at) for run in runs)
+
     def _starves(self, job_key: JobKey) -> bool:
         """Whether the job has never started, and newer runs still overtook it after several of their cycles."""
-        runs, related = self._runs[job_key], self._related.get(job_key, ())
-        if not runs or any(run.left_queue_at for run in self._runs_by_job[job_key.job]):
+        runs, pool = self._runs[job_key], self._pools.get(job_key)
+        if not runs or pool is None or any(run.left_queue_at for run in self._runs_by_job[job_key.job]):
             return False
-        pool = next((load.capacity for load in related if load.runs == job_key and load.capacity.kind == "pool"), None)
-        others = [load for load in related if any(run.started_at for run in self._runs[load.runs])]
-        late = runs[0].due_at + MIN_CYCLES * common_cycle_ms({load.cycle_ms for load in others})
-        rivals = {load.runs for load in others if load.capacity == pool}
-        return any(run.started_at and run.due_at >= late for each in rivals for run in self._runs[each])
+        related = self._related[job_key]
+        return related.last_started.get(pool, 0) >= runs[0].due_at + MIN_CYCLES * related.started_cycle_ms
+
+    def _relate(self, loads: Collection[Load]) -> _Related:
+        newest = {each: self._newest_started(each) for each in {load.runs for load in loads}}
+        last_started, started_cycles = defaultdict[Capacity, int](int), set[int]()
+        for load in loads:
+            if due_at := newest[load.runs]:
+                last_started[load.capacity] = max(last_started[load.capacity], due_at)
+                started_cycles.add(load.cycle_ms)
+        cycle_ms = common_cycle_ms({load.cycle_ms for load in loads})
+        return _Related(cycle_ms, common_cycle_ms(started_cycles), last_started)
+
+    def _newest_started(self, job_key: JobKey) -> int:
+        return max((run.due_at for run in self._runs[job_key] if run.started_at), default=0)
 
     def _is_unclear(self, job_key: JobKey) -> bool:
         runs, cycle_ms = self._runs[job_key], self._cycle_ms(job_key)
@@ -98,7 +170,7 @@ class Backlogs:
 
     def _cycle_ms(self, job_key: JobKey) -> int:
         """A job that only receives occasional notifications has no load, and may be affected by any schedule."""
-        return common_cycle_ms({load.cycle_ms for load in self._related.get(job_key, self._loads)})
+        return self._related.get(job_key, self._all).cycle_ms
 
     def _quarters(self, job_key: JobKey) -> Sequence[int]:
         """The bounds of four equal spans of whole cycles that end with the period. Empty if it is too short."""
@@ -126,15 +198,16 @@ class Backlogs:
         return since
 
 
-def _related_loads(loads: Sequence[Load]) -> dict[JobKey, list[Load]]:
-    """The loads that can affect each job's runs, through any chain of shared capacities, groups and follow-ups."""
-    connected: dict[Capacity, frozenset[Capacity]] = {}
+def _connected_loads(loads: Sequence[Load]) -> Collection[list[Load]]:
+    """Divides the loads, so that those which share a capacity or follow from each other are together."""
+    connected: dict[Capacity, set[Capacity]] = {}
     for load in loads:
-        merged = frozenset[Capacity]().union(
-            *{connected.get(each, frozenset({each})) for each in (load.capacity, *load.upstream)}
-        )
-        connected |= dict.fromkeys(merged, merged)
-    members = defaultdict[frozenset[Capacity], list[Load]](list)
+        sets = [connected.setdefault(each, {each}) for each in (load.capacity, *load.upstream)]
+        largest = max(sets, key=len)
+        for other in (each for each in sets if each is not largest):
+            largest |= other
+            connected |= dict.fromkeys(other, largest)
+    members = defaultdict[int, list[Load]](list)
     for load in loads:
-        members[connected[load.capacity]].append(load)
-    return {load.runs: members[connected[load.capacity]] for load in loads}
+        members[id(connected[load.capacity])].append(load)
+    return members.values()

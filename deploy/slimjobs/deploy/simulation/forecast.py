@@ -8,8 +8,8 @@ import shutil
 import signal
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence, Set
+from contextlib import asynccontextmanager, closing, contextmanager
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -22,6 +22,7 @@ from slimjobs.core.audit.what_if.figures import JobFigures, PeriodMeter
 from slimjobs.core.configuration.jobs import Configuration
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.webhooks import receiving_jobs
+from slimjobs.core.decide.commands import PauseSchedule
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.history.api import HistoryQueries, HistoryService
 from slimjobs.core.node.history.rendering import HistoryRunJson
@@ -31,17 +32,18 @@ from slimjobs.deploy.simulation.engine import SimulationEngine, check_time
 from slimjobs.deploy.simulation.findings import Finding, Findings, RunTimes
 from slimjobs.deploy.simulation.load import LoadModel
 from slimjobs.deploy.simulation.messages import Behaviour, SimulationError
+from slimjobs.deploy.simulation.waits import LongestWait, longest_waits
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
-from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, parse_run_id
-from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued
+from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft.types import Entry, EntryKind
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import HistoryResult, HistoryStatus, RunFilter
 from slimjobs.projections.queues.pools import pool_names
 from slimjobs.projections.queues.slots import taken_slots
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.views import WhyKind
 
 MAX_RUNS: Final = 100_000
 PAGE_ROWS: Final = 1000
@@ -62,14 +64,6 @@ class Scenario(NamedTuple):
     behaviours: Mapping[str, Behaviour]
     period: range
     steps: int
-
-
-class LongestWait(msgspec.Struct, frozen=True, rename="pascal"):
-    """When the run with the longest wait became due, and what held it back for most of that time."""
-
-    since: int
-    kind: WhyKind
-    detail: str
 
 
 class JobForecast(msgspec.Struct, frozen=True, rename="pascal"):
@@ -101,6 +95,8 @@ class Forecast(msgspec.Struct, frozen=True):
     jobs: list[JobForecast]
     pools: list[PoolForecast]
     notes: list[str]
+    is_conclusive: bool
+    """False if the period is too short to tell whether the work of some job gets done."""
 
 
 class _Observer:
@@ -127,6 +123,37 @@ async def forecast(scenario: Scenario, seed: int, report: Callable[[int], None])
     """Simulate the period. `report` gets the time that it has reached. Raises `SimulationError`."""
     period = scenario.period
     check_time(period[-1])
+    async with _configured_engine(scenario, seed) as engine:
+        state = engine.node.state
+        active = (each for each in state.schedules.by_id.values() if not each.is_paused)
+        later = ", ".join(sorted({each.job for each in active if each.next_due not in period}))
+        observer, runs_by_job, backlogs = await _simulate(engine, scenario, report)
+        jobs = _job_forecasts(engine, observer.meter, runs_by_job, scenario)
+    for schedules in backlogs.trials():
+        backlogs.learn_from(await _trial(scenario, seed, report, schedules))
+    findings = observer.findings
+    for finding in backlogs.findings():
+        findings.add(finding)
+    notes = [*sorted(findings.rejections), *backlogs.notes()]
+    if later:
+        notes.append(f"the period is too short to include all schedules of {later}")
+    pools = [PoolForecast(name, state.pools.slots.get(name), observer.pool_peaks[name]) for name in pool_names(state)]
+    return Forecast(seed, findings.in_order(), jobs, pools, notes, is_conclusive=not backlogs.unclear())
+
+
+async def _trial(scenario: Scenario, seed: int, report: Callable[[int], None], schedules: Set[ScheduleId]) -> Backlogs:
+    """Simulate the period with only these schedules."""
+    async with _configured_engine(scenario, seed) as engine:
+        for each in _due_schedules(engine.node.state, scenario.period):
+            if each.schedule not in schedules:
+                await engine.node.command(PauseSchedule(each.job, each.schedule, paused=True, internal=True))
+        _, _, backlogs = await _simulate(engine, scenario, report)
+    return backlogs
+
+
+@asynccontextmanager
+async def _configured_engine(scenario: Scenario, seed: int) -> AsyncIterator[SimulationEngine]:
+    period = scenario.period
     # The report is read from the history, so that must keep the whole period.
     settings = dataclasses.replace(
         scenario.settings, retention_days=len(period) / DAY_MS + 30, retention_bytes=sys.maxsize
@@ -139,43 +166,38 @@ async def forecast(scenario: Scenario, seed: int, report: Callable[[int], None])
         await engine.configure(scenario.configuration)
         for job, behaviour in scenario.behaviours.items():
             engine.world.runner.set_behaviour(job, behaviour)
-        state = engine.node.state
-        _check_cron_jobs(state, scenario.cron_jobs)
-        schedules = [each for each in state.schedules.by_id.values() if not each.is_paused]
-        due = [(each.job, each.plan) for each in schedules if each.next_due in period]
-        later = ", ".join(sorted({each.job for each in schedules if each.next_due not in period}))
-        _check_size(_scheduled_runs(state, period))
-        observer = _Observer(state, scenario.configuration, report)
-        engine.world.on_entries = observer.read
-        await engine.advance(period[-1] - period.start)
-        runs_by_job = await _read_runs(engine.node.history, observer.meter.name_of)
-        jobs = await _job_forecasts(engine, observer.meter, runs_by_job, scenario)
-    notes = _judge(observer.findings, runs_by_job, due, state, scenario)
-    if later:
-        notes.append(f"the period is too short to include all schedules of {later}")
-    pools = [PoolForecast(name, state.pools.slots.get(name), observer.pool_peaks[name]) for name in pool_names(state)]
-    return Forecast(seed, observer.findings.in_order(), jobs, pools, notes)
+        _check_cron_jobs(engine.node.state, scenario.cron_jobs)
+        yield engine
+
+
+async def _simulate(
+    engine: SimulationEngine, scenario: Scenario, report: Callable[[int], None]
+) -> tuple[_Observer, RunsByJob, Backlogs]:
+    """Run the schedules to the end of the period. The observer then has all findings but those of the backlogs."""
+    state, period = engine.node.state, scenario.period
+    due = _due_schedules(state, period)
+    timetables = TimetableCache()
+    _check_size(sum(timetables(each.plan).count(each.next_due, period[-1]) for each in due))
+    observer = _Observer(state, scenario.configuration, report)
+    engine.world.on_entries = observer.read
+    await engine.advance(period[-1] - period.start)
+    runs_by_job, findings = await _read_runs(engine.node.history, observer.meter.name_of), observer.findings
+    for job, runs in runs_by_job.items():
+        findings.read_runs(job, runs)
+    receivers = receiving_jobs(scenario.configuration.webhooks)
+    model = LoadModel(state, scenario.behaviours, scenario.settings.backoff_seconds, findings.discarding, receivers)
+    loads = (load for schedule in due for load in model.loads(schedule, len(period), findings.replaced))
+    return observer, runs_by_job, Backlogs(runs_by_job, list(islice(loads, MAX_RUNS)), period)  # follow-ups multiply
+
+
+def _due_schedules(state: State, period: range) -> list[Schedule]:
+    return [each for each in state.schedules.by_id.values() if not each.is_paused and each.next_due in period]
 
 
 def _check_cron_jobs(state: State, cron_jobs: Sequence[FoundDefinition]) -> None:
     """Some errors depend on the configuration, such as an undeclared pool."""
     for name in (each.name for each in cron_jobs if each.name not in state.current):
         raise SimulationError(f"the CronJob {name!r} was refused: {'; '.join(state.refused.get(name, ()))}")
-
-
-def _judge(
-    findings: Findings, runs_by_job: RunsByJob, due: Sequence[tuple[str, Plan]], state: State, scenario: Scenario
-) -> list[str]:
-    """Add the findings that follow from the runs and from the schedules that were due. Returns the notes."""
-    for job, runs in runs_by_job.items():
-        findings.read_runs(job, runs)
-    receivers = receiving_jobs(scenario.configuration.webhooks)
-    model = LoadModel(state, scenario.behaviours, scenario.settings.backoff_seconds, findings.discarding, receivers)
-    loads = (load for job, plan in due for load in model.loads(job, plan, len(scenario.period), findings.replaced))
-    backlogs = Backlogs(runs_by_job, list(islice(loads, MAX_RUNS)), scenario.period)  # follow-ups can multiply
-    for finding in backlogs.findings():
-        findings.add(finding)
-    return [*sorted(findings.rejections), *backlogs.notes()]
 
 
 @contextmanager
@@ -194,21 +216,16 @@ def _temporary_directory() -> Iterator[Path]:
             signal.signal(signal.SIGTERM, previous)
 
 
-def _scheduled_runs(state: State, period: range) -> int:
-    timetables = TimetableCache()
-    active = (each for each in state.schedules.by_id.values() if not each.is_paused and each.next_due in period)
-    return sum(timetables(each.plan).count(each.next_due, period[-1]) for each in active)
-
-
 def _check_size(runs: int) -> None:
     if runs > MAX_RUNS:
         raise SimulationError(f"the period has at least {runs:,} runs, and the limit is {MAX_RUNS:,}; shorten it")
 
 
-async def _job_forecasts(
+def _job_forecasts(
     engine: SimulationEngine, meter: PeriodMeter, runs_by_job: RunsByJob, scenario: Scenario
 ) -> list[JobForecast]:
-    history, period = engine.node.history, scenario.period
+    period = scenario.period
+    waits = engine.node.history.read_now(lambda reader: longest_waits(reader.tables, runs_by_job, period[-1]))
     figures = meter.figures(period[-1])
     attempts = Counter(meter.name_of(each.job) for each in engine.world.runner.attempts)
     jobs = []
@@ -222,7 +239,7 @@ async def _job_forecasts(
                 failed=sum(map(_has_failed, runs)),
                 attempts=attempts[job],
                 figures=figures.get(job, JobFigures()),
-                longest_wait=await _longest_wait(history, runs, period[-1]),
+                longest_wait=waits.get(job),
                 timeline=_timeline(runs, period, scenario.steps),
             )
         )
@@ -260,21 +277,6 @@ async def _read_runs(history: HistoryService, name_of: Callable[[str], str]) -> 
             )
         if (before := page.next) is None:
             return {job: newest_first[::-1] for job, newest_first in runs.items()}
-
-
-async def _longest_wait(history: HistoryService, runs: Sequence[RunTimes], end: int) -> LongestWait | None:
-    """As in `JobFigures`, a run that is still queued counts, and one that ended in its queue does not."""
-    counted = (run for run in runs if run.started_at or not run.finished_at)
-    run = max(counted, key=lambda run: (run.started_at or end) - run.due_at, default=None)
-    if run is None or (run.started_at or end) <= run.due_at or (run_id := parse_run_id(run.id)) is None:
-        return None
-    detail = (await history.read(lambda queries: queries.run(run_id), viewer=ADMINISTRATOR)).value
-    totals = Counter[tuple[WhyKind, str]]()
-    for wait in () if detail is None else detail.waits:
-        totals[wait.kind, wait.detail] += max(0, (end if wait.until < 0 else wait.until) - max(wait.since, run.due_at))
-    # The runs ahead of it are only a symptom of what holds those back.
-    cause = max(+totals, key=lambda cause: (cause[0] is not WhyKind.AHEAD, totals[cause]), default=None)
-    return None if cause is None else LongestWait(run.due_at, *cause)
 
 
 def _timeline(runs: Sequence[RunTimes], period: range, steps: int) -> str:

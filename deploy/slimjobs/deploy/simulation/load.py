@@ -19,10 +19,11 @@ from slimjobs.core.retries import backoff
 from slimjobs.deploy.simulation.messages import Behaviour
 from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleId
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.queues.holds import min_hold_seconds
 from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 _CALENDAR_DAYS: Final = 10_227
@@ -58,6 +59,7 @@ class Load(NamedTuple):
     """What limits this work before it gets here: narrower capacities, and those of its parents and its group."""
     cycle_ms: int
     """After this time, the schedule repeats."""
+    schedule: ScheduleId
 
 
 class _Cost(NamedTuple):
@@ -85,11 +87,12 @@ class LoadModel:
         self._state, self._behaviours, self._receivers = state, behaviours, receivers
         self._backoff_seconds, self._discarding = backoff_seconds, discarding
 
-    def loads(self, job: str, plan: Plan, period_ms: int, replaced: Collection[str]) -> Iterator[Load]:
+    def loads(self, schedule: Schedule, period_ms: int, replaced: Collection[str]) -> Iterator[Load]:
         """The loads of a schedule, including those of its items, follow-ups and receivers.
 
         `replaced` are the jobs of which `Replace` has deleted a run.
         """
+        job, plan = schedule.job, schedule.plan
         rate, cycle = _runs_per_ms(plan.expression), cycle_ms(plan.expression)
         is_replaceable = self._definition(job).replace_queued and plan.overrides.concurrency_key
         # Within two cycles, `Forbid` and `Replace` show whether they discard work.
@@ -104,9 +107,8 @@ class LoadModel:
             cost, rate = self._cost(job, definition), Fraction() if job in self._discarding else rate
             for capacity in self._capacities(runs, definition):
                 hold_ms = 1000 * min_hold_seconds(self._state, capacity.name) if capacity.kind == "pool" else 0
-                yield Load(
-                    runs, capacity, rate * cost.tries * max(cost.duration_ms, Fraction(hold_ms)), upstream, cycle
-                )
+                slots = rate * cost.tries * max(cost.duration_ms, Fraction(hold_ms))
+                yield Load(runs, capacity, slots, upstream, cycle, schedule.schedule)
                 upstream |= {capacity}
             on_failure = (*definition.on_failure, *self._notified(definition, NotifyOutcome.FAILED))
             on_success = (*definition.on_success, *self._notified(definition, NotifyOutcome.SUCCEEDED))
@@ -185,6 +187,7 @@ def _runs_per_ms(expression: str) -> Fraction:
     return Fraction(due_days * len(cron.hours.values) * len(cron.minutes.values), days * DAY_MS)
 
 
+@cache
 def cycle_ms(expression: str) -> int:
     """After how long a schedule repeats. A month counts as 5 weeks and a year as 53, so that weekly cycles fit in."""
     cron = parse_cron(expression)

@@ -91,7 +91,7 @@ class VirtualNode(MachineService):
         machine = machine_from_log(storage, self.settings, random.getrandbits(64), random.randbytes(8).hex())
         super().__init__(machine, clock, random.randbytes)
         opened = OpenedNode(storage, machine)
-        self.history = self._history = OnDemandHistory(
+        self.history: OnDemandHistory = OnDemandHistory(
             self, machine, opened.log_source(world.files), options.retention, is_durable=False
         )
         self.backups = FullBackups(self, machine, opened.log_source(world.files))
@@ -122,14 +122,14 @@ class VirtualNode(MachineService):
         reply = await super().command(command, Actor(ActorKind.CONFIGURATION, node=self.settings.name))
         if isinstance(reply.value, Refusal):
             raise SimulationError(f"the configuration was refused: {reply.value.detail}")
-        self._history.catch_up()
+        self.history.catch_up()
         self._settle()
 
     def kill(self) -> None:
         """Stop at once, and unlock the directory."""
         if not self.killed.is_set():
             self.killed.set()
-            self._history.close()
+            self.history.close()
             self._storage.close()
 
     # Requests -------------------------------------------------------------------------------------------------------
@@ -237,13 +237,13 @@ class VirtualNode(MachineService):
             case ReadOutput():
                 self._post(self._read_output(output))
             case outputs.StartDelivery():
-                self._post(self._world.receiver.accept(output, self._history, self.wall_ms))
+                self._post(self._world.receiver.accept(output, self.history, self.wall_ms))
             case outputs.Observe(watch):
                 self._start_watch(watch)
             case outputs.SaveSnapshot():
                 self._save_snapshot(output, self._storage.snapshot_writer(output.header))
             case disk_requests.ApplyRetention() | disk_requests.PublishSnapshot():
-                self._history.catch_up()  # these drop records
+                self.history.catch_up()  # these drop records
                 self._disk.serve([output])
             case outputs.LogMessage():
                 pass

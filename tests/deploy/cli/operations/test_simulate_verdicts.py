@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import pytest
 
+from slimjobs.deploy.cli.operations.simulate.command import simulate
 from tests.deploy.cli.support.forecasts import HOURLY, START, configuration, invoke, report
 from tests.seeds import seeds
 
@@ -34,6 +35,15 @@ def notifying(outcome, **receiver):
 OFFICE = configuration({"a": at("0 9-16 * * *")}, a={})
 URGENT = at("0 */6 * * *", Priority=5, ConcurrencyKey="k")
 REPLACING = {**IN_DB, "ReplaceQueued": True}
+DAILY, MONTHLY, TWO_SLOTS = at("0 1 * * *"), at("0 12 4 * *"), {"db": {"Slots": 2}}
+GROUP_GROWS = [("GrowingQueue", job) for job in "zaxy"]
+
+
+def group_of_three(schedule=DAILY, **rivals):
+    """The group `a` takes twice as long as one of its jobs, since the third waits for one of two slots."""
+    jobs = dict.fromkeys((*"xyz", *rivals), IN_DB)
+    return with_group(configuration({"a": schedule, **rivals}, TWO_SLOTS, **jobs), a=[*"xyz"])
+
 
 CASES = {
     "replace kills every run": (
@@ -153,6 +163,76 @@ CASES = {
         [],
         "--for 140d",
     ),
+    "group of 30 hours": (group_of_three(), "--takes a=15h --for 7d", GROUP_GROWS, ""),
+    "group of 30 hours and a monthly job": (
+        group_of_three(b=MONTHLY),
+        "--takes a=15h --takes b=3h --for 7d",
+        GROUP_GROWS,
+        "",
+    ),
+    "group of 30 hours and jobs of each cycle": (
+        group_of_three(b=at("0 9 * * 1-5"), c=at("0 0 2 1 *"), d=at("0 */12 * * *")),
+        "--takes a=15h --takes c=2h --for 7d",
+        GROUP_GROWS,
+        "whether the work of b, c, d gets done",
+    ),
+    "group of 26 hours": (group_of_three(), "--takes a=13h --for 16d", GROUP_GROWS, ""),
+    "group of 25 hours and a weekly job": (
+        group_of_three(b=at("0 12 * * 0")),
+        "--takes a=750m --for 28d",
+        GROUP_GROWS,
+        "",
+    ),
+    "group of 30 hours that is first due after a day": (
+        group_of_three(at("@daily"), b=MONTHLY),
+        "--takes a=15h --for 7d",
+        GROUP_GROWS,
+        "",
+    ),
+    "group of 25 hours is not yet a day late": (
+        group_of_three(b=MONTHLY),
+        "--takes a=750m --for 7d",
+        [],
+        "too short to tell",
+    ),
+    "group is slow while a monthly run has one slot": (
+        group_of_three(b=at("30 0 1 * *")),
+        "--takes a=11h --takes b=10d --for 7d",
+        [],
+        "too short to tell",
+    ),
+    "backlog behind a monthly run drains": (
+        configuration({"a": DAILY, "b": at("30 0 1 * *")}, DB, a=IN_DB, b=IN_DB),
+        "--takes a=18h --takes b=3d --for 7d",
+        [],
+        "too short to tell",
+    ),
+    "urgent backlog drains first": (
+        configuration(
+            {"a": DAILY, "b": at("30 0 1 * *"), "c": at("0 */6 * * *", Priority=5)}, DB, a=IN_DB, b=IN_DB, c=IN_DB
+        ),
+        "--takes a=1h --takes b=2d --takes c=5h --for 7d",
+        [],
+        "too short to tell",
+    ),
+    "busy first week of a month": (
+        configuration({"a": DAILY, "b": at("0 0 1-7 * *")}, DB, a=IN_DB, b=IN_DB),
+        "--takes a=16h --takes b=16h --for 7d",
+        [],
+        "too short to tell",
+    ),
+    "weekly run leaves a follow-up the time to catch up": (
+        configuration(
+            {"b": at("0 */6 * * *", ConcurrencyKey="k"), "c": at("0 3 * * 2")},
+            DB,
+            a={},
+            b={**REPLACING, "OnSuccess": ["a"]},
+            c=IN_DB,
+        ),
+        "--takes a=11h --takes c=4d --for 7d",
+        [],
+        "too short to tell",
+    ),
 }
 
 
@@ -164,6 +244,25 @@ def test_verdict(given, options, findings, note, capfd):
     assert result.exit_code == bool(findings)
     notes = capfd.readouterr().err
     assert note in notes if note else not notes
+
+
+UNCLEAR = ", but the period is too short to tell whether all work gets done."
+
+
+@pytest.mark.parametrize(
+    ("is_terminal", "options", "headline"),
+    [
+        (True, ["--takes=a=2h"], f"No findings{UNCLEAR}"),
+        (True, ["--takes=a=2h", "--seeds=2"], f"No findings with 2 seeds{UNCLEAR}"),
+        (True, ["--takes=a=1m"], "No findings."),
+        (False, ["--takes=a=2h"], "No findings."),
+    ],
+)
+def test_headline_on_a_terminal_says_that_it_cannot_tell(is_terminal, options, headline, tmp_path, monkeypatch, capsys):
+    (file := tmp_path / "jobs.json").write_text(json.dumps(OFFICE))
+    monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
+    simulate.main([str(file), "--from=2030-01-01T08:30Z", "--for=3h", "--strict", *options], standalone_mode=False)
+    assert capsys.readouterr().out.splitlines()[0] == headline
 
 
 CALENDARS = [("{} * * * *", 60, 3600), ("0 {} * * *", 24, 86_400), ("0 0 * * {}", 7, 604_800)]

@@ -435,7 +435,7 @@ class LiveHistory:
             self._is_starting = self._is_rebuilding = False
         self._report()
 
-    def read_now(self, query: Callable[[api.HistoryQueries], _T]) -> _T:
+    def read_now(self, query: Callable[[HistoryReader], _T]) -> _T:
         """Query all committed records as an administrator, without letting another task run."""
         self.catch_up()
         with self._connections.borrow() as connection:

@@ -75,14 +75,15 @@ class FullPeriod(NamedTuple):
 
 
 class SlotWait(NamedTuple):
-    """The time in which a run waited only for slots. It was queued at the log's `index`."""
+    """The time in which a run waited only for slots. It was queued at `log_index`."""
 
-    index: int
+    log_index: int
     since: int
     until: int
 
     def during(self, period: FullPeriod, kind: WhyKind, detail: str, ids: tuple[str, ...]) -> HistoryWait:
-        return HistoryWait(kind, detail, ids, period.since, -1 if period.until == LAST_MS else period.until, self.index)
+        until = -1 if period.until == LAST_MS else period.until
+        return HistoryWait(kind, detail, ids, period.since, until, self.log_index)
 
 
 UsageBetween = Callable[[int, int, int], "SlotUsage"]

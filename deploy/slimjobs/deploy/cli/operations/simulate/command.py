@@ -24,6 +24,7 @@ from slimjobs.deploy.cli.operations.simulate.files import read_files
 from slimjobs.deploy.cli.operations.simulate.report import (
     DurationSource,
     UsedDuration,
+    print_headline,
     print_report,
     report_of,
     timeline_steps,
@@ -133,6 +134,7 @@ def simulate(
     if as_json:
         click.echo(msgspec.json.encode(report))
     else:
+        print_headline(report, result)
         print_report(report)
     for note in result.notes:
         print_stderr(f"slimjobs: {note}")

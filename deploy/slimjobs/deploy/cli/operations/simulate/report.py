@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import duration_text, print_line, print_table, truncate
 from slimjobs.deploy.simulation import forecast
 from slimjobs.deploy.simulation.findings import Finding, FindingKind
@@ -90,11 +91,17 @@ def _name_width(jobs: Iterable[str]) -> int:
     return min(max(map(len, jobs)), _columns() // 3)
 
 
-def print_report(report: SimulationReport) -> None:
+def print_headline(report: SimulationReport, result: forecast.Forecast) -> None:
+    none = "No findings" if report.seeds_tried == 1 else f"No findings with {report.seeds_tried} seeds"
     if report.findings:
         print_line(f"Findings with seed {report.seed}:")
+    elif result.is_conclusive or not is_for_terminal():
+        print_line(f"{none}.")
     else:
-        print_line("No findings." if report.seeds_tried == 1 else f"No findings with {report.seeds_tried} seeds.")
+        print_line(f"{none}, but the period is too short to tell whether all work gets done.")
+
+
+def print_report(report: SimulationReport) -> None:
     for finding in report.findings:
         print_line(f"- {_finding_text(finding)}")
     print_line("")

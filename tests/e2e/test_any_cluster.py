@@ -178,21 +178,51 @@ def test_documented_cron_job_can_be_triggered(namespace: Namespace, tmp_path: Pa
         assert output(running, "fibonacci5", run) == "55\n"
 
 
-def test_run_scales_up_its_dependency(namespace: Namespace, tmp_path: Path) -> None:
+def sleeping_workload(name: str, depends_on: str = "", **pod: object) -> dict[str, object]:
+    """A Deployment or StatefulSet without replicas, which sleeps again after 2 s."""
     container = {"name": "main", "image": IMAGE, "command": UNTIL_SIGTERM}
     notes = {"SlimFaas/Function": "true", "SlimFaas/TimeoutSecondBeforeSetReplicasMin": "2"}
-    template = {"metadata": {"labels": {"app": "db"}, "annotations": notes}, "spec": {"containers": [container]}}
-    selector = {"matchLabels": {"app": "db"}}
-    deployment = {"metadata": {"name": "db"}, "spec": {"replicas": 0, "selector": selector, "template": template}}
+    notes |= {"SlimFaas/DependsOn": depends_on} if depends_on else {}
+    template = {"metadata": {"labels": {"app": name}, "annotations": notes}, "spec": {"containers": [container], **pod}}
+    selector = {"matchLabels": {"app": name}}
+    return {"metadata": {"name": name}, "spec": {"replicas": 0, "selector": selector, "template": template}}
+
+
+def test_run_scales_up_its_dependency(namespace: Namespace, tmp_path: Path) -> None:
     with serving(namespace, tmp_path / "data", {"fibonacci": {**BATCH, "DependsOn": ["db"]}}) as running:
         run = running.trigger("fibonacci", "10")
         running.until(
             lambda: why(running, "fibonacci", run) == ["'db' is not ready: it does not exist"], "the reason is shown"
         )
-        namespace.post("apps", "deployments", deployment)
+        namespace.post("apps", "deployments", sleeping_workload("db"))
         running.until_status("fibonacci", run, "Succeeded")
         path = namespace.path("apps", "deployments", "db")
         running.until(lambda: namespace.api.get(path).body["spec"]["replicas"] == 0, "it is scaled down again")
+
+
+def test_run_waits_for_indirect_dependencies_also_after_a_kill(namespace: Namespace, tmp_path: Path) -> None:
+    kinds = {"api": "deployments", "cache": "statefulsets", "db": "deployments"}
+    namespace.post("apps", kinds["api"], sleeping_workload("api", "absent, cache"))
+    namespace.post("apps", kinds["cache"], sleeping_workload("cache", "db,api"))
+    namespace.post("apps", kinds["db"], sleeping_workload("db", nodeSelector={"no-machine": "has-this"}))
+    paths = {name: namespace.path("apps", kind, name) for name, kind in kinds.items()}
+    definitions = {"fibonacci": {**BATCH, "DependsOn": ["api"]}}
+    reason = "'api' is not ready: it needs 'db', which gets up to 15 minutes to start: 0 of 1 replicas are ready"
+
+    def replicas() -> list[int]:
+        return [namespace.api.get(path).body["spec"]["replicas"] for path in paths.values()]
+
+    with serving(namespace, tmp_path / "data", definitions) as running:
+        run = running.trigger("fibonacci", "10")
+        running.until(lambda: why(running, "fibonacci", run) == [reason], "only the database is missing")
+        running.kill()
+    with serving(namespace, tmp_path / "data", definitions) as running:
+        running.until(lambda: why(running, "fibonacci", run) == [reason], "the wait continues")
+        assert replicas() == [1, 1, 1]
+        on_any_machine = {"spec": {"template": {"spec": {"nodeSelector": None}}}}
+        assert namespace.api.request("PATCH", paths["db"], on_any_machine).status == 200
+        running.until_status("fibonacci", run, "Succeeded")
+        running.until(lambda: replicas() == [0, 0, 0], "all are scaled down again")
 
 
 def test_image_pull_failure_is_reported(namespace: Namespace, tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ ALERTS: Final = "core/machine/test_fault_alerts.py"
 REPORTER: Final = "core/machine/alerts/reporter.py"
 UPDATES: Final = "e2e/dashboard/test_update_times.py"
 LIVE: Final = "e2e/dashboard/test_live.py"
+INDIRECT: Final = "core/machine/test_indirect_dependencies.py"
 STATIC: Final = "http/dashboard/static"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -37,6 +38,20 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "catch_up_ms = max(NOTICE_MS,",
         "catch_up_ms = max(2 * NOTICE_MS,",
         (f"{LATE_WORK}::test_work_has_an_hour_to_catch_up_after_an_outage",),
+    ),
+    Mutant(
+        "indirect-dependency-is-awaited-for-16-minutes",
+        "core/supervisor/wake_waits.py",
+        "WAKE_WAIT_MINUTES * 60_000",
+        "(WAKE_WAIT_MINUTES + 1) * 60_000",
+        (f"{INDIRECT}::test_wait_ends_within_15_minutes_without_a_problem",),
+    ),
+    Mutant(
+        "wait-for-indirect-dependency-starts-again-with-each-leader",
+        "core/supervisor/wake_waits.py",
+        "(_WAIT_MS - age)",
+        "_WAIT_MS",
+        (f"{INDIRECT}::test_restart_neither_ends_nor_extends_the_wait",),
     ),
     Mutant(
         "faults-are-looked-for-every-20-seconds",

@@ -34,7 +34,7 @@ from tests.simulation.notifications import break_receiver
 from tests.simulation.predecessor import delete_left_job, leave_jobs
 from tests.simulation.queue_operator import with_follow_ups
 from tests.simulation.small_disks import small_disk
-from tests.simulation.worlds import DEPENDENCIES, SCALING
+from tests.simulation.worlds import DEPENDENCIES, SCALING, SERVICES
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation
@@ -444,7 +444,7 @@ def stop_failing_pods(simulation: Simulation) -> None:
 
 def flap(simulation: Simulation) -> None:
     """A service that runs depend on is not ready for a while."""
-    services, name = simulation.world.discovery, simulation.random.choice(DEPENDENCIES)
+    services, name = simulation.world.discovery, simulation.random.choice(list(SERVICES))
     if name in services.services and services.services[name].ready:
         simulation.world.record_line(name, "is not ready")
         services.change(name, ready=False, reason="no endpoint is ready")
@@ -457,7 +457,7 @@ def restore_service(simulation: Simulation, name: str) -> None:
     services = simulation.world.discovery
     if name not in services.services:
         simulation.world.record_line(name, "is there again")
-        services.put(name, scaling=SCALING if name == DEPENDENCIES[1] else None)
+        services.put(name, scaling=SCALING.get(name), depends_on=SERVICES[name])
     elif (service := services.services[name]).replicas and not service.ready:
         simulation.world.record_line(name, "is ready again")
         services.change(name, ready=True, reason="")
@@ -466,7 +466,7 @@ def restore_service(simulation: Simulation, name: str) -> None:
 
 def remove_service(simulation: Simulation) -> None:
     """Remove a service that runs depend on, and create it again later."""
-    services, name = simulation.world.discovery, simulation.random.choice(DEPENDENCIES)
+    services, name = simulation.world.discovery, simulation.random.choice(list(SERVICES))
     if name in services.services:
         simulation.world.record_line(name, "is removed")
         services.vanish(name)
@@ -475,8 +475,8 @@ def remove_service(simulation: Simulation) -> None:
 
 
 def scale_by_hand(simulation: Simulation) -> None:
-    """An autoscaler or a person scales the service that the cluster scales too."""
-    services, name = simulation.world.discovery, DEPENDENCIES[1]
+    """An autoscaler or a person scales a service that the cluster scales too."""
+    services, name = simulation.world.discovery, simulation.random.choice(list(SCALING))
     if name in services.services:
         replicas = simulation.random.randint(0, 3)
         simulation.world.record_line(name, "is scaled by hand to", replicas)

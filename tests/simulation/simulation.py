@@ -49,7 +49,7 @@ from tests.simulation.schedules import draw_command, draw_declared, removals
 from tests.simulation.server import INSTALLATION, stuck_seconds
 from tests.simulation.small_disks import SmallDisks
 from tests.simulation.start_deadlines import START_DEADLINES, StartDeadlineChecker
-from tests.simulation.worlds import DEPENDENCIES, SimulatedStoredWorld, SimulatedWorld
+from tests.simulation.worlds import DEPENDENCIES, SERVICES, SimulatedStoredWorld, SimulatedWorld
 
 STORED_SHARE: Final = 0.25
 NODES: Final = (1, 2, 3, 3, 3, 3, 4, 5)
@@ -299,7 +299,7 @@ class Simulation(Chaos):
         self.server.remove_foreign_jobs()
         self.world.effect_delay_ns = (MILLISECOND, 20 * MILLISECOND)
         self.world.moves_ms = (1, 60)
-        for name in DEPENDENCIES:
+        for name in SERVICES:
             restore_service(self, name)
         for host in self.world.hosts.values():
             host.clock.drift(0, self.world.timeline.now_ns)

@@ -558,6 +558,7 @@ class State:
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `delaying`: the names of the queues with runs that are not due yet
     - `named`: for each dependency, the number of definitions in force that name it
+    - `woken_at`: when each service in `woken` was woken, if that was at event level 6 or later
     - `without_image`: since when runs wait for their images, except those that were given up
     - `awaiting_start`: the runs with a start deadline of which no attempt runs, since their `awaits_start_since`
     - `pool_use`: the number of slots in use of each pool that has any, without its `pool_holds`
@@ -591,6 +592,7 @@ class State:
         self.foreign_clusters: tuple[ForeignCluster, ...] = ()
         self.dropped_through: dict[str, int] = {}
         self.woken: set[str] = set()
+        self.woken_at: dict[str, int] = {}
         self.archives: dict[str, ArchiveAdvanced] = {}
         self.needed: dict[str, int] = {}
         self.named: dict[str, int] = {}

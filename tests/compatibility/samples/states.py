@@ -361,6 +361,12 @@ FAULTS = [
 
 SMALL_LOGS = {
     "faults": FAULTS,
+    "woken": [
+        *FOUNDING,
+        [LevelRaised(5), DependencyWoken("before")],
+        [LevelRaised(6), DependencyWoken("db"), DependencyWoken("web")],
+        [DependencyWoken("db"), DependencyReleased("web")],
+    ],
     "outcomes": OUTCOMES,
     "owed-times": OWED_TIMES,
     "notifications": notifications_log(),

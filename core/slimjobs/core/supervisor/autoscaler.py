@@ -78,9 +78,14 @@ class Autoscaler:
         return "" if progress is None else progress.error
 
     @property
-    def persistent_error(self) -> str:
-        """Why a request to scale keeps failing; empty if none does."""
-        return next((each.error for each in self._progress.values() if each.failures >= FAILURES_TO_REPORT), "")
+    def persistent_errors(self) -> dict[str, str]:
+        """For each service for which requests keep failing, why they do."""
+        return {name: each.error for name, each in self._progress.items() if each.failures >= FAILURES_TO_REPORT}
+
+    def cannot_wake(self, name: str) -> bool:
+        """Whether the requests to scale this service up from zero keep failing."""
+        progress = self._progress.get(name)
+        return progress is not None and not progress.replicas and progress.failures >= FAILURES_TO_REPORT
 
     def is_scaled_down(self, name: str, version: str) -> bool:
         """Whether we have requested zero replicas for this version of the service. The watch may not show it yet."""
@@ -175,7 +180,7 @@ class Autoscaler:
 
     def is_idle(self, cache: ServiceCache, needed: Collection[str]) -> bool:
         """After `due`: whether no request keeps failing, and none can become due by time alone."""
-        return not (self.woken or self.persistent_error) and self.next_wake_ns(cache, needed) is None
+        return not (self.woken or self.persistent_errors) and self.next_wake_ns(cache, needed) is None
 
     def next_wake_ns(self, cache: ServiceCache, needed: Collection[str], may_wake: bool = True) -> int | None:
         """The next retry or idle timeout, on the monotonic clock."""

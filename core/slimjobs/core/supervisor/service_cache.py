@@ -5,6 +5,9 @@ While the watch is down, the cache keeps its last contents.
 
 from __future__ import annotations
 
+from collections import deque
+from collections.abc import Collection, Iterator
+
 from slimjobs.core import ports
 
 NOT_FOUND = "it does not exist"
@@ -37,3 +40,18 @@ class ServiceCache:
         if service is None:
             return False, NOT_FOUND
         return service.ready, "" if service.ready else service.reason
+
+    def dependencies_of(self, names: Collection[str]) -> set[str]:
+        """The names that these services depend on themselves."""
+        return {each for name in names if name in self.services for each in self.services[name].depends_on}
+
+    def indirect_dependencies(self, names: Collection[str]) -> Iterator[str]:
+        """The other existing services that these depend on, at any depth. Each comes once, and the nearest first."""
+        pending = deque(self.services[name] for name in names if name in self.services)
+        seen = {service.name for service in pending}
+        while pending:
+            for name in pending.popleft().depends_on:
+                if name not in seen and name in self.services:
+                    seen.add(name)
+                    pending.append(self.services[name])
+                    yield name

@@ -20,6 +20,9 @@ from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
 REMOVALS_LEVEL: Final = 4
 """The event level that added `State.removed_while_restricted`."""
 
+WOKEN_AT_LEVEL: Final = 6
+"""The event level that added `State.woken_at`."""
+
 REMOVALS_KEPT: Final = 20
 
 
@@ -77,6 +80,17 @@ def _dependency(state: State, event: cluster.DependencyChanged) -> None:
         }
 
 
+def _woken(state: State, event: cluster.DependencyWoken) -> None:
+    state.woken.add(event.name)
+    if state.level >= WOKEN_AT_LEVEL:
+        state.woken_at[event.name] = state.at
+
+
+def _released(state: State, event: cluster.DependencyReleased) -> None:
+    state.woken.discard(event.name)
+    state.woken_at.pop(event.name, None)
+
+
 def _discovery_refused(state: State, event: cluster.DiscoveryRefused) -> None:
     if event.problems:
         state.refused[event.name] = event.problems
@@ -86,6 +100,7 @@ def _discovery_refused(state: State, event: cluster.DiscoveryRefused) -> None:
 
 def _reset_clock(state: State, at: int) -> None:
     state.removed_while_restricted = {name: min(when, at) for name, when in state.removed_while_restricted.items()}
+    state.woken_at = {name: min(when, at) for name, when in state.woken_at.items()}
     for name, dependency in state.dependencies.items():
         state.dependencies[name] = msgspec.structs.replace(dependency, since=min(dependency.since, at))
 
@@ -133,8 +148,8 @@ TOPIC: Final = Topic(
         cluster.DefinitionDeclared: _declared,
         cluster.DefinitionRemoved: _removed,
         cluster.DependencyChanged: _dependency,
-        cluster.DependencyWoken: lambda state, event: state.woken.add(event.name),
-        cluster.DependencyReleased: lambda state, event: state.woken.discard(event.name),
+        cluster.DependencyWoken: _woken,
+        cluster.DependencyReleased: _released,
         cluster.DiscoveryRefused: _discovery_refused,
     },
     tables=(
@@ -143,6 +158,7 @@ TOPIC: Final = Topic(
         mapping_table(10, tuple[str, tuple[str, ...]], lambda state: state.refused),
         mapping_table(12, tuple[str, DefinitionCounters], lambda state: state.counters.by_name, sort=False),
         SnapshotTable(87, str, lambda state: sorted(state.woken), lambda state, name: state.woken.add(name)),
+        mapping_table(88, tuple[str, int], lambda state: state.woken_at),
         mapping_table(109, tuple[str, int], lambda state: state.removed_while_restricted),
     ),
     reset_clock=_reset_clock,

@@ -171,7 +171,7 @@ class Leader:
         self._group_steps_index = 0
         self._needs_catch_up = self._journal.is_admission_due = True
         self._watching = self._is_clock_trusted = False
-        self.services.on_elected()
+        self.services.on_elected(now)
         self.discovery.on_elected()
         self._reconciler.on_elected()
         self._scheduler.on_elected(now)

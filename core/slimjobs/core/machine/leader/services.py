@@ -2,9 +2,15 @@
 
 Readiness is recorded only for names on which a definition in force or a run depends. A namespace has hundreds of
 services, and most are of no interest. A new name is looked up in the cache at once.
+
+A service may depend on others itself. These indirect dependencies are scaled like direct ones, but their readiness is
+not recorded. Instead, a service is recorded as not ready while one of them is awaited. So admission, the reasons of a
+wait and the history need to know nothing about them, and neither does an older node.
 """
 
 from __future__ import annotations
+
+from collections.abc import Collection
 
 from slimjobs.core.decide.runs.admission import record_readiness
 from slimjobs.core.machine.inputs import Now
@@ -15,6 +21,7 @@ from slimjobs.core.machine.state_cache import state_key
 from slimjobs.core.ports import DiscoveryEvent, Outcome
 from slimjobs.core.supervisor.autoscaler import Autoscaler
 from slimjobs.core.supervisor.service_cache import ServiceCache
+from slimjobs.core.supervisor.wake_waits import WAKE_WAIT_MINUTES, WakeWaits
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import DependencyReleased, DependencyWoken
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
@@ -30,16 +37,23 @@ class ServiceTracker:
         self._outbox = outbox
         self._cache = ServiceCache()
         self._autoscaler = Autoscaler(owns_services)
+        self._waits = WakeWaits(self._cache, self._autoscaler, {}, 0)
+        self._indirect: set[str] = set()
+        self._awaited: set[str] = set()
         self._woken_index = 0
         self._may_wake = True
         self._is_dirty = False
         self._idle_at: object = None
 
-    def on_elected(self) -> None:
+    def on_elected(self, now: Now) -> None:
         """Start to lead, with an empty cache."""
         self.observed.clear()
         self._cache = ServiceCache()
-        self._autoscaler.on_elected(self._journal.state.woken)
+        state = self._journal.state
+        self._autoscaler.on_elected(state.woken)
+        ages_ms = {name: max(now.wall_ms, state.at) - at for name, at in state.woken_at.items()}
+        self._waits = WakeWaits(self._cache, self._autoscaler, ages_ms, now.monotonic_ns)
+        self._indirect, self._awaited = set(), set()
         self._woken_index, self._may_wake = 0, True
         self._is_dirty, self._idle_at = False, None
 
@@ -60,8 +74,12 @@ class ServiceTracker:
 
     @property
     def persistent_error(self) -> str:
-        """Why a request to scale keeps failing; empty if none does."""
-        return "" if self._is_idle else self._autoscaler.persistent_error
+        """Why a request to scale keeps failing; empty if none does. An indirect dependency only gets a warning."""
+        if self._is_idle:
+            return ""
+        return next(
+            (error for name, error in self._autoscaler.persistent_errors.items() if name not in self._indirect), ""
+        )
 
     @property
     def has_changes(self) -> bool:
@@ -93,6 +111,13 @@ class ServiceTracker:
         self._is_dirty = not recorded
 
     def _readiness(self, name: str) -> tuple[bool, str]:
+        ready, reason = self._own_readiness(name)
+        if ready and (awaited := next(filter(self._waits.is_awaited, self._cache.indirect_dependencies([name])), "")):
+            _, reason = self._own_readiness(awaited)
+            return False, f"it needs '{awaited}', which gets up to {WAKE_WAIT_MINUTES} minutes to start: {reason}"
+        return ready, reason
+
+    def _own_readiness(self, name: str) -> tuple[bool, str]:
         ready, reason = self._cache.readiness(name)
         if ready and self._autoscaler.is_scaled_down(name, self._cache.services[name].version):
             return False, "it is being scaled down"
@@ -104,13 +129,30 @@ class ServiceTracker:
         if not self._cache.listed or self._is_idle:
             return
         state, autoscaler = self._journal.state, self._autoscaler
-        needed = needed_now(state)
+        direct = needed_now(state)
+        self._indirect = set(self._cache.indirect_dependencies(direct))
+        needed = {*direct, *self._indirect}
+        needed_by_services = self._cache.dependencies_of(needed)  # another run may need one of these directly too
         autoscaler.update_woken(self._cache, needed, now.monotonic_ns)
-        self._may_wake = self._record_woken(now)
+        have_waits_ended = self._waits.end(needed, now.monotonic_ns)
+        begun = self._waits.begin(needed, now.monotonic_ns)
+        self._may_wake = self._record_woken(begun & needed_by_services, now)
         for number, scale in autoscaler.due(self._cache, needed, state.named, now.monotonic_ns, self._may_wake):
             self._outbox.outputs.append(StartScaling(number, scale))
             self._is_dirty = True  # a service that is scaled down is no longer ready
         self._idle_at = state_key(state) if self._may_wake and autoscaler.is_idle(self._cache, needed) else None
+        before, self._awaited = self._awaited, set(filter(self._waits.is_awaited, needed_by_services))
+        self._warn_of_unready((before - self._awaited) & self._indirect & autoscaler.woken)
+        if have_waits_ended:
+            self._is_dirty = True
+            self.reconcile(now)
+
+    def _warn_of_unready(self, no_longer_awaited: Collection[str]) -> None:
+        for name in sorted(no_longer_awaited):
+            ready, reason = self._own_readiness(name)
+            if not ready:
+                text = "runs no longer wait for an indirect dependency that is not ready"
+                self._outbox.warn(text, dependency=name, detail=reason)
 
     @property
     def _is_idle(self) -> bool:
@@ -119,11 +161,14 @@ class ServiceTracker:
 
     # A service is scaled up only after the commit, or a leader that fails in between would leave it running for ever.
     # At event level 1 only this leader knows what it woke.
-    def _record_woken(self, now: Now) -> bool:
-        """Record which services this cluster woke. Returns whether those that it will wake are committed."""
+    def _record_woken(self, awaited_anew: Collection[str], now: Now) -> bool:
+        """Record which services this cluster woke. Returns whether those that it will wake are committed.
+
+        Those that are `awaited_anew` are recorded again, so that the next leader knows when their time began.
+        """
         state, woken = self._journal.state, self._autoscaler.woken
-        if state.level > FIRST_LEVEL and woken != state.woken:
-            added = [DependencyWoken(name) for name in sorted(woken - state.woken)]
+        if state.level > FIRST_LEVEL:
+            added = [DependencyWoken(name) for name in sorted(woken) if name not in state.woken or name in awaited_anew]
             released = [DependencyReleased(name) for name in sorted(state.woken - woken)]
             if not self._journal.record([*released, *added], causes.SURROUNDINGS, now.wall_ms):
                 return False
@@ -132,7 +177,13 @@ class ServiceTracker:
         return self._journal.committed >= self._woken_index
 
     def next_wake_ns(self) -> int | None:
-        """When a service must be scaled up or down."""
+        """When a service must be scaled up or down, or the wait for one ends."""
         if not self._cache.listed or self._is_idle:
             return None
-        return self._autoscaler.next_wake_ns(self._cache, needed_now(self._journal.state), self._may_wake)
+        direct = needed_now(self._journal.state)
+        needed = {*direct, *self._cache.indirect_dependencies(direct)}
+        times = (
+            self._autoscaler.next_wake_ns(self._cache, needed, self._may_wake),
+            self._waits.next_end_ns(self._awaited),
+        )
+        return min((each for each in times if each is not None), default=None)

@@ -48,6 +48,7 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     75: "cluster",
     76: "job slots",
     87: "dependency",
+    88: "dependency woken_at",
     90: "member index",
     93: "archive report",
     106: "pools",

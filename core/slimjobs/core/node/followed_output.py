@@ -35,7 +35,7 @@ CHUNK_SECONDS: Final = 0.002
 INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS = 0.5, 30.0
 
 SILENCE_SECONDS, CATCH_UP_SECONDS = 5.0, 30.0
-"""A read waits for the end of a stream until that is silent for the first time, or at most for the second."""
+"""A read waits for the end of a stream. It gives up after so long a silence, and after so long in all."""
 
 STREAM_BYTES: Final = 64 << 10
 """The memory that is left free for each stream, since its buffers grow after it was opened."""
@@ -118,13 +118,14 @@ class OutputFollowers:
     async def read(self, request: ReadOutput) -> OutputRead:
         """Execute a `ReadOutput`. If the stream has not delivered all that is wanted, the pod may still have it."""
         follower = self._followers.get(request.run) if request.is_followed else None
-        if follower is not None and follower.is_complete and not follower.tail.may_be_short:
+        if follower is None:
+            return await read_output_tail(self._orchestrator, request)
+        await follower.catch_up()
+        if follower.is_complete and not follower.tail.may_be_short:
             return follower.result(request)
         direct = await read_output_tail(self._orchestrator, request)
-        if follower is None or direct.output:
-            return direct
-        await follower.catch_up()
-        return follower.result(request) if follower.is_complete or follower.tail.content else direct
+        has_output = follower.is_complete or follower.tail.content
+        return follower.result(request) if has_output and not direct.output else direct
 
     async def _follow(self, follower: _Follower) -> None:
         pause = INITIAL_RETRY_SECONDS
@@ -154,7 +155,7 @@ class OutputFollowers:
             follower.progress.unpark_all()
 
     async def _read_stream(self, follower: _Follower) -> None:
-        chunks, may_renew = await self._open(follower), True
+        chunks, may_skip = await self._open(follower), True
         while self._has_memory(self._streams):
             async with self._pace:
                 await trio.sleep(CHUNK_SECONDS)
@@ -164,11 +165,11 @@ class OutputFollowers:
                     return
                 follower.tail.add(chunk)
                 follower.progress.unpark_all()
-            if may_renew and (silence.cancelled_caught or follower.tail.may_lag):
+            if silence.cancelled_caught or (may_skip and follower.tail.may_lag):
                 try:
                     chunks = await self._open(follower)
                 except OutputMissing:  # the pod may be gone, and then only the old stream has the rest
-                    may_renew = silence.cancelled_caught
+                    may_skip = False
 
     async def _open(self, follower: _Follower) -> AsyncIterator[bytes]:
         """A new stream. Its first chunk replaces the follower's tail."""

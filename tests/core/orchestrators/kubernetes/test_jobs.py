@@ -403,6 +403,26 @@ async def test_output_outlasts_its_job_while_the_pod_exists(api: ApiServer, jobs
     assert await output(jobs) == b"stopping\n"
 
 
+@pytest.mark.parametrize("has_exited", [True, False])
+async def test_watched_attempt_is_followed_with_one_request(api, jobs, monkeypatch, has_exited):
+    api.responses["GET", JOBS] = listing(job_json(active=1))
+    api.responses["GET", PODS] = listing(pod_json("Running", container(running()), deleted=(30, 30)))
+    api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, b"stopping\n")
+    seen = jobs.observe()
+    assert await anext(seen) == ports.Unobserved("")
+    assert isinstance(await anext(seen), ports.Listed)
+    if not has_exited:
+        monkeypatch.setattr(outputs, "EXIT_CHECK_PAUSES", (0,))
+    chunks = jobs.output(NAME, UID, 1, 500, follow=True)
+    assert await anext(chunks) == b"stopping\n"
+    if has_exited:
+        await api.send_events(PODS, "MODIFIED", pod_json("Failed", container(ended(143)), deleted=(30, 30)))
+        await anext(seen)
+    with pytest.raises(StopAsyncIteration if has_exited else ports.OutputUnavailable):
+        await anext(chunks)
+    assert api.lists(PODS) == (1 if has_exited else 2)
+
+
 async def test_log_that_the_kubelet_cuts_short_is_unavailable(api: ApiServer, jobs: KubernetesJobs) -> None:
     api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
     error = b"failed to create fsnotify watcher: too many open files"

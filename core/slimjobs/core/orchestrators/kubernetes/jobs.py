@@ -6,8 +6,10 @@ request without a response can simply be repeated.
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Final
 from urllib.parse import urlencode
 
@@ -28,7 +30,12 @@ from slimjobs.core.orchestrators.kubernetes.outcomes import (
     rejection_message,
     update_outcome,
 )
-from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS, OutputRequest, PodOutput
+from slimjobs.core.orchestrators.kubernetes.outputs import (
+    MAX_CONCURRENT_STREAMS,
+    OutputRequest,
+    OutputSource,
+    PodOutput,
+)
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.kubernetes.sidecars import sidecar_patches
 from slimjobs.core.ports.output import OutputBytes, OutputItem, OutputQuery
@@ -64,6 +71,7 @@ class KubernetesJobs:
         self._nursery = nursery
         self._fencer = JobFencer(api, namespace)
         self._output_readers = trio.Semaphore(MAX_CONCURRENT_STREAMS)
+        self._latest_watch: Callable[[], Observations | None] = lambda: None
 
     async def carry_out(self, effect: ports.Effect) -> ports.Outcome:
         """See the port. The effect is requested only once: `Unavailable` if there is no response."""
@@ -92,7 +100,9 @@ class KubernetesJobs:
 
     def observe(self) -> AsyncIterator[ports.Observation]:
         """See the port. Ends with its last reference."""
-        return Observations(self._api, self._namespace, self._nursery, self._ownership(), self._attempt_starts)
+        watch = Observations(self._api, self._namespace, self._nursery, self._ownership(), self._attempt_starts)
+        self._latest_watch = weakref.ref(watch)
+        return watch
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
@@ -101,21 +111,27 @@ class KubernetesJobs:
 
         Only the node uses this, to keep output, and it limits its own streams. So callers cannot crowd it out.
         """
-        return OutputBytes(self._pod_output(OutputQuery(name, uid, attempt, tail_lines, follow), None))
+        request = self._output_request(OutputQuery(name, uid, attempt, tail_lines, follow))
+        source = OutputSource(self._api, self._namespace, request, partial(self._running_container, uid, attempt))
+        return OutputBytes(PodOutput(self._nursery, source.stream))
+
+    def _running_container(self, uid: str, attempt: int | None) -> tuple[str, str] | None:
+        watch = self._latest_watch()
+        return None if watch is None else watch.cache.running_container(uid, attempt)
 
     def read_output(self, query: OutputQuery) -> AsyncIterator[OutputItem]:
         """See `OutputPort`."""
         if query.selection.stored:
             raise ports.OutputMissing("on Kubernetes, no output is stored")
-        return self._pod_output(query, self._output_readers)
+        source = OutputSource(self._api, self._namespace, self._output_request(query))
+        return PodOutput(self._nursery, partial(source.stream_as_reader, self._output_readers))
 
-    def _pod_output(self, query: OutputQuery, readers: trio.Semaphore | None) -> PodOutput:
+    def _output_request(self, query: OutputQuery) -> OutputRequest:
         run = parse_run_id(query.name.rpartition("-")[2])
         starts = NO_STARTS if run is None else self._attempt_starts(run)
-        request = OutputRequest(
+        return OutputRequest(
             query.name, query.uid, query.attempt, query.tail_lines, query.follow, starts, query.selection
         )
-        return PodOutput(self._api, self._namespace, self._nursery, readers, request)
 
     async def delete_output(self, uid: str) -> None:
         """Nothing is stored: the output goes with the pod."""

@@ -116,6 +116,15 @@ class ObjectCache:
         """Whether the end of this object is held back until one of its pods is reported, or until the next lists."""
         return uid in self._live and self._live[uid].awaits_pod
 
+    def running_container(self, uid: str, attempt: int | None) -> tuple[str, str] | None:
+        """The names of the pod and the container in which this attempt runs. None unless exactly one does."""
+        live = self._live.get(uid)
+        if live is None or live.reported is None or not live.reported.attempts:
+            return None
+        last = live.reported.attempts[-1]
+        running = [pod.running for pod in live.pods.values() if pod.running and not pod.terminated]
+        return running[0] if len(running) == 1 and (last.number, last.ended_at_ms) == (attempt, None) else None
+
     # Lists ----------------------------------------------------------------------------------------------------------
 
     def replace_jobs(self, jobs: Iterable[JobSummary | ObservedJob]) -> None:

@@ -66,7 +66,7 @@ class Observations(AsyncIterator[Observation]):
         self._api = api
         self._namespace = namespace
         self._nursery = nursery
-        self._cache = ObjectCache(attempt_starts)
+        self.cache = ObjectCache(attempt_starts)
         self._watches: Pump[Observation | _WatchLost] | None = None
         self._error: str | None = ""
         self._is_reported = False
@@ -77,7 +77,7 @@ class Observations(AsyncIterator[Observation]):
             if self._error is not None:
                 return await self._report_error(self._error)
             if self._watches is None:
-                source = _Watches(self._api, self._namespace, self._cache, self._ownership).run
+                source = _Watches(self._api, self._namespace, self.cache, self._ownership).run
                 self._watches = Pump(self._nursery, source, buffer_size=BUFFER_SIZE)
             item = await self._watches.next()
             if not isinstance(item, _WatchLost):

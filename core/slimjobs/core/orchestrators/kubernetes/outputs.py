@@ -5,8 +5,7 @@ Implements the port's `output`. Nothing is stored here: when Kubernetes has remo
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
-from functools import partial
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Final, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
@@ -37,6 +36,9 @@ TIMEOUT_SECONDS: Final = 5.0
 
 EXIT_CHECK_PAUSES: Final = (0, 0.5, 1, 1.5, 3, 4)
 """Seconds before each look at a pod whose followed log has ended. Its status lags behind the container's exit."""
+
+_WATCH_CHECK_SECONDS: Final = 0.25
+_ENDED_EARLY: Final = "the kubelet has ended the output, although the container still runs"
 
 _OVERLAP_SECONDS: Final = 2
 """A resumed read begins this much earlier, since the times of stdout and stderr are not strictly in order."""
@@ -81,16 +83,13 @@ class ContainerRef(NamedTuple):
 class PodOutput(AsyncIterator[OutputPart]):
     """The output of an attempt. Raises `OutputMissing`, or `OutputUnavailable` if the API server does not respond.
 
-    It takes one of the `readers`, if these are given. It needs no closing: it ends with its last reference.
+    It needs no closing: it ends with its last reference.
     """
 
     def __init__(
-        self, api: Api, namespace: str, nursery: trio.Nursery, readers: trio.Semaphore | None, request: OutputRequest
+        self, nursery: trio.Nursery, stream: Callable[[Send[OutputPart | OutputMissing]], Awaitable[None]]
     ) -> None:
-        source = _Source(api, namespace, request)
-        self._chunks: Pump[OutputPart | OutputMissing] = Pump(
-            nursery, source.stream if readers is None else partial(source.stream_as_reader, readers)
-        )
+        self._chunks = Pump(nursery, stream)
 
     async def __anext__(self) -> OutputPart:
         chunk = await anext(self._chunks)
@@ -99,15 +98,27 @@ class PodOutput(AsyncIterator[OutputPart]):
         return chunk
 
 
-class _Source:
-    """Finds the output and streams it."""
+class OutputSource:
+    """Finds an output and streams it.
 
-    def __init__(self, api: Api, namespace: str, request: OutputRequest) -> None:
+    `watched` returns the pod and the container in which the watch sees the attempt running. Following it then takes
+    one request. That matters when a machine is drained: each list of pods would delay the streams of all others.
+    """
+
+    def __init__(
+        self,
+        api: Api,
+        namespace: str,
+        request: OutputRequest,
+        watched: Callable[[], tuple[str, str] | None] = lambda: None,
+    ) -> None:
+        self._watched = watched
         self._api = api
         self._namespace = namespace
         self._request = request
 
     async def stream_as_reader(self, readers: trio.Semaphore, send: Send[OutputPart | OutputMissing]) -> None:
+        """`stream`, if one of the `readers` is free."""
         try:
             readers.acquire_nowait()
         except trio.WouldBlock:
@@ -121,6 +132,7 @@ class _Source:
             readers.release()
 
     async def stream(self, send: Send[OutputPart | OutputMissing]) -> None:
+        """Send the parts of the output, and then the error if there is one."""
         lines = LogLines(self._request.selection)
 
         async def send_parts(chunk: bytes) -> None:
@@ -128,14 +140,17 @@ class _Source:
                 await send(part)
 
         try:
-            ref, running = await self._find_container()
+            watched = self._watched() if self._request.follow else None
+            ref, running = (ContainerRef(*watched, False), None) if watched else await self._find_container()
             path = log_path(self._namespace, ref, self._request)
             idle_seconds = None if self._request.follow else IDLE_SECONDS
             async with self._api.stream(path, idle_seconds=idle_seconds, chunk_bytes=CHUNK_BYTES) as chunks:
                 await pass_on_output(chunks, send_parts)
             if lines.failure:
                 raise OutputUnavailable(f"the kubelet has ended the output: {lines.failure}")
-            if self._request.follow and running is not None:
+            if watched:
+                await self._await_watched_exit(ref)
+            elif self._request.follow and running is not None:
                 await self._confirm_exit(ref, running)
             await send_parts(b"")
         except OutputMissing as missing:
@@ -151,7 +166,16 @@ class _Source:
             await trio.sleep(seconds)
             if _running_instance(await self._list_pods(), ref) != running:
                 return
-        raise OutputUnavailable("the kubelet has ended the output, although the container still runs")
+        raise OutputUnavailable(_ENDED_EARLY)
+
+    async def _await_watched_exit(self, ref: ContainerRef) -> None:
+        """Like `_confirm_exit`, but it asks the API server only if the watch shows no exit in that time."""
+        for _ in range(round(sum(EXIT_CHECK_PAUSES) / _WATCH_CHECK_SECONDS)):
+            if self._watched() is None:
+                return
+            await trio.sleep(_WATCH_CHECK_SECONDS)
+        if _running_instance(await self._list_pods(), ref) is not None:
+            raise OutputUnavailable(_ENDED_EARLY)
 
     # By default, a Job that is deleted with kubectl is gone before its pods are.
     async def _find_container(self) -> tuple[ContainerRef, int | None]:

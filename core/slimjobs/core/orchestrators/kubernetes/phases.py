@@ -134,6 +134,7 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
     owner = _owner(labels.owner_name, labels.owner_uid, labels.cluster, labels.run, labels.installation)
     if owner is None:
         return None
+    main = kubernetes_attempts.main_container(pod)
     return PodSummary(
         owner,
         pod.metadata.uid,
@@ -148,6 +149,7 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
         is_complete=pod.status.phase == "Succeeded",
         others=interruptions.ending_of_others(pod),
         warning=stop_warnings.in_status(pod),
+        running=(pod.metadata.name, sys.intern(main.name)) if main is not None and main.state.running else None,
     )
 
 

@@ -89,6 +89,8 @@ class PodSummary(msgspec.Struct, frozen=True):
     """Like `ending`, for its other containers."""
     warning: str = ""
     """Why its status casts doubt on a success."""
+    running: tuple[str, str] | None = None
+    """The names of the pod and of its main container, while that runs."""
 
     @property
     def has_finished(self) -> bool:

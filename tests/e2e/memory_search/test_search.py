@@ -1,4 +1,4 @@
-"""One seed of the search for requests that kill a node. `make memory-search` tries fresh ones for half an hour."""
+"""Fixed seeds of the search for requests that kill a node. `make memory-search` tries fresh ones for half an hour."""
 
 import fcntl
 import json
@@ -8,14 +8,19 @@ from functools import partial
 import pytest
 
 from tests.e2e.memory_search.support.clusters import kubernetes_cluster, process_cluster
+from tests.e2e.memory_search.support.crowd import run_crowd
 from tests.e2e.memory_search.support.episode import run_episode
+from tests.e2e.memory_search.support.ordinary import REQUESTS, send_ordinary
 from tests.e2e.support.cgroups import POD_MIB, memory_group
-from tests.support.builds import CURRENT, FOURTH_CODE, extract_release
+from tests.support.builds import CURRENT, FIFTH_CODE, FOURTH_CODE, extract_release
 from tests.support.processes import until
 
 SEED = 31
 """It draws the most arguments, with wide characters, for few slots."""
 RUNS = 29
+CROWD_SEED = 5
+"""It draws the most followers."""
+GROUP = "group of three columns"
 
 pytestmark = pytest.mark.real_start
 
@@ -27,6 +32,44 @@ def test_nodes_with_processes_survive(size, tmp_path):
 
 def test_nodes_on_kubernetes_survive(quiet_plane, tmp_path):
     run_episode(SEED, tmp_path, partial(kubernetes_cluster, plane=quiet_plane))
+
+
+@pytest.mark.parametrize(
+    "size", [1, pytest.param(3, marks=pytest.mark.release_check)], ids=["own-runner", "shared-runner"]
+)
+def test_nodes_with_processes_survive_followers(size, tmp_path):
+    run_crowd(CROWD_SEED, tmp_path, partial(process_cluster, build=CURRENT, size=size))
+
+
+@pytest.mark.release_check
+def test_nodes_on_kubernetes_survive_followers(quiet_plane, tmp_path):
+    run_crowd(CROWD_SEED, tmp_path, partial(kubernetes_cluster, plane=quiet_plane))
+
+
+@pytest.mark.release_check
+def test_search_finds_that_followers_kill_release_0_5_0(tmp_path):
+    open_cluster = partial(process_cluster, build=extract_release(tmp_path / "released", release=FIFTH_CODE), size=1)
+
+    def search():
+        for seed in range(CROWD_SEED, CROWD_SEED + 10):
+            (directory := tmp_path / str(seed)).mkdir()
+            run_crowd(seed, directory, open_cluster)
+
+    with pytest.raises(AssertionError, match="was OOM-killed"):
+        search()
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(each, marks=[pytest.mark.release_check] * (each != GROUP)) for each in REQUESTS]
+)
+def test_idle_node_accepts_ordinary_request(name, tmp_path):
+    send_ordinary(name, "leader", tmp_path, partial(process_cluster, build=CURRENT, size=1))
+
+
+@pytest.mark.release_check
+@pytest.mark.parametrize("receiver", ["leader", "follower"])
+def test_idle_nodes_on_kubernetes_accept_a_large_group(receiver, quiet_plane, tmp_path):
+    send_ordinary(GROUP, receiver, tmp_path, partial(kubernetes_cluster, plane=quiet_plane))
 
 
 @pytest.mark.parametrize("size", [1, 3], ids=["own-runner", "shared-runner"])

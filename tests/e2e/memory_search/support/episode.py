@@ -10,6 +10,7 @@ import random
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 from slimjobs.client.transport import INDEX_HEADER
 from tests.e2e.memory_search.support.requests import Request, RequestGenerator
@@ -141,7 +142,7 @@ class Episode:
             if len(request.body) >= LARGE_BYTES:
                 responses = self._burst(request, self._chance.choice((1, 1, 4)))
                 if any(each.status in (201, 202) and self._is_stored(each) for each in responses):
-                    return request
+                    return replace(request, headers={})  # with its idempotency key, it would create nothing more
         return None
 
     def _is_stored(self, response):
@@ -201,7 +202,7 @@ class Episode:
                 self._remember(node, self._send(node, Request("POST", f"{location}/run"), ADMINISTRATOR))
 
     def _send(self, node, request, source):
-        return node.try_request(request.method, request.target, request.body, source=source)
+        return node.try_request(request.method, request.target, request.body, headers=request.headers, source=source)
 
     def _insist(self, method, target, node=None):
         """Repeat an administrator's request until it has an outcome, which must be a success."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import secrets
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -41,6 +42,12 @@ class Installation:
             for named in (each["metadata"], *each.get("subjects", ())):
                 named["namespace"] = self.namespace
         apply(self.admin, [*objects])
+
+    def create_token(self) -> None:
+        """Choose `token`, and put it into the Secret `access`."""
+        self.token = secrets.token_hex(32)
+        secret = {"metadata": {"name": "access"}, "stringData": {"tokens": f"tester:{self.token}"}}
+        self.apply({"apiVersion": "v1", "kind": "Secret", **secret})
 
     def install_chart(self, chart: Path = CHART, node_image: str = NODE, **values: Any) -> None:
         """As `helm install slimfaas` does."""

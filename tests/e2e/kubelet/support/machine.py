@@ -89,6 +89,13 @@ class Machine:
         self.link.connect()
         self.is_connected = True
 
+    def has_noticed_oom_kill(self, container_id: str) -> bool:
+        """Whether containerd knows that a process of this container was killed. The pod shows that only at its end."""
+        log = (self._directory / "containerd.log").read_text()
+        return any(
+            "TaskOOM" in line and container_id.removeprefix("containerd://") in line for line in log.splitlines()
+        )
+
     def _until_reports(self, state: str) -> None:
         self._init.until((self._directory / "run" / state).exists, f"{self.name} is {state}", BOOT_SECONDS)
 

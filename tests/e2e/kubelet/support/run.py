@@ -104,7 +104,7 @@ def _keep_logs(directory: Path) -> None:
         shutil.copy(log, LOGS)
     for log in directory.glob("cluster/machine-*/*.log"):
         shutil.copy(log, LOGS / f"{log.parent.name}-{log.name}")
-    for ledger in directory.glob("pytest/*[0-9]/ledger"):
+    for ledger in directory.glob("pytest/*[0-9]/**/ledger"):
         shutil.copy(ledger, LOGS / f"{ledger.parent.name}.ledger")
     for pod in directory.glob("cluster/machine-*/var/log/pods/*"):
         shutil.copytree(pod, LOGS / "pods" / pod.name)

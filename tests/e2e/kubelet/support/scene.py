@@ -113,9 +113,7 @@ def new_scene(cluster: RealCluster, directory: Path, settings: dict[str, str], *
     """A new installation with a node on each machine. `release` goes to `Installation.install_chart`."""
     ledger = Ledger(directory)
     with new_installation(cluster.plane.kubeconfig("admin")) as nodes:
-        nodes.token = secrets.token_hex(32)
-        secret = {"metadata": {"name": "access"}, "stringData": {"tokens": f"tester:{nodes.token}"}}
-        nodes.apply({"apiVersion": "v1", "kind": "Secret", **secret})
+        nodes.create_token()
         nodes.install_chart(**release, **chart_values(ledger, **settings))
         nodes.until_ready(3)
         scene = Scene(cluster, nodes, ledger)

@@ -89,10 +89,11 @@ def known_job(configuration: Configuration, given: str) -> str:
 
     A configuration that declares `Default` is meant to run jobs of any name.
     """
-    name, names = job_name(given), sorted({*configuration.definitions, *configuration.schedules} - {DEFAULT_DEFINITION})
-    if name is not None and (name in names or not configuration.default_is_built_in):
+    name = job_name(given)
+    is_named = name != DEFAULT_DEFINITION and (name in configuration.definitions or name in configuration.schedules)
+    if name is not None and (is_named or not configuration.default_is_built_in):
         return name
-    similar = nearest(given, names)
+    similar = nearest(given, sorted({*configuration.definitions, *configuration.schedules} - {DEFAULT_DEFINITION}))
     raise SimulationError(
         f"the configuration has no job {given!r}" + (f"; did you mean '{similar}'?" if similar else "")
     )

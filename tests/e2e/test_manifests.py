@@ -30,6 +30,7 @@ from tests.e2e.support.node_pods import ACCOUNT, as_mounted, container_environme
 from tests.e2e.support.recorder import check_history, recording
 from tests.e2e.support.sidecars import end_main_container
 from tests.support import stall
+from tests.support.documents import blocks
 from tests.support.jobs import ENDLESS, HeldJob
 from tests.support.nodes import Node, configuration, slimjobs
 
@@ -38,6 +39,19 @@ Right = tuple[str, str, str]
 
 CAP: Final = 2
 """Of the demonstration's job."""
+
+_ALL_VERBS: Final = ["get", "list", "watch", "create", "update", "patch", "delete"]
+SLIMFAAS_RULES: Final = [
+    {"apiGroups": [""], "resources": ["pods", "endpoints"], "verbs": ["get", "list", "watch"]},
+    {"apiGroups": ["apps"], "resources": ["deployments", "statefulsets"], "verbs": _ALL_VERBS},
+    {
+        "apiGroups": ["apps"],
+        "resources": ["deployments/scale", "statefulsets/scale"],
+        "verbs": ["get", "update", "patch"],
+    },
+    {"apiGroups": ["batch"], "resources": ["jobs", "cronjobs"], "verbs": _ALL_VERBS},
+]
+"""The rights that SlimFaas' demonstration gives its service account."""
 
 
 def test_api_server_accepts_manifests(admin: AdminApi) -> None:
@@ -113,6 +127,23 @@ def test_role_has_exactly_the_used_verbs(
         node.until(lambda: used_rights(plane, started) >= allowed(demo), "every right is used")
     assert used_rights(plane, started) == allowed(demo)
     assert refused(plane, started) == []
+
+
+@pytest.mark.release_check
+def test_migration_guide_completes_the_role_of_slimfaas(
+    plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: Path
+) -> None:
+    role = one(demo, "Role", ACCOUNT)
+    path = f"{path_of(role)}/{ACCOUNT}"
+    added = yaml.safe_load(next(each for each in blocks("docs/operations/migrating.md", "yaml") if "verbs" in each))
+    assert allowed([{**role, "rules": added}]) == allowed(demo) - allowed([{**role, "rules": SLIMFAAS_RULES}])
+    assert admin.request("PATCH", path, {"rules": SLIMFAAS_RULES}).status == 200
+    with demonstration(plane, demo, tmp_path) as node:
+        run = node.trigger("fibonacci", "10")
+        node.until_status("fibonacci", run, "Succeeded")
+        assert 'cannot get resource "pods/log"' in slimjobs("logs", f"fibonacci/{run}", "--url", node.url).stderr
+        assert admin.request("PATCH", path, {"rules": SLIMFAAS_RULES + added}).status == 200
+        node.until(lambda: slimjobs("logs", f"fibonacci/{run}", "--url", node.url).stdout == "55\n", "logs works")
 
 
 def test_three_nodes_pass_probes_and_survive_one_loss(

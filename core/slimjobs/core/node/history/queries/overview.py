@@ -147,7 +147,8 @@ def stats(
     def next_chunk() -> Conditions:
         if is_cancelled():
             raise HistoryTimeout(TOO_SLOW)
-        conditions = visible(scope)
+        # The names of all public jobs would be sent to SQLite again for each chunk, so they are compared below.
+        conditions = visible(Scope(scope.viewer, inverted=True))
         if where.job is not None:
             conditions.add("job = ?", where.job)
         return conditions
@@ -159,6 +160,8 @@ def stats(
     step_start, advice = -1, _ADVICE[where.summed_over]
     read = _sums_of_runs if step % HOUR_MS else _stored_sums
     for part in read(tables, next_chunk, step, start, end):
+        if not scope.includes(part.job):
+            continue
         if part.start // step * step != step_start:
             step_start = part.start // step * step
             if where.summed_over is not SummedOver.STEPS:

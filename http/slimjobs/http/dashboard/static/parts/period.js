@@ -38,12 +38,25 @@ async function getStats(query) {
   }
 }
 
+async function loadStats(range, query) {
+  const { items: rows, gaps } = await getStats({ ...query, ...range, step: range.step / SECOND });
+  return { ...range, rows, gaps };
+}
+
 /** A source of `{from, to, step, rows, gaps}`, with the rows of `GET /stats`. `query` has its `job` or its `sum`. */
 export const statsSource = (period, query, end) =>
+  new Source(() => loadStats(rangeOf(period, end), query), 10 * SECOND);
+
+/**
+ * The same for all jobs, with each job's totals in `jobRows`. The chart is shown without those too.
+ * The requests follow each other, because together they would take both of the node's threads for queries.
+ */
+export const overviewStatsSource = (period) =>
   new Source(async () => {
-    const range = rangeOf(period, end);
-    const { items: rows, gaps } = await getStats({ ...query, ...range, step: range.step / SECOND });
-    return { ...range, rows, gaps };
+    const range = rangeOf(period);
+    const stats = await loadStats(range, { sum: "jobs" });
+    const byJob = await loadStats(range, { sum: "steps" }).catch(() => null);
+    return { ...stats, jobRows: byJob?.rows };
   }, 10 * SECOND);
 
 export function totals(rows) {

@@ -22,13 +22,14 @@ import {
   summary,
   withJob,
 } from "../parts/jobs.js";
-import { periodChoice, periodOf, rangeOf, statsSource, totals } from "../parts/period.js";
+import { overviewStatsSource, periodChoice, periodOf, rangeOf, totals } from "../parts/period.js";
 import { poolsCard } from "../parts/pools.js";
 import { loadNextTries, problemList } from "../parts/problems.js";
 import { ACTIVE, RUN_COLUMNS, dueAt, runsTable } from "../parts/runs.js";
 import {
   ago,
   button,
+  buttons,
   card,
   columns,
   jobLink,
@@ -43,6 +44,9 @@ import {
 
 const MAX_RUNS = 8;
 const MAX_UNFILTERED_JOBS = 10;
+
+/** The page is drawn every second. With a thousand rows, that would leave the browser no time for anything else. */
+const MAX_JOB_ROWS = 100;
 
 /** The name that all runs of a definition have, if there is one. */
 const ownName = (job) => (job.Name === DEFAULT_JOB ? null : job.Name);
@@ -174,8 +178,7 @@ export function overview(query) {
   const state = new Source(() => loadState(state.value?.inputs));
   const recent = new Source(() => loadRecent(recent.value?.nextTries), 4 * SECOND);
   const attention = new Source(() => getJson("attention"));
-  const stats = statsSource(period, { sum: "jobs" });
-  const jobStats = statsSource(period, { sum: "steps" });
+  const stats = overviewStatsSource(period);
   const failures = new Source(
     () => getJson("runs", { status: "Failed", from: rangeOf(period).from, limit: 4 * MAX_RUNS }),
     4 * SECOND,
@@ -185,13 +188,18 @@ export function overview(query) {
     nameFilter = element.value.trim().toLowerCase();
     redraw();
   };
+  let maxRows = MAX_JOB_ROWS;
+  const showAllJobs = () => {
+    maxRows = Infinity;
+    redraw();
+  };
 
   function draw() {
     const jobs = state.value.Definitions.filter(isInUse);
     const recentOf = (name) => recent.value?.jobs.find((each) => each.Job === name)?.Runs ?? [];
     const names = new Set(jobs.map((job) => job.Name));
-    const rowsByJob = Map.groupBy(jobStats.value?.rows ?? [], (row) => (names.has(row.Job) ? row.Job : DEFAULT_JOB));
-    const rateOf = (job) => failureRate(job, rowsByJob.get(job.Name) ?? [], jobStats.value?.from);
+    const rowsByJob = Map.groupBy(stats.value?.jobRows ?? [], (row) => (names.has(row.Job) ? row.Job : DEFAULT_JOB));
+    const rateOf = (job) => failureRate(job, rowsByJob.get(job.Name) ?? [], stats.value?.from);
     const problems = problemList(attention, state.value, recentOf, recent.value?.nextTries);
     const search =
       jobs.length > MAX_UNFILTERED_JOBS &&
@@ -226,12 +234,13 @@ export function overview(query) {
         "Jobs",
         search,
         jobsTable(
-          shown,
+          shown.slice(0, maxRows),
           recentOf,
           rateOf,
           period,
           jobs.length ? "No job has such a name or description." : "There are no jobs that you may see.",
         ),
+        shown.length > maxRows && buttons(button(`Show all ${number(shown.length)} jobs`, showAllJobs, { key: "all" })),
       ),
       poolsCard(state.value.Pools),
       card(
@@ -243,5 +252,5 @@ export function overview(query) {
     ];
   }
 
-  return { section: "Overview", required: [state], optional: [attention, recent, stats, jobStats, failures], draw };
+  return { section: "Overview", required: [state], optional: [attention, recent, stats, failures], draw };
 }

@@ -46,7 +46,8 @@ def job_names(jobs: int) -> list[str]:
 def hourly_configuration(jobs: int) -> dict[str, Any]:
     """Public jobs in one pool. Their schedules are next due in 58 minutes, so none fires during a measurement."""
     schedule = [{"Schedule": f"{(time.gmtime().tm_min - 1) % 60} * * * *"}]
-    definition = {"Command": ["/bin/true"], "Visibility": "Public", "Pool": "all"}
+    command = ["/bin/sh", "-c", 'echo done | tee "$SLIMFAAS_RESULT_FILE"']
+    definition = {"Command": command, "KeepResult": True, "Visibility": "Public", "Pool": "all"}
     return {
         "Pools": {"all": {"Slots": POOL_SLOTS}},
         "Configurations": dict.fromkeys(job_names(jobs), definition),

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from tests.bench.growth import walls
+from tests.bench.growth import readers, walls
 from tests.bench.growth.costs import Costs
 from tests.bench.table import Row, at_most, print_table
 from tests.support.builds import CURRENT, FIFTH_CODE, Build, extract_release
@@ -33,6 +33,8 @@ PARTS: Final[Mapping[str, Part]] = {
     "results": Part(walls.results, 1000, "items"),
     "clean-up": Part(walls.clean_up, 30, "processes"),
     "simulate": Part(walls.simulate, 100, "jobs"),
+    "commands": Part(readers.commands, 100, "jobs"),
+    "pages": Part(readers.pages, 100, "jobs"),
 }
 
 

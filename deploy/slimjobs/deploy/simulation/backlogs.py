@@ -61,7 +61,7 @@ class Backlogs:
         Schedules with work that may be discarded stay out too: they could bring more of it without the others.
         """
         every = frozenset(load.schedule for load in self._loads)
-        uncertain = {load.schedule for load in self._loads if not load.slots}
+        uncertain = {load.schedule for load in self._loads if load.may_be_discarded}
         certain = [load for load in self._loads if load.schedule not in uncertain]
         judgeable = [load for load in certain if MIN_CYCLES * load.cycle_ms <= self._end - self._start]
         for longest_ms in sorted({max(DAY_MS, load.cycle_ms) for load in judgeable}):

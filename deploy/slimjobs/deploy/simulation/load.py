@@ -60,6 +60,8 @@ class Load(NamedTuple):
     cycle_ms: int
     """After this time, the schedule repeats."""
     schedule: ScheduleId
+    may_be_discarded: bool
+    """Whether this work may be skipped, replaced or dropped, which depends on the other work."""
 
 
 class _Cost(NamedTuple):
@@ -98,17 +100,17 @@ class LoadModel:
         # Within two cycles, `Forbid` and `Replace` show whether they discard work.
         may_discard = plan.concurrency is not ConcurrencyPolicy.ALLOW and period_ms < 2 * cycle
         is_replaced = plan.concurrency is ConcurrencyPolicy.REPLACE and job in replaced
-        if is_replaced or is_replaceable or may_discard:
-            rate = Fraction()
+        is_discardable = bool(is_replaced or is_replaceable or may_discard)
         pending = deque([(job, plan.overrides, rate, frozenset[Capacity]())])
         while pending:
             job, overrides, rate, upstream = pending.popleft()
             definition, runs = effective(self._definition(job), overrides), JobKey(job, overrides.concurrency_key or "")
-            cost, rate = self._cost(job, definition), Fraction() if job in self._discarding else rate
+            may_be_discarded = is_discardable or job in self._discarding
+            cost, rate = self._cost(job, definition), Fraction() if may_be_discarded else rate
             for capacity in self._capacities(runs, definition):
                 hold_ms = 1000 * min_hold_seconds(self._state, capacity.name) if capacity.kind == "pool" else 0
                 slots = rate * cost.tries * max(cost.duration_ms, Fraction(hold_ms))
-                yield Load(runs, capacity, slots, upstream, cycle, schedule.schedule)
+                yield Load(runs, capacity, slots, upstream, cycle, schedule.schedule, may_be_discarded)
                 upstream |= {capacity}
             on_failure = (*definition.on_failure, *self._notified(definition, NotifyOutcome.FAILED))
             on_success = (*definition.on_success, *self._notified(definition, NotifyOutcome.SUCCEEDED))

@@ -176,6 +176,21 @@ CASES = {
         GROUP_GROWS,
         "whether the work of b, c, d gets done",
     ),
+    "group of 30 hours with an item that may time out": (
+        with_group(
+            configuration(
+                {"a": DAILY, "b": MONTHLY},
+                TWO_SLOTS,
+                **dict.fromkeys("bxyz", IN_DB),
+                w={"ActiveDeadlineSeconds": 3600, "OnFailure": ["c"]},
+                c={},
+            ),
+            a=[*"wxyz"],
+        ),
+        "--takes a=15h --takes w=1m..61m --for 7d",
+        [("GrowingQueue", job) for job in "zawxy"],
+        "",
+    ),
     "group of 26 hours": (group_of_three(), "--takes a=13h --for 16d", GROUP_GROWS, ""),
     "group of 25 hours and a weekly job": (
         group_of_three(b=at("0 12 * * 0")),

@@ -6,6 +6,8 @@ import { Source } from "../lib/source.js";
 import { urlWith } from "../lib/urls.js";
 import { segments } from "./widgets.js";
 
+const STATS_INTERVAL = 10 * SECOND;
+
 const PERIODS = [
   { name: "15m", text: "15 minutes", step: 30 * SECOND, steps: 30 },
   { name: "1h", text: "hour", step: 2 * MINUTE, steps: 30 },
@@ -45,7 +47,7 @@ async function loadStats(range, query) {
 
 /** A source of `{from, to, step, rows, gaps}`, with the rows of `GET /stats`. `query` has its `job` or its `sum`. */
 export const statsSource = (period, query, end) =>
-  new Source(() => loadStats(rangeOf(period, end), query), 10 * SECOND);
+  new Source(() => loadStats(rangeOf(period, end), query), STATS_INTERVAL);
 
 /**
  * The same for all jobs, with each job's totals in `jobRows`. The chart is shown without those too.
@@ -57,7 +59,7 @@ export const overviewStatsSource = (period) =>
     const stats = await loadStats(range, { sum: "jobs" });
     const byJob = await loadStats(range, { sum: "steps" }).catch(() => null);
     return { ...stats, jobRows: byJob?.rows };
-  }, 10 * SECOND);
+  }, STATS_INTERVAL);
 
 export function totals(rows) {
   const sum = (key) => rows.reduce((total, row) => total + (row[key] ?? 0), 0);

@@ -35,9 +35,11 @@ class ConfigurationText(NamedTuple):
     def parse(self, reserve: ReserveMemory = reserve_nothing) -> RelaxedDocument:
         """The parsed text. Afterwards, the memory to read its values is reserved."""
         encoded = self.content if isinstance(self.content, bytes) else self.content.encode(errors="replace")
-        lines = max(encoded.count(b"\n"), encoded.count(b"\r")) + encoded.count(b"/*")  # the parser tracks each
+        lines = max(encoded.count(b"\n"), encoded.count(b"\r"))
+        # The parser keeps a few bytes for each line. While it skips comments, each costs as much as a value.
+        comments = min(lines, encoded.count(b"#") + encoded.count(b"//")) + encoded.count(b"/*")
         text = Shape(len(encoded), widening(encoded))
-        reserve(self.name, STEP_BYTES + cost(text._replace(values=lines)))
+        reserve(self.name, STEP_BYTES + cost(text._replace(size=text.size + lines, values=comments)))
         document = self._parse(lambda: reserve(self.name, STEP_BYTES + text.decoded))
         aliases = max(document.size - len(encoded), 0)
         reserve(self.name, cost(Shape(aliases)) + cost(Shape(0, values=document.values)))

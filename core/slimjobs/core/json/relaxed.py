@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import bisect
 import re
+from array import array
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
@@ -79,7 +80,7 @@ class RelaxedDocument(tree.JsonDocument):
         self.unlisted = 0
         self.size = len(text)  # YAML adds what its aliases stand for
         self._reported: set[int] = set()
-        self._newlines = [match.start() for match in re.finditer("\n", text)]
+        self._newlines = array("I", (match.start() for match in re.finditer("\n", text)))
         self.offset_table = OffsetTable()
         self._offsets = Offsets()
         self._value: tree.JsonValue = _UNREADABLE

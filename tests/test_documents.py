@@ -81,8 +81,7 @@ it loses the metrics of pools, webhooks and the node, which many alerts need. Th
 Only the first hundred jobs get a label of their own. Further jobs are summed up as `definition="(others)"`.
 
 In both sums, the successes of many jobs can outnumber the failures of one. So `SlimjobsRunsFail` also fires for them if
-they have five failures within half an hour, and one job has failed five times in a row. That count needs
-[event level](../upgrading.md#event-levels) 6.
+they have five failures within half an hour, and one job has failed five times in a row.
 """
 
 LOG_SECTION: Final = """\

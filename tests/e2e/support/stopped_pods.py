@@ -38,5 +38,10 @@ def pods_by_run(admin, namespace):
 
 def kept_output(node, run):
     """The kept output of the run's first attempt. None while its live output exists, or if there is none."""
-    response = node.try_request("GET", f"/runs/{run}/logs?attempt=1")
+
+    def answered():
+        response = node.try_request("GET", f"/runs/{run}/logs?attempt=1")
+        return None if response.is_retryable else response
+
+    response = until(answered, "the node answers")
     return response.body if response.status == 200 and response.headers["X-SlimFaas-Output"] == "kept" else None

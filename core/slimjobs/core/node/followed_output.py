@@ -8,6 +8,7 @@ runs short. All streams share one pace, so that a job which prints without a pau
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import Final
@@ -37,8 +38,11 @@ INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS = 0.5, 30.0
 SILENCE_SECONDS, CATCH_UP_SECONDS = 5.0, 30.0
 """A read waits for the end of a stream. It gives up after so long a silence, and after so long in all."""
 
-STREAM_BYTES: Final = 64 << 10
-"""The memory that is left free for each stream, since its buffers grow after it was opened."""
+STREAM_BYTES, OPENING_SECONDS = 160 << 10, 2.0
+"""The memory of a stream with TLS, and how long it is set aside for a new one, until the measurement includes it."""
+
+RECORD_COPIES: Final = 4
+"""The kept bytes are also set aside so many times, for their record in the log, to the peers and in the history."""
 
 MARGIN_BYTES: Final = REQUEST_MARGIN_BYTES + (1 << 20)
 """Streams are closed at this distance from the node's capacity, which is before it refuses requests."""
@@ -104,6 +108,7 @@ class OutputFollowers:
         self._memory = memory
         self._followers: dict[RunId, _Follower] = {}
         self._streams = 0
+        self._opened_at: deque[float] = deque()
         self._pace = trio.Lock()
 
     def start(self, request: FollowOutput, nursery: trio.Nursery) -> None:
@@ -132,10 +137,17 @@ class OutputFollowers:
         with follower.scope, suppress(OutputMissing):
             while not follower.is_complete:
                 before = follower.tail
-                if self._has_memory(self._streams + 1, STREAM_BYTES * (self._streams + 1)):
+                if self._may_open():
                     await self._try_stream(follower)
                     pause = min(2 * pause, MAX_RETRY_SECONDS) if follower.tail is before else INITIAL_RETRY_SECONDS
                 await trio.sleep(pause)
+
+    def _may_open(self) -> bool:
+        while self._opened_at and self._opened_at[0] < trio.current_time() - OPENING_SECONDS:
+            self._opened_at.popleft()
+        held = (each for each in self._followers.values() if each.has_stream or each.tail.content)
+        records = RECORD_COPIES * sum(each.request.max_bytes for each in held)
+        return self._has_memory(self._streams + 1, records + STREAM_BYTES * (len(self._opened_at) + 1))
 
     # As many streams as there are ordinary reads fit into the reserve.
     def _has_memory(self, streams: int, growth: int = 0) -> bool:
@@ -145,6 +157,7 @@ class OutputFollowers:
     async def _try_stream(self, follower: _Follower) -> None:
         """Read until the attempt ends, the stream breaks or memory is short. Raises `OutputMissing`."""
         self._streams += 1
+        self._opened_at.append(trio.current_time())
         follower.has_stream = True
         try:
             with suppress(OutputUnavailable):
@@ -160,10 +173,11 @@ class OutputFollowers:
             async with self._pace:
                 await trio.sleep(CHUNK_SECONDS)
             with trio.move_on_after(RENEW_SECONDS) as silence:
-                if (chunk := await anext(chunks, None)) is None:
+                try:
+                    follower.tail.add(await anext(chunks))
+                except StopAsyncIteration:
                     follower.is_complete = True
                     return
-                follower.tail.add(chunk)
                 follower.progress.unpark_all()
             if silence.cancelled_caught or (may_skip and follower.tail.may_lag):
                 try:

@@ -136,7 +136,7 @@ class OutputSource:
         lines = LogLines(self._request.selection)
 
         async def send_parts(chunk: bytes) -> None:
-            for part in lines.feed(chunk):
+            for part in list(lines.feed(chunk)):  # a suspended generator would hold further copies
                 await send(part)
 
         try:

@@ -93,9 +93,14 @@ async def test_page_of_events_takes_the_share_of_its_caller(node, monkeypatch):
             for share in (Share.EXTERNAL, Share.EFFECT):
                 assert metrics.memory.reservation(share).extend(MINIMUM_BYTES[share])
             await trigger(client, "fib", {"Args": ["a" * 50_000]})
-            assert ((await live.event())["status"], await live.frame()) == (503, None)
+            while frame := await live.frame():
+                assert "data" not in frame.fields, "the command line of 0.1.0 exits at a problem document"
+        resume = {"Accept": "text/event-stream", "Last-Event-ID": live.last_id}
+        assert (await client.get("/events?type=RunEnqueued", ANONYMOUS | resume)).status == 503
         refused = await client.get("/events?type=RunEnqueued", ANONYMOUS)
         problem = json.loads(refused.body.splitlines()[-1])
         assert (problem["status"], "SlimFaas__MaxMemoryBytes" in problem["detail"]) == (503, True)
         assert len(events_of(await client.get("/events?type=RunEnqueued"))) == 1
-        assert metrics.refusals[MEMORY] == 2
+        async with open_event_stream(client, "/events?type=RunEnqueued", resume) as resumed:
+            assert (await resumed.event())["Type"] == "RunEnqueued"
+        assert metrics.refusals[MEMORY] == 3

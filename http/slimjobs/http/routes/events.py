@@ -3,6 +3,7 @@
 Both read the log page by page, and read a page only after the previous one was sent. So nothing is buffered for a
 client that reads slowly; it only falls behind. One that does not read at all is dropped by its connection. If the log
 no longer has the events that a client needs next, or the node lacks the memory for them, that is the last message.
+A live stream that lacks memory just ends: every client resumes then, whereas a problem document stops some.
 """
 
 from __future__ import annotations
@@ -167,10 +168,10 @@ class EventStreamer:
             if isinstance(page, EventsGone):
                 return b"event: gone\ndata: %b\n" % self._end(page)
             if isinstance(page, Unavailable):
-                return b"event: refused\ndata: %b\n" % self._end(page)
-            if page is not None and (events := self._consume(page)):
+                self._remaining = 0
+            elif page is not None and (events := self._consume(page)):
                 return b"".join([b"id: %b\ndata: %b\n\n" % (str(each.cursor).encode(), each.json) for each in events])
-            if trio.current_time() >= heartbeat_at:
+            if not self._remaining or trio.current_time() >= heartbeat_at:
                 # An id without data is no event, but the client resumes from it (HTML, "server-sent events").
                 return b"id: %b\n\n" % event_feed_cursor.id_before(self._cursor).encode()
         return b""

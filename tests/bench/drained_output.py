@@ -1,6 +1,6 @@
 """How much output survives when many pods are evicted at once, and what that costs a leader of 76 MiB. It needs root.
 
-    python -m tests.bench.drained_output [--pods 100]
+    python -m tests.bench.drained_output [--pods 100] [--case quiet]
 
 Each program has printed 1,000 lines of 100 bytes. After SIGTERM it prints some more, and then its last one. A lock lets
 all of them do that together: when all their logs are open, or after `OPEN_SECONDS`.
@@ -76,13 +76,15 @@ def drain(plane, cluster, lock, job, count):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--pods", type=int, default=100)
-    count = parser.parse_args().pods
+    parser.add_argument("--case", choices=CASES, action="append")
+    arguments = parser.parse_args()
+    count = arguments.pods
     with tempfile.TemporaryDirectory() as directory, control_plane(Path(directory) / "plane") as plane:
         lock = Path(directory) / "lock"
         definitions = {job: definition(lock, count, *case) for job, case in CASES.items()}
         grant_access(plane)
         with limited_pods(plane, Path(directory), {"SlimFaas__JobsConfiguration": configuration(definitions)}) as nodes:
-            for job in CASES:
+            for job in arguments.case or CASES:
                 drain(plane, nodes, lock, job, count)
 
 

@@ -16,6 +16,7 @@ import msgspec
 
 from slimjobs.core.configuration.job_warnings import configuration_warnings
 from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_texts
+from slimjobs.core.configuration.proposal_cost import proposal_cost, sharing_unchanged
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.severity import InputWarning
 from slimjobs.core.configuration.texts import ConfigurationText, ReserveMemory, is_yaml_name, reserve_nothing
@@ -26,7 +27,6 @@ from slimjobs.core.node.configuration.files import (
     advice_about,
     texts_at,
 )
-from slimjobs.core.node.configuration.memory import proposal_cost, sharing_unchanged
 
 POLL_SECONDS: Final = 1.0
 

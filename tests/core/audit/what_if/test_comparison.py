@@ -13,6 +13,7 @@ from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.schedules.management import run_id_for_instant
+from slimjobs.core.machine.leader.follow_ups import DISK_FULL
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.configuration.task import proposal
 from slimjobs.eventlog.events import runs
@@ -191,6 +192,16 @@ def test_follow_ups_are_decided_anew(serial):
     assert (jobs["next"].recorded.admitted, jobs["next"].estimated_runs) == (0, 2)
     assert waits(jobs["next"].simulated) == (0, 38, 38)
     assert "2 runs of 'next' have no recorded duration" in serial.assumptions
+
+
+@pytest.mark.parametrize(("detail", "admitted"), [(DISK_FULL, 0), ("its queue is full", 1)])
+@pytest.mark.parametrize("end", [runs.RunSucceeded(A), runs.RunFailed(A, "Error")])
+def test_follow_up_that_a_full_disk_dropped_is_dropped_again(end, detail, admitted):
+    configuration = configure(job={"OnSuccess": ["next"], "OnFailure": ["next"]}, next={})
+    log = Log(configuration)
+    log.add(1, log.enqueued(A), runs.RunAdmitted(A))
+    log.add(11, end, runs.FollowUpDropped(A, "next", detail))
+    assert log.compare(configuration)["next"].simulated.admitted == admitted
 
 
 def test_wait_counts_from_not_before():

@@ -42,6 +42,7 @@ from slimjobs.eventlog.events.runs import (
     CANCELLED,
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
     FollowUpEnqueued,
     GroupEnqueued,
     RequeueDropped,
@@ -117,7 +118,7 @@ class RecordedRun(msgspec.Struct, array_like=True, gc=False):
 
     `ended_at` and `end_index` are those of the record that released its slot. `held_ms` allows for clock resets.
     `clock_lag_ms`: how far the leader's clock, which timed its next try, was behind the log's time.
-    `lacked_disk`: a full disk dropped its next try, which no configuration would have changed.
+    `lacked_disk`: a full disk dropped its next try or its follow-ups, which no configuration would have changed.
     """
 
     admitted_at: int = -1
@@ -281,6 +282,7 @@ class Recording:
         at = record.at
         match event:
             case RunSucceeded(run):
+                self._live[run].facts.lacked_disk = _lacked_disk(run, record)
                 self._leave(run, RecordedEnd.SUCCEEDED, index, at)
             case RunFailed(run, reason) if reason == CANCELLED:
                 is_request = event.replaced_by is None and not self._live[run].facts.is_bound
@@ -288,7 +290,7 @@ class Recording:
                 return is_request
             case RunFailed(run):
                 facts = self._live[run].facts
-                facts.lacked_disk = RequeueDropped(run, DISK_FULL) in record.events
+                facts.lacked_disk = _lacked_disk(run, record)
                 if event.requeued_as is not None:
                     facts.clock_lag_ms = self._clock_lag_ms(event.requeued_as, record)
                 self._leave(run, RecordedEnd.FAILED, index, at)
@@ -495,6 +497,12 @@ class Recording:
 
 def _is_by_scheduler(record: Record) -> bool:
     return record.cause.startswith(causes.SCHEDULE_PREFIX)
+
+
+def _lacked_disk(run: RunId, record: Record) -> bool:
+    """Whether a full disk has dropped what would have followed the run's end in this record."""
+    dropped = (event for event in record.events if isinstance(event, RequeueDropped | FollowUpDropped))
+    return any(event.run == run and event.detail == DISK_FULL for event in dropped)
 
 
 def _is_decided_by_leader(run: RunId, record: Record) -> bool:

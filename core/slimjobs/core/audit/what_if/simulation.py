@@ -38,6 +38,7 @@ from slimjobs.core.decide.runs.requeue import with_requeues
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules.management import decide_declared, decide_pause, decide_remove_schedule
 from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.leader.follow_ups import DISK_FULL
 from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
@@ -322,9 +323,7 @@ class WhatIfSimulation:
             attempt = runs.AttemptEnded(run, 1, state.at, holder.facts.exit_code, "")  # read, but not applied
             wall_ms = state.at - (holder.facts.clock_lag_ms if holder.is_as_recorded else 0)
             events = with_requeues(state, (attempt, *events), self.decide_new_work, wall_ms)[1:]
-        if due_follow_ups(state, events):
-            events += decide_follow_ups(state, events, self._decide_follow_up)
-        self._apply(events)
+        self._apply(events + self._follow_ups(events))
 
     def _note_start(self, run: runs.RunId, at: int) -> None:
         """Attempts are not played. Only a hold depends on the start of a run, so it is added just before its end."""
@@ -341,8 +340,16 @@ class WhatIfSimulation:
     def _take_group_step(self) -> bool:
         """End a group, or items of a cancelled one. Returns whether there was anything to end."""
         if events := next_group_step(self.state, self._limits):
-            self._apply(events + decide_follow_ups(self.state, events, self._decide_follow_up))
+            self._apply(events + self._follow_ups(events))
         return bool(events)
+
+    def _follow_ups(self, ends: tuple[Event, ...]) -> tuple[Event, ...]:
+        """Those of runs that end as they did in the record are dropped again if the disk was full."""
+        due = due_follow_ups(self.state, ends)
+        parents = (self._recording.run(each.parent, "", None) for each in due)
+        if any(facts.lacked_disk and facts.ended_at == self.state.at for facts in parents):
+            return tuple(runs.FollowUpDropped(each.parent, each.target, DISK_FULL) for each in due)
+        return decide_follow_ups(self.state, ends, self._decide_follow_up) if due else ()
 
     def _decide_follow_up(self, trigger: commands.Trigger, may_use_reserve: bool) -> Decision | Refusal:
         limits = self._limits.of(may_use_reserve=may_use_reserve)

@@ -68,9 +68,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "rest-attention-lacks-failures",
-        "core/node/attention.py",
-        "ShowAttention(failures,",
-        "ShowAttention((),",
+        "core/machine/attention/failures.py",
+        "yield from listed.values()",
+        "pass",
         CALLERS,
     ),
     Mutant(

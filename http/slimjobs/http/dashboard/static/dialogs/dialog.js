@@ -119,5 +119,7 @@ export function openDialog({ title, action, submit, isDestructive, secondary }, 
   document.body.append(dialog);
   dialog.showModal();
   if (isDestructive) close.focus();
+  // The browser focuses the first element that it can, and Enter on a link would open it instead of submitting.
+  else form.querySelector("input, select, textarea, summary, button").focus();
   return form;
 }

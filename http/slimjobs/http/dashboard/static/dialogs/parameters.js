@@ -1,6 +1,7 @@
 // The fields for the parameters that a job declares, and for the items of a group.
 
 import { h } from "../lib/dom.js";
+import { withLinks } from "../parts/description.js";
 import { rangeOf } from "../parts/parameters.js";
 import { joined, select } from "../parts/widgets.js";
 import { field, fieldError, input } from "./dialog.js";
@@ -25,7 +26,11 @@ export const parameterFields = (declarations = {}, values = {}) =>
       name,
       control(`Parameters/${name}`, each, typeof values[name] === "string" ? values[name] : ""),
       joined(
-        [each.Description, each.Required && "Required", each.Type === "integer" && `Whole number${rangeOf(each)}`],
+        [
+          each.Description && withLinks(each.Description),
+          each.Required && "Required",
+          each.Type === "integer" && `Whole number${rangeOf(each)}`,
+        ],
         " · ",
       ),
     ),

@@ -3,6 +3,7 @@
 import { create, getJson, send } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { rememberUrl } from "../lib/urls.js";
+import { descriptionOf } from "../parts/description.js";
 import { perform, warn } from "../parts/toasts.js";
 import { quiet, runLink } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
@@ -31,7 +32,7 @@ export function openTrigger(job, definition, args, parameters) {
   const taken = Object.values(parameters ?? {}).some(Boolean) ? "arguments and parameters" : "arguments";
   const origin = args && h("p", null, quiet(`Only the ${taken} are taken from the run, not its other overrides.`));
   const fields = overrideFields(definition, { args, parameters, canDelay: true, items: itemsField() });
-  const form = openDialog(options, origin, fields, verdict);
+  const form = openDialog(options, descriptionOf(definition), origin, fields, verdict);
   form?.addEventListener("input", () => render(verdict));
 }
 

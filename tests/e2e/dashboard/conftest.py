@@ -24,8 +24,13 @@ def context(browser, request):
     """
     opened, wrong = browser.new_context(viewport=WIDE, timezone_id="Asia/Kolkata"), []
     opened.set_default_timeout(1000 * HANG_SECONDS)
+
+    def record(message):
+        if message.type in ("warning", "error"):
+            wrong.append(f"{message.text} ({message.location['url']})")
+
     opened.on("weberror", lambda error: wrong.append(str(error.error)))
-    opened.on("console", lambda message: message.type in ("warning", "error") and wrong.append(message.text))
+    opened.on("console", record)
     yield opened
     opened.close()
     may_fail = "failing_requests" in request.fixturenames

@@ -59,6 +59,8 @@ JOBS = {
         "AllowedOverrides": ["Args", "Resources"],
     },
 }
+# With the default TTL, runs would expire while the tests look at them, sooner on a slow machine.
+JOBS = {name: job | {"TtlSecondsAfterFinished": 3600} for name, job in JOBS.items()}
 POOLS = {"database": {"Slots": 2}}
 VIEWS = {
     "overview": "/",

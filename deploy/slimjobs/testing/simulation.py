@@ -42,6 +42,10 @@ class Simulation:
         secrets: The secrets of signed hooks, each by its `SecretVariable` or `SecretFile`.
 
     A duration is a `timedelta` or a number of seconds. Every method raises `SimulationError`.
+
+    A simulation has one clock, and waiting for a run advances it. So threads that wait in the same simulation move each
+    other's time: a wait for a short run may return with `now` at the end of another thread's long run. For repeatable
+    times, trigger and wait from one thread.
     """
 
     url: str

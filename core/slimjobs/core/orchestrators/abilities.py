@@ -1,4 +1,4 @@
-"""What a runner can do beyond the released ones, and which definitions need that.
+"""The optional features of a runner, and the definitions that need each of them.
 
 A shared runner is upgraded apart from the nodes, and drops the fields that it does not know. So it announces its
 *abilities* in the handshake, and a node sends it no job that needs another. The names are part of the protocol.
@@ -18,10 +18,16 @@ NEEDED_BY: Final[Mapping[str, Callable[[Definition], object]]] = {
 }
 
 CONTAINERS: Final = "Containers"
-"""Every job of a node with the Docker orchestrator needs it. Any other runner would run its command on the host."""
+"""The runner uses containers.
+
+With the Docker orchestrator every job needs this, because any other runner would run the command on the host.
+"""
 
 ENFORCE_RESOURCES: Final = "EnforceResources"
-"""The runner applies the limits of processes. No job needs it, but without it nodes warn that they are ignored."""
+"""The runner enforces the resource limits of processes.
+
+No job requires this ability. Without it, nodes warn that the limits are ignored.
+"""
 
 
 def missing(announced: Collection[str], required: Collection[str], definition: Definition) -> list[str]:

@@ -15,12 +15,12 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
 
 
 def escape(text: str) -> str:
-    """The text that expands to this one. A definition may expand its secrets, but a caller may not."""
+    """Double each `$`, so that `expand` leaves the text as it is. A caller's text must not expand a secret."""
     return text.replace("$", "$$")
 
 
 def without_references(text: str, names: Collection[str]) -> str:
-    """The text without its references to these names, and otherwise still to be expanded.
+    """Remove each `$(NAME)` whose name is in `names`. Other references and `$$` stay, to be expanded later.
 
     A parameter without a value sets no variable, so its reference would reach the program as it was written.
     """

@@ -1,7 +1,7 @@
 """Limits how many parts of outputs are being read at once, by all readers together.
 
-When a job writes, all its followers wake at the same moment. A part is counted only once its reader has it, so they
-take turns to get there. A reader never waits for the job during its turn.
+When a job writes, all its followers wake at the same moment. The memory budget counts a part only after it has been
+read, so readers take turns, which limits the uncounted memory. A reader never waits for the job during its turn.
 """
 
 from __future__ import annotations

@@ -26,7 +26,7 @@ from slimjobs.core.orchestrators.process.store import ObjectStore
 _log = structlog.get_logger("slimjobs.runner")
 
 LATE_START_SECONDS: Final = 5.0
-"""How long a request to start whose response was lost may take to show."""
+"""How long to wait for a container to show as started, in case the response to the start request was lost."""
 
 INSPECTION_SECONDS: Final = 30.0
 _FOLLOW_AFTER_SECONDS: Final = 0.25
@@ -37,8 +37,8 @@ T = TypeVar("T")
 class ContainerAttempt:
     """A `LiveAttempt` in a container.
 
-    The executor sets `may_start` when it has created the container, or else `failure`: the exit and the output of an
-    attempt without one. An adopted attempt has neither.
+    The executor sets `may_start` when it has created the container. If it could not, it sets `failure` to the exit and
+    the output to record instead. An adopted attempt has neither.
     """
 
     def __init__(self, client: engine.Engine, store: ObjectStore, number: int) -> None:
@@ -81,7 +81,7 @@ class ContainerAttempt:
         self.failure = start_error(str(cause)), f"slimjobs: cannot {action} the container: {cause}\n".encode()
 
     async def start(self, container: str, runner_closing: trio.Event) -> None:
-        """Send the one request to start, if this attempt has created the container."""
+        """Start the container if this attempt has created it. The request is repeated only if it was never sent."""
         while self.may_start:
             self.may_start = False
             try:

@@ -93,7 +93,7 @@ def create_request(
 
 # The engine's default driver may be one that cannot be read back, or that sends unmasked output elsewhere.
 def _log_config(max_output_bytes: int) -> dict[str, object]:
-    """Podman ignores `max-file`, and empties its one file when that is full."""
+    """The container's log settings. Podman ignores `max-file`, and empties its one file when that is full."""
     megabytes = max(_MIN_LOG_MEGABYTES, _LOG_FACTOR * max_output_bytes // 1_000_000)
     return {"Type": "json-file", "Config": {"max-size": f"{megabytes}m", "max-file": "2"}}
 

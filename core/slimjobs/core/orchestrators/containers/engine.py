@@ -21,7 +21,10 @@ from slimjobs.core.orchestrators.kubernetes.connection import CONNECTION_ERRORS,
 
 DEFAULT_SOCKET: Final = "/var/run/docker.sock"
 PREFERRED_MINOR_VERSION: Final = 44
-"""Of the API. Docker 29 refuses older versions, and Docker 20.10 newer ones than 1.41, so the engine is asked."""
+"""The preferred version of the Engine API is 1.44.
+
+Docker 29 refuses older versions, and Docker 20.10 refuses those after 1.41. So `ping` asks what the engine supports.
+"""
 
 TIMEOUT_SECONDS: Final = 120.0
 PING_SECONDS: Final = 10.0
@@ -154,7 +157,7 @@ class Engine:
                 raise
 
     async def _oldest_version(self) -> int:
-        """0 if it is not told, as behind a proxy that allows only some paths."""
+        """The oldest minor API version that the engine supports. 0 if the request is refused, as by a proxy."""
         async with self._connection(PING_SECONDS) as connection:
             if (await connection.request("GET", "/version", [("Host", "localhost")])).status_code != 200:
                 return 0
@@ -196,7 +199,7 @@ async def until_answered(request: Callable[[], Awaitable[T]]) -> T:
 
 
 async def read_body(response: ApiConnection, max_bytes: int = MAX_BODY_BYTES) -> bytes:
-    """The body of a response. Of a longer one, only about `max_bytes`."""
+    """Read the body of a response. Reading stops after about `max_bytes`."""
     body = bytearray()
     while len(body) < max_bytes and (chunk := await response.read()):
         body += chunk

@@ -32,7 +32,10 @@ _NAME_CONFLICT_TRIES: Final = 5
 
 
 class ContainerExecutor:
-    """See `Executor`. `runner` is the id with which it labels containers. `outage` says why the engine is away."""
+    """An `Executor` that runs each attempt in a container.
+
+    `runner` is the id with which it labels its containers. `outage` returns why the engine is unavailable, if it is.
+    """
 
     abilities = (*abilities.NEEDED_BY, abilities.CONTAINERS)
     outlives_runner = True
@@ -127,7 +130,8 @@ class ContainerExecutor:
     async def clean_up(self, run: states.RunObject) -> None:
         """Remove the attempt's container. If that fails, a sweep does it.
 
-        A copy of a directory also adopts the original's containers, but must leave them for the original to read.
+        A runner that was started on a copy of another's directory adopts that runner's containers too. It must not
+        remove them, because their owner still has to read them.
         """
         if run.container and not self._is_needed(run.name, run.uid, str(run.last_attempt)):
             try:
@@ -211,7 +215,11 @@ class ContainerExecutor:
             return container
 
     async def _create_named(self, name: str, request: object) -> str:
-        """Create a container. One of ours that has the name is from an interrupted try, and was never started."""
+        """Create a container with this name.
+
+        If one of our unstarted containers already has the name, an interrupted try has left it behind, and it is
+        removed.
+        """
         # Podman keeps the name if it dies amid a creation. That remnant has no labels, so it is not ours to remove.
         for candidate in (name, f"{name}-again"):
             for _ in range(_NAME_CONFLICT_TRIES):
@@ -223,7 +231,10 @@ class ContainerExecutor:
         raise engine.EngineRefusal(409, f"the name {name} is already in use")
 
     async def _free_name(self, name: str) -> bool:
-        """Whether another try may find this name free."""
+        """Remove the container that has this name, if it is ours and unstarted.
+
+        Returns whether to try the name again.
+        """
         found = await self._engine.inspect(name)
         if found is None:  # the earlier request may still be in progress
             await trio.sleep(engine.RETRY_SECONDS)

@@ -43,7 +43,7 @@ def start_error(message: str) -> Exit:
 async def read_exit(client: engine.Engine, container: objects.InspectedContainer, *, was_killed: bool) -> Exit:
     """How a container that does not run has ended. `was_killed`: the runner has asked for SIGKILL."""
     state = container.state
-    # One that was running when its host went down may have the code 0, but no end.
+    # A container that was running when its host went down may report exit code 0, but has no end time.
     if not state.has_ended or state.finished_at.year == 1 or state.exit_code < 0:
         return CONTAINER_LOST
     is_oom = state.oom_killed or (not was_killed and await _is_late_oom(client, container))
@@ -53,7 +53,10 @@ async def read_exit(client: engine.Engine, container: objects.InspectedContainer
 
 
 def _may_be_refused_by_snap(container: objects.InspectedContainer) -> bool:
-    """AppArmor refuses to execute the program after the start has succeeded. runc then exits with 1 or 255."""
+    """Whether the exit may mean that AppArmor, in Docker's snap, has refused to execute the program.
+
+    That happens after the start request has succeeded. runc then exits with 1 or 255.
+    """
     return (
         container.state.exit_code in (1, 255)
         and container.log_path.startswith("/var/snap/docker/")

@@ -188,7 +188,10 @@ class ImagePuller:
 
 
 def _check_progress(line: bytes) -> None:
-    """An error after the response's head comes as a line of the progress. Podman 4 reports all errors like this."""
+    """Raise `EngineRefusal` if this line of a pull's progress reports an error.
+
+    Errors that occur after the response's headers arrive this way. Podman 4 reports all errors like this.
+    """
     try:
         report = msgspec.json.decode(line)
         message = report.get("error") or report["errorDetail"]["message"]

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from slimjobs.core.orchestrators.process.guard.output import Masker
 
 _HEADER_BYTES: Final = 8
-"""Of a frame: the number of its stream, three zeros, and the length of its content."""
+"""The size of a frame's header: the number of its stream, three zeros, and the length of its content."""
 
 _ERROR_STREAM: Final = 3
 _MAX_ERRORS: Final = 10
@@ -33,7 +33,10 @@ def loss(cause: str) -> TimedText:
 
 
 class _Stream:
-    """Stdout or stderr. `time` is that of its last frame. `count` frames had that time, and `first` is their first."""
+    """How far stdout or stderr has been read.
+
+    `time` is the time of the last frame. `count` is how many frames had that time, and `first` is the first of them.
+    """
 
     def __init__(self, secrets: list[bytes]) -> None:
         self.masker = Masker(secrets)
@@ -44,11 +47,11 @@ class _Stream:
         self.is_amid_line = False
 
     def can_begin_with(self, time: float, content: bytes) -> bool:
-        """Whether a response that begins with this frame repeats all that `accept` is going to skip."""
+        """Whether a response that begins with this frame overlaps the frames already seen, so that none is missing."""
         return self.count > 0 and (time < self.time or (time == self.time and content == self.first))
 
     def accept(self, time: float, content: bytes) -> bool:
-        """Count a frame, unless an earlier response had it."""
+        """Whether this frame is new, in which case it is counted. Frames of an earlier response are skipped."""
         if self.to_skip and time <= self.time:
             self.to_skip -= time == self.time
             return False
@@ -85,7 +88,10 @@ class OutputDecoder:
         return max(0, int(min(unfinished, default=latest)) - 1)
 
     def feed(self, chunk: bytes, *, hold_last: bool = False) -> list[TimedText]:
-        """The new output in this part of the response. With `hold_last`, a frame counts only once another follows."""
+        """Decode a chunk of the response, and return the output that is new.
+
+        With `hold_last`, the last frame is held back until another follows it. See `confirm_last`.
+        """
         received, start, texts = self._rest + chunk, 0, []
         usable = len(received) - 1 if hold_last else len(received)
         while (end := start + _HEADER_BYTES + int.from_bytes(received[start + 4 : start + 8])) <= usable:
@@ -100,16 +106,17 @@ class OutputDecoder:
         return texts
 
     def confirm_last(self) -> list[TimedText]:
-        """The frame that a complete poll has held back, if the poll before ended at the same one.
+        """Release the held-back frame, if two complete polls in a row have ended with it.
 
-        Podman also sends a line of which only a part is in its file yet, and adds a line end.
+        A poll's last frame may be incomplete: Podman also sends a line that is only partly in its file, and adds a line
+        end.
         """
         before = self._last_poll
         self._last_poll = self._rest, [(stream.time, stream.count) for stream in self._streams.values()]
         return self.feed(b"") if self._last_poll == before else []
 
     def finish(self) -> list[TimedText]:
-        """After the last response: the output that was held back because a secret begins like it."""
+        """After the last response, return the output that was held back because it might be the start of a secret."""
         streams = self._streams.values()
         texts = [TimedText(round(each.time * 1000) or None, each.masker.feed(b"", is_last=True)) for each in streams]
         return [*texts, loss(ROTATED)] if any(stream.lacks_frames for stream in streams) else texts

@@ -14,7 +14,7 @@ from urllib.parse import quote
 from slimjobs.core.orchestrators.containers.engine import Engine, EngineError, read_body
 
 _READ_BYTES: Final = 16 << 10
-"""More than the archive of an empty folder has."""
+"""How much of the archive is read. That of an empty folder is smaller."""
 
 _TIMEOUT_SECONDS: Final = 5.0
 

@@ -23,7 +23,7 @@ from slimjobs.core.orchestrators.process.outputs.directory import OutputFiles, t
 from slimjobs.core.orchestrators.process.outputs.reading import Marks
 
 _FLOOD_PAUSE_SECONDS: Final = 0.02
-"""Between reads of live output that has exceeded its limit, which leaves processor time to the node."""
+"""The pause between reads of live output that has exceeded its limit. It leaves processor time to the node."""
 
 _POLL_PAUSE_FACTOR: Final = 4
 """Podman reads its whole file for each poll. The pause after a poll is this many times as long as the poll."""
@@ -65,7 +65,10 @@ class _Adoption:
         return is_same_text and self._first_ms in (None, text.at_ms) and not self.flags & HAS_LOSS
 
     def _skip_by_time(self) -> None:
-        """After a loss, the counts of bytes differ. Only the lines of the last mark may now be repeated."""
+        """Skip old output by time instead of by bytes, because a loss makes the byte counts differ.
+
+        Only the lines from the time of the last mark can then be copied twice.
+        """
         if self._bytes_to_skip:
             self._bytes_to_skip, self._skip_before_ms, self._is_checked = 0, self._last_ms, True
 

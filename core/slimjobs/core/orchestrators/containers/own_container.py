@@ -23,7 +23,10 @@ class Placement(NamedTuple):
 
 
 def own_container_id(mountinfo: str) -> str:
-    """The id of the container with these mounts; empty if it is none. Engines mount /etc/hostname from its folder."""
+    """Find the container's id in the text of /proc/self/mountinfo; empty outside a container.
+
+    Engines mount /etc/hostname from a folder that is named after the id.
+    """
     match = re.search(r"/([0-9a-f]{64})/(?:userdata/)?hostname /etc/hostname ", mountinfo)
     return match[1] if match else ""
 
@@ -41,7 +44,10 @@ def placement_of(container: InspectedContainer) -> Placement:
 
 
 class OwnContainer:
-    """Looks the runner's container up once the engine responds. One that this engine does not know counts as none."""
+    """Looks up the runner's own container, once the engine responds.
+
+    If the engine does not know that container, the runner is treated as if it ran outside a container.
+    """
 
     def __init__(self, engine: Engine, container: str) -> None:
         self._engine = engine

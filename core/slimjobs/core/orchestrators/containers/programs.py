@@ -1,4 +1,7 @@
-"""Turns a job into the program of its containers. Nothing of it is in `Program.command`, which a host would run."""
+"""Turns a job into the `Program` for its containers.
+
+`Program.command` stays empty, because a process runner would execute it on the host.
+"""
 
 from __future__ import annotations
 

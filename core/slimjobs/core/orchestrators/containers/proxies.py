@@ -15,7 +15,10 @@ _NAMES: Final = ("http_proxy", "https_proxy", "ftp_proxy", "all_proxy", "no_prox
 
 
 def inherited_variables(environment: Mapping[str, str], program: Program) -> dict[str, str]:
-    """The proxy variables in `environment`. Tools prefer different spellings, so a job's own one replaces both."""
+    """The proxy variables in `environment` that the job does not set itself.
+
+    Tools prefer different spellings, so a job that sets `HTTP_PROXY` does not inherit `http_proxy` either.
+    """
     names = set(_NAMES) - {name.lower() for name, _ in program.environment}
     return {name: value for name, value in environment.items() if value and name.lower() in names}
 

@@ -22,7 +22,10 @@ from slimjobs.core.orchestrators.process.store import ObjectStore
 from slimjobs.eventlog.storage.files import Volume, sync_directory
 
 _LATE_CREATION_SECONDS: Final = 1.0
-"""The engine may still be creating a container for a request that the runner has given up. Nothing starts that one."""
+"""The pause before a second search for containers to remove.
+
+The engine may still be creating one for a request that the runner has given up. Nothing starts that container.
+"""
 
 
 @asynccontextmanager
@@ -76,7 +79,11 @@ async def remove_containers(directory: Path, environment: Mapping[str, str]) -> 
 
 
 def runner_id(directory: Path) -> str:
-    """The id of this directory's runner. A copy gets another, or it would remove the original's containers. Blocks."""
+    """The id of this directory's runner, which is created on first use. Blocks.
+
+    It includes the file's inode, so that a copy of the directory gets another id. Otherwise the copy's runner would
+    remove the original's containers.
+    """
     path = directory / "id"
     if not (path.exists() and path.stat().st_size):
         with path.open("w") as file:

@@ -1,7 +1,8 @@
 """The services of the runner's Compose project, on which runs may depend. Their containers are started and stopped,
 never created or removed.
 
-The engine's events only say when to look again. This also is where a node learns that the engine is away.
+The engine is polled, and its events only make the next poll come sooner. A failed poll is also how a node learns that
+the engine is unavailable.
 """
 
 from __future__ import annotations
@@ -35,13 +36,16 @@ _EVENTS: Final = ["create", "start", "die", "died", "destroy", "remove", "pause"
 
 
 def is_service(labels: Mapping[str, str]) -> bool:
-    """False for `compose run`, and for a container that has only inherited labels from an image that Compose built."""
+    """Whether a container with these labels belongs to a Compose service.
+
+    One from `compose run` does not. Nor does one that has only inherited labels from an image that Compose built.
+    """
     is_numbered = "com.docker.compose.container-number" in labels
     return is_numbered and SERVICE_LABEL in labels and labels.get("com.docker.compose.oneoff") != "True"
 
 
 def by_service(containers: Sequence[InspectedContainer]) -> dict[str, list[InspectedContainer]]:
-    """The containers of each name. The name of a service wins over a label `app`."""
+    """Group containers by service name, and by their label `app`. If a name is both, the service wins."""
     services: dict[str, list[InspectedContainer]] = {}
     apps: dict[str, list[InspectedContainer]] = {}
     for each in sorted(containers, key=lambda each: each.id):
@@ -52,7 +56,7 @@ def by_service(containers: Sequence[InspectedContainer]) -> dict[str, list[Inspe
 
 
 def _dependency_name(label: str) -> str:
-    """`DependsOn` takes only names that Kubernetes accepts."""
+    """Respell a label as a Kubernetes name, since `DependsOn` takes no others: `My_Db` becomes `my-db`."""
     return label.lower().replace("_", "-")
 
 
@@ -85,7 +89,10 @@ def _unready_reason(container: InspectedContainer) -> str:
 
 
 class ComposeServices:
-    """A `ServiceHost`. `in_use` gives the names on which active runs depend. `error` says why the engine is away."""
+    """A `ServiceHost` for the runner's Compose project.
+
+    `in_use` returns the services on which active runs depend. `error` says why the engine is unavailable, if it is.
+    """
 
     def __init__(self, client: engine.Engine, own: OwnContainer, in_use: Callable[[], Collection[str]]) -> None:
         self.error = ""

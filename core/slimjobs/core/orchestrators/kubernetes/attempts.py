@@ -29,10 +29,10 @@ _START_ERRORS: Final = ("no such file or directory", "executable file not found 
 
 
 class PodAttempts(msgspec.Struct, frozen=True, gc=False):
-    """The attempts of one pod. Numbers count from 0 within the pod.
+    """The attempts of one pod, numbered from 0 within the pod.
 
-    `count` is how many numbers it takes: at least one, even if its container never started. `cause`: why the pod
-    failed, where reason and exit code do not say it.
+    `count` is how many attempt numbers the pod uses up: at least one, even if its container never started. `cause` says
+    why the pod failed, if the reason and the exit code do not.
     """
 
     created_at_ms: int
@@ -172,7 +172,7 @@ def failed_init_container(pod: objects.PodObject) -> tuple[str, objects.Containe
 
 
 def interrupted_attempts(attempts: PodAttempts, at_ms: int) -> PodAttempts:
-    """The attempts of a pod that was removed at this time, whether its container had ended or not."""
+    """The attempts of a pod that was removed at `at_ms`. An attempt that was still running ends as `PodDeleted`."""
     closed = tuple(
         each if each.ended_at_ms is not None else msgspec.structs.replace(each, ended_at_ms=at_ms, reason="PodDeleted")
         for each in attempts.attempts
@@ -193,7 +193,10 @@ def main_container(pod: objects.PodObject) -> objects.ContainerStatus | None:
 
 
 def own_result(pod: objects.PodObject) -> objects.ContainerTerminated | None:
-    """The end of the main container, if it alone decides the attempt (`StopSidecars`) and nothing else has ended it."""
+    """How the main container ended, if that alone decides the attempt (`StopSidecars`).
+
+    None for other pods, while the container runs, and if the pod was stopped from outside.
+    """
     meta, main = pod.metadata, main_container(pod)
     if meta.annotations.stop_sidecars != "true" or pod.spec.restart_policy != "Never" or main is None:
         return None
@@ -248,7 +251,7 @@ def _has_ended(pod: objects.PodObject, terminated: objects.ContainerTerminated) 
 
 
 def _deciding_exit(pod: objects.PodObject, main: objects.ContainerTerminated) -> objects.ContainerTerminated:
-    """The container whose end counts for the pod: the main container, or another one that failed."""
+    """The container exit that decides the attempt: the main container's, or that of another that failed the pod."""
     if pod.status.phase != "Failed" or main.exit_code != 0 or own_result(pod) is not None:
         return main
     ends = (status.state.terminated for status in pod.status.container_statuses)
@@ -279,5 +282,5 @@ def _started_at(pod: objects.PodObject) -> int:
 
 
 def _ended_at(pod: objects.PodObject, started: int) -> int:
-    """When a pod ended whose container does not say so: the time of its latest condition."""
+    """Estimate when a pod ended, if its container does not say: at the time of its latest condition."""
     return max([started, *(ms(condition.last_transition_time) or 0 for condition in pod.status.conditions)])

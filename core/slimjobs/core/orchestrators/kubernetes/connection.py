@@ -43,8 +43,9 @@ class Target(NamedTuple):
 
 
 class ApiConnection:
-    """Takes one request after another. Every method may raise `CONNECTION_ERRORS`. After that, or a cancellation, close
-    it.
+    """An HTTP connection that sends one request after another.
+
+    Every method may raise `CONNECTION_ERRORS`. After such an error, or a cancellation, the caller must close it.
     """
 
     def __init__(self, stream: trio.SocketStream | TlsStream, socket: trio.SocketStream) -> None:

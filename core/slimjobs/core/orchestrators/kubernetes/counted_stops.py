@@ -1,7 +1,8 @@
 """Jobs that count a pod as failed as soon as it is being deleted. Pure; `phases.py` uses it.
 
 Such a Job creates a replacement however the pod exits, or fails if it has no retry left. The replacement waits behind
-its gate, so the pod's own end still decides: if its work was done before the stop, the run succeeds and the gate stays.
+its scheduling gate, so the deleted pod can still decide the outcome. If that pod had finished its work before it was
+stopped, the run succeeds, and the replacement's gate is never lifted.
 """
 
 from __future__ import annotations
@@ -30,9 +31,13 @@ def stops_its_pods(job: objects.JobObject) -> bool:
     return bool(reasons) and not (is_exhausted and reasons == {BACKOFF_LIMIT_EXCEEDED})
 
 
-# The count alone is not enough. Its watch may lag, and it leaves out duplicates and the pods of a suspended Job.
+# The Job's count of failed pods alone is not enough. The watch of Jobs may lag, and the count leaves out duplicates and
+# the pods of a suspended Job.
 def judged_pods(job: JobSummary, pods: Sequence[PodSummary], lost: int) -> list[PodSummary]:
-    """The pods, oldest first. The Job has given up those that it has counted or replaced, and all if it has failed."""
+    """Sort the pods, oldest first, and mark as interrupted those that were stopped and that the Job has given up.
+
+    A Job has given up the pods that it has counted as failed or replaced. A failed Job has given up all of them.
+    """
     ordered = sorted(pods, key=lambda pod: (pod.state is PodState.GATED, pod.attempts.created_at_ms))
     replaced = max((position for position, pod in enumerate(ordered) if pod.state is not PodState.UNUSED), default=0)
     given_up = len(pods) if _has_failed(job) else max(job.failed_pods - lost, replaced)

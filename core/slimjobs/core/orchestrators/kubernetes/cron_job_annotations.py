@@ -43,7 +43,7 @@ def is_ours(key: str) -> bool:
 
 
 def _meant(key: str) -> str | None:
-    """The most similar known annotation. The prefix is not compared, since all of them share it."""
+    """The known annotation that is most similar to `key`. The prefix is ignored, since all of them share it."""
     name = nearest(key.partition("/")[2], _BY_NAME)
     return None if name is None else _BY_NAME[name]
 
@@ -55,7 +55,10 @@ def not_boolean(key: str, value: str) -> CronJobError:
 
 
 def declaration_error(annotations: Mapping[str, str], spec: bytes) -> CronJobError | None:
-    """Why a CronJob that was evidently meant to declare a job does not; None if it does, or was not meant to."""
+    """The error for a CronJob that tries to declare a job but fails, for example by a misspelled annotation.
+
+    None if the CronJob declares a job, or was not meant to.
+    """
     if (value := annotations.get(DECLARES)) is not None:
         is_clear = value.lower() == "true" or value.strip().lower() in _OFF
         return None if is_clear else not_boolean(DECLARES, value)

@@ -18,7 +18,7 @@ class CronJobPlace(NamedTuple):
 
 
 class CronJobError(NamedTuple):
-    """A reason to refuse a CronJob. The log stores only `text`, so that names the place too."""
+    """A reason to refuse a CronJob. The log stores only `text`, so the text must name the place too."""
 
     place: CronJobPlace
     text: str

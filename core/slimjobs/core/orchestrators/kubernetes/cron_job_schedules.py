@@ -91,7 +91,10 @@ def annotated_schedules(text: str, errors: list[CronJobError], **inherited: obje
 def adopted_schedules(
     timing: CronJobTiming, text: str, errors: list[CronJobError], warnings: list[CronJobWarning]
 ) -> tuple[DeclaredSchedule, ...]:
-    """The schedules in the annotation's `text`, and the CronJob's own unless one of these has the same times."""
+    """The schedules of an adopted CronJob: its own `spec.schedule`, and those in the annotation's `text`.
+
+    Its own is left out if a schedule in the annotation is due at the same times.
+    """
     prefix = _ZONE_PREFIX.match(timing.schedule)
     zone = prefix[1] if prefix else timing.time_zone or "UTC"
     if complaint := time_zone_complaint(zone):

@@ -148,7 +148,7 @@ def found_definition(cron_job: CronJob) -> FoundDefinition:
 
 
 def read_cron_job(cron_job: CronJob, errors: list[CronJobError], warnings: list[CronJobWarning]) -> FoundDefinition:
-    """As `found_definition`, but the problems go into the two empty lists, with their places."""
+    """Like `found_definition`, but errors and warnings are appended to the two empty lists, with their places."""
     name, annotations = cron_job.metadata.name, cron_job.metadata.annotations
     if error := declaration_error(annotations, bytes(cron_job.spec)):
         errors.append(error)
@@ -248,7 +248,10 @@ def _job_metadata(metadata: _Metadata, warnings: list[CronJobWarning]) -> dict[s
 
 
 def _field_values(annotations: Mapping[str, str], manifest: object) -> dict[str, object]:
-    """The job's fields by key. Where Kubernetes accepts more than the configuration, they are made equivalent."""
+    """The values of the job's fields, by their keys in the configuration.
+
+    A value that Kubernetes accepts but the configuration does not, such as a repeated variable, is converted.
+    """
     values: dict[str, Any] = {
         key: _from_annotation(field, annotations) if _is_annotation(field) else _at_path(manifest, field.cron_job)
         for key, field in _FIELDS.items()

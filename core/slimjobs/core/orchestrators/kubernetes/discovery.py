@@ -39,7 +39,7 @@ class KubernetesDiscovery:
         self._stateful_sets: set[str] = set()
 
     def watch(self) -> AsyncIterator[ports.DiscoveryEvent]:
-        """See the port. Ends with its last reference."""
+        """See the port. The watch stops when the last reference to the iterator is dropped."""
         return Pump(self._nursery, self._produce)
 
     async def scale(self, effect: ports.Scale) -> ports.Outcome:

@@ -17,15 +17,18 @@ RAN_TWICE: Final = "Kubernetes started two pods for one attempt, so the job ran 
 
 
 class Duplicates(NamedTuple):
-    """What the watch has shown of a Job's pods. Their last states cannot tell, since their times are whole seconds."""
+    """Which pods of a Job the watch has seen at the same time.
+
+    The pods' final states cannot show an overlap reliably, because their times are in whole seconds.
+    """
 
     coexisted: frozenset[str] = frozenset()
     """The uids of pods that existed beside another, while neither had terminated."""
     overlapped: frozenset[frozenset[str]] = frozenset()
-    """The pairs among them of which both had started by then."""
+    """The pairs of those pods in which both had already started."""
 
     def updated(self, pods: Iterable[PodSummary]) -> Duplicates:
-        """What is known after these pods were observed at one moment."""
+        """Add the overlaps among `pods`, which were all observed at the same moment."""
         active = [pod for pod in pods if not pod.terminated]
         if len(active) < 2:
             return self
@@ -33,7 +36,11 @@ class Duplicates(NamedTuple):
         return Duplicates(self.coexisted | {pod.uid for pod in active}, self.overlapped | set(map(frozenset, pairs)))
 
     def by_attempt(self, pods: Iterable[PodSummary], *, has_gate: bool) -> list[list[PodSummary]]:
-        """The pods that take a number, oldest first. A duplicate that has run shares the list of its original."""
+        """Group the pods by attempt, oldest first.
+
+        A duplicate that has run is in the same group as its original. One that was discarded before it started is left
+        out.
+        """
 
         def began_at_ms(pod: PodSummary) -> int:
             may_be_overtaken = has_gate or pod.uid in self.coexisted
@@ -64,7 +71,7 @@ NO_DUPLICATES: Final = Duplicates()
 
 
 def survivor(pods: Collection[PodSummary]) -> PodSummary:
-    """The pod that stands for an attempt: one that still runs, or else has finished, or else was not deleted."""
+    """Choose the pod that represents an attempt. Prefer a running pod, then a finished one, then one not deleted."""
     return max(pods, key=lambda pod: (_runs(pod), pod.has_finished, pod.kill_at_ms is None))
 
 

@@ -35,7 +35,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kub
 
 
 class EventWatches:
-    """Applies events to a cache that has its first lists, and sends the changes."""
+    """Watches Kubernetes' events, applies them to the cache, and sends the changes. The cache must be listed first."""
 
     def __init__(self, api: Api, namespace: str, cache: ObjectCache, send: Send[Changed]) -> None:
         self._api = api
@@ -85,7 +85,7 @@ class EventWatches:
         return self._cache.on_pod_stopped(pod.metadata.labels.owner_uid, warning, at_ms)
 
     async def _read_pod(self, wanted: objects.InvolvedObject) -> objects.PodObject | None:
-        """The pod, or None if it is gone. It is listed by name, which needs no further right."""
+        """Fetch the pod; None if it is gone. This lists by name, so the Role needs no further right."""
         path = f"{objects.pods_path(self._namespace)}?{urlencode({'fieldSelector': f'metadata.name={wanted.name}'})}"
         while True:
             with suppress(NoResponse, msgspec.DecodeError):

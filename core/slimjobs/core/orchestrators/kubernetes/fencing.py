@@ -30,7 +30,10 @@ MAX_CONCURRENT_WAITS: Final = 8
 """How many deletions wait for the controller at once. Others retry later, so that they do not block other effects."""
 
 FENCED: Final = "SlimFaas/FencedAtVersion"
-"""An annotation that differs in each try. A controller that has deferred its report reconciles only after a change."""
+"""An annotation whose value changes with each try.
+
+The change makes the controller reconcile the Job again, which it otherwise does not once it has deferred its report.
+"""
 
 _FINAL_CONDITIONS: Final = frozenset({"FailureTarget", "Failed", "SuccessCriteriaMet", "Complete"})
 

@@ -56,13 +56,13 @@ _FINISHED: Final = Ending(Verdict.FINISHED)
 
 
 def ending_of(pod: objects.PodObject) -> Ending:
-    """What one state of a pod shows of its main container."""
+    """The verdict on the main container, from one observed state of its pod."""
     main = main_container(pod)
     return _ending(pod, None if main is None else main.state.terminated)
 
 
 def ending_of_others(pod: objects.PodObject) -> Ending:
-    """The same for the last of the other containers that the pod waits for. Those are not its sidecars."""
+    """Like `ending_of`, for whichever of the pod's other containers ended last. Sidecars do not count."""
     main = main_container_name(pod)
     ends = [each.state.terminated for each in pod.status.container_statuses if each.name != main]
     if not ends or pod.metadata.annotations.stop_sidecars == "true":
@@ -86,7 +86,8 @@ def _ending(pod: objects.PodObject, ended: objects.ContainerTerminated | None) -
         is_certain = pod.status.phase == "Succeeded" or any(each.state.running is not None for each in statuses)
         return _FINISHED if is_certain else _EXITED
     deleted_at, exited_at = _deleted_at_ms(pod), ms(None if ended is None else ended.finished_at) or 0
-    # Only a pod that has not ended gets a grace period, which decides the order within one second.
+    # If the exit and the deletion fall into the same second, the grace period shows their order: only a pod that has
+    # not ended yet gets one.
     is_later = exited_at >= deleted_at if meta.deletion_grace_period_seconds else exited_at > deleted_at
     if is_later:
         return Ending(Verdict.INTERRUPTED, cause, deleted_at, exited_at)
@@ -95,7 +96,7 @@ def _ending(pod: objects.PodObject, ended: objects.ContainerTerminated | None) -
 
 
 def combined(before: Ending, latest: Ending) -> Ending:
-    """What a pod's latest state shows, given its earlier ones."""
+    """Combine the verdict from a pod's latest state with the verdict from its earlier states."""
     if latest.verdict in (Verdict.NONE, Verdict.FINISHED):
         return latest
     match before.verdict:
@@ -113,12 +114,12 @@ def combined(before: Ending, latest: Ending) -> Ending:
 
 
 def may_have_been_stopped(ending: Ending) -> bool:
-    """Whether nothing shows that the container had exited before its pod was stopped."""
+    """Whether the pod may have been stopped before the container had finished its work."""
     return ending.verdict in (Verdict.STOPPING, Verdict.INTERRUPTED, Verdict.UNCERTAIN)
 
 
 def judged_attempts(pod: PodAttempts, ending: Ending) -> PodAttempts:
-    """The attempts of a pod, of which the last shows the verdict."""
+    """Add the verdict to the pod's last attempt, if it exited with 0: as `Interrupted`, or as a warning."""
     if not pod.attempts or (last := pod.attempts[-1]).exit_code != 0:
         return pod
     if ending.verdict is Verdict.INTERRUPTED:

@@ -42,7 +42,7 @@ from slimjobs.core.ports.output import OutputBytes, OutputItem, OutputQuery
 from slimjobs.eventlog.events.runs import parse_run_id
 
 GIVE_UP_PATCH: Final = {"activeDeadlineSeconds": 1}
-"""A deadline of 1 s, which ends a Job that started earlier: it removes its pods and fails with `DeadlineExceeded`."""
+"""Gives a Job a deadline of 1 s, which has passed. The Job then removes its pods and fails with `DeadlineExceeded`."""
 
 _STRATEGIC_PATCH: Final = "application/strategic-merge-patch+json"
 """Unlike a merge patch, it can remove one member of a list and leave the others."""
@@ -99,7 +99,7 @@ class KubernetesJobs:
             return ports.Unavailable(str(error))
 
     def observe(self) -> AsyncIterator[ports.Observation]:
-        """See the port. Ends with its last reference."""
+        """See the port. The watch stops when the last reference to the iterator is dropped."""
         watch = Observations(self._api, self._namespace, self._nursery, self._ownership(), self._attempt_starts)
         self._latest_watch = weakref.ref(watch)
         return watch
@@ -109,7 +109,8 @@ class KubernetesJobs:
     ) -> AsyncIterator[bytes]:
         """The output as the kubelet keeps it. Errors are raised while reading. See the port.
 
-        Only the node uses this, to keep output, and it limits its own streams. So callers cannot crowd it out.
+        Only the node uses this method, to save output, and it limits its own streams. They do not count against
+        `MAX_CONCURRENT_STREAMS`, so callers cannot use them up.
         """
         request = self._output_request(OutputQuery(name, uid, attempt, tail_lines, follow))
         source = OutputSource(self._api, self._namespace, request, partial(self._running_container, uid, attempt))

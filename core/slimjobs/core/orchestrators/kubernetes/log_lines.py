@@ -1,7 +1,8 @@
 """Gives positions to a pod's log, which is requested with the kubelet's time before each line. Pure.
 
 The kubelet rotates the log and serves only its newest file, so a count of bytes from the start would shift. A position
-is the latest time so far, and the count of the job's bytes from the first line that has it.
+therefore has two parts: the latest timestamp so far, and the number of the job's bytes since the first line with that
+timestamp.
 
 If the kubelet fails after it has sent the status 200, it appends its error to the log, without a time or a line end.
 """
@@ -26,16 +27,22 @@ _FAILURES: Final = (
     b'failed to watch directory "',
     b'failed to read log file "',
 )
-"""How the errors begin that cut a log short. Each followed log takes one of its machine's inotify instances."""
+"""Prefixes of the kubelet's errors that cut a log short.
+
+One cause is a lack of inotify instances: each followed log takes one on its machine.
+"""
 
 _TRAILERS: Final = (*_FAILURES, b"rpc error: code = ")
-"""The last one comes at the end of the file, if the container was removed meanwhile (k8s.io/cri-client, `ReadLogs`)."""
+"""Prefixes of all texts that the kubelet may append to a log.
+
+`rpc error` follows the end of the file if the container was removed meanwhile (k8s.io/cri-client, `ReadLogs`).
+"""
 
 _MAX_TRAILER_BYTES: Final = 2048
 
 
 class LogLines:
-    """Turns the chunks of one response into parts, without what precedes the selection's position."""
+    """Turns the chunks of one response into `OutputPart`s. It skips the output before the selection's position."""
 
     def __init__(self, selection: OutputSelection) -> None:
         self._keeps_times = selection.timestamps
@@ -83,7 +90,10 @@ class LogLines:
 
 
 def _is_held_back(start: bytes, *, is_end: bool) -> bool:
-    """Whether the start of a line may be the kubelet's own text, or at the end of the response, whether it is."""
+    """Whether to hold back an unfinished line, because it may be a timestamp or an error of the kubelet.
+
+    At the end of the response (`is_end`), only a line that does begin like such an error is held back.
+    """
     if start.startswith(_TRAILERS):
         return len(start) <= _MAX_TRAILER_BYTES
     return not is_end and (bool(_START_OF_TIME.fullmatch(start)) or any(each.startswith(start) for each in _TRAILERS))

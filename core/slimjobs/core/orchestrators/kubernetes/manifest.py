@@ -57,9 +57,10 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
 
-# A terminating pod still runs, so its replacement must wait: behind our gate, or else because it is not created yet.
-# In the second case Kubernetes does not retry a stopped pod that exits with 0. That is right where the exit means
-# success, makes no difference without retries, and is the only policy that the API allows with a failure policy.
+# A terminating pod still runs, so its replacement must wait. With `TerminatingOrFailed` it waits behind our gate. With
+# `Failed` it is not created yet, but Kubernetes then does not retry a stopped pod that exits with 0. `Failed` is still
+# right if that exit means success, and makes no difference without retries. It is also the only policy that the API
+# allows together with a `podFailurePolicy`.
 def _replacement_policy(job: Job, pod_annotations: JsonObject) -> str:
     is_retried = job.definition.backoff_limit > 0 and job.definition.pod_failure_policy is None
     exit_decides = "true" in (pod_annotations.get(objects.FINISHES_ON_STOP), pod_annotations.get(objects.STOP_SIDECARS))
@@ -161,10 +162,10 @@ def _resources(definition: Definition, resources: JsonObject, where: str) -> Jso
 
 
 def _environment(job: Job, result_path: str, template: list[JsonObject]) -> list[JsonObject]:
-    """The run's identity, context and parameters, then the template's variables. The definition's replace these.
+    """The container's variables: the run's identity, context and parameters, then the template's and the job's.
 
-    Order matters: Kubernetes expands `$(NAME)` only from variables that precede the value. Nothing can override the
-    run's identity, as with processes.
+    A job's variable replaces the template's of the same name. Order matters: Kubernetes expands `$(NAME)` only from
+    variables that precede the value. Nothing can override the run's identity, as with processes.
     """
     identity: dict[object, JsonObject] = {
         "SLIMFAAS_JOB_ID": {"name": "SLIMFAAS_JOB_ID", "value": run_id_text(job.run)},

@@ -27,7 +27,10 @@ _TRUSTED: Final = "Trusted"
 
 
 class TrustAnnotations(msgspec.Struct, frozen=True, rename={"default_trust": TRUST}):
-    """`Untrusted` is for pods that handle external input. Any value but `Trusted` counts as that."""
+    """A pod's trust annotation.
+
+    `Untrusted` is for pods that handle external input; any value but `Trusted` means it.
+    """
 
     default_trust: str = _TRUSTED
 
@@ -41,7 +44,7 @@ class PodIdentity(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class PodNetworkSpec(msgspec.Struct, frozen=True, rename="camel"):
-    """A pod on the host's network has an address that is not its own."""
+    """The network and the service account of a pod. A pod on the host's network shares the host's address."""
 
     host_network: bool = False
     service_account_name: str = ""
@@ -54,7 +57,7 @@ class PodAddress(msgspec.Struct, frozen=True):
 
 
 class PodNetworkStatus(msgspec.Struct, frozen=True, rename={"pod_ips": "podIPs"}):
-    """The state of a pod. One that has ended keeps its addresses here, but no longer has them."""
+    """The phase and the addresses of a pod. An ended pod still lists its addresses, but no longer owns them."""
 
     phase: str = ""
     pod_ips: tuple[PodAddress, ...] = ()

@@ -37,7 +37,10 @@ def without_log(_: RunId) -> AttemptStarts:
 
 
 def number_attempts(pods: Sequence[PodAttempts], lost: int, starts: AttemptStarts) -> tuple[ObservedAttempt, ...]:
-    """The latest attempts of a run, oldest first like its pods. By the Job's counters, `lost` other pods are gone."""
+    """Number the attempts of a run's pods, and return the latest `KEPT_ATTEMPTS`.
+
+    Pods and attempts are ordered oldest first. `lost` is how many other pods are gone, according to the Job's counters.
+    """
     attempts: list[ObservedAttempt] = []
     for pod, first in zip(pods, first_numbers(pods, lost, starts), strict=True):
         attempts += (msgspec.structs.replace(each, number=first + each.number) for each in pod.attempts)

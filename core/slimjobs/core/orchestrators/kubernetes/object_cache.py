@@ -81,7 +81,7 @@ class _LiveObject(msgspec.Struct):
 
     @property
     def reportable_job(self) -> JobSummary | None:
-        """The Job, without its end while that awaits a pod."""
+        """The Job's summary. While the outcome depends on a pod that was not reported yet, its end is left out."""
         if self.job is None or not self.awaits_pod:
             return self.job
         return msgspec.structs.replace(self.job, end=None, has_succeeded=False)
@@ -273,7 +273,10 @@ class ObjectCache:
         return Vanished(live.reported)
 
     def _report(self, uid: str, live: _LiveObject) -> Changed | None:
-        """The object's new state, if it differs from the one last shown. Keeps only that if it can change no more."""
+        """Return the object's state if it has changed since the last report.
+
+        Once the object has ended for certain, only that state is kept, and its Job and pods are forgotten.
+        """
         before = live.reported
         if not self._is_listed or (live.job is None and not live.is_gone):
             return None

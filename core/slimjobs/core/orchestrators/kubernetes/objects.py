@@ -89,7 +89,11 @@ RELEASED: Final = "SlimFaas/Released"
 
 STOP_SIDECARS: Final = "SlimFaas/StopSidecars"
 SIDECARS_STOPPED: Final = "SlimFaas/SidecarsStopped"
-"""Annotations of a pod: it is to end with its main container, and it was given a deadline for that."""
+"""Annotations of a pod.
+
+The first says that the pod must end with its main container. The second says that it has been given the deadline that
+ends it.
+"""
 
 KEEP_RESULT: Final = "SlimFaas/KeepResult"
 """The annotation of a pod whose main container leaves the run's result as its termination message."""
@@ -98,7 +102,7 @@ FINISHES_ON_STOP: Final = "SlimFaas/FinishesOnStop"
 """The annotation of a pod whose exit code 0 is a success even after the pod was stopped."""
 
 SUCCEEDED: Final = "SlimFaas/Succeeded"
-"""The annotation of a Job whose main container has succeeded, though its pod and the Job fail by that deadline."""
+"""The annotation of a Job whose main container has succeeded. The deadline that stops its sidecars still fails it."""
 
 
 class Annotations(
@@ -377,4 +381,4 @@ _FREQUENT_REASONS: Final = (
 )
 
 POD_EVENTS: Final = ",".join(["involvedObject.kind=Pod", *(f"reason!={each}" for each in _FREQUENT_REASONS)])
-"""Selects the events of pods. A selector cannot ask for several reasons, so it leaves out the frequent other ones."""
+"""Selects the events of pods. A selector cannot list the wanted reasons, so it excludes frequent unwanted ones."""

@@ -2,8 +2,8 @@
 
     Unobserved -> (taken) -> both are listed -> Listed -> Changed, Vanished ... -> one watch is lost -> Unobserved
 
-When either watch is lost, both begin again: only two lists that began after `Unobserved` was taken show together what
-does not exist. `events.py` adds what only Kubernetes' events show.
+When either watch is lost, both begin again: an object is known not to exist only if both lists lack it, and both began
+after the consumer received `Unobserved`. `events.py` adds what only Kubernetes' events show.
 
 While many runs are under way, their changes are batched: they share one loop iteration of the node and one fsync. A
 change that follows a silence is still delivered at once (docs/development/decisions/job-writes.md).

@@ -20,7 +20,7 @@ from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 
 PERMANENT_STATUSES: Final = frozenset({400, 413, 422})
 LARGE_BYTES: Final = 1 << 20
-"""From this size on, a requested Job may have been too large. The stored one is at most some hundred KiB longer."""
+"""A rejected Job of at least this size may have been too large. The API server adds at most a few hundred KiB."""
 
 _TOO_LARGE: Final = ("controller-uid", "too large")
 _UID_CONFLICT: Final = ("the UID in the precondition", "Precondition failed: UID in precondition")

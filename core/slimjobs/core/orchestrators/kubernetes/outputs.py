@@ -23,7 +23,7 @@ from slimjobs.core.ports.output import OutputPart, OutputSelection
 from slimjobs.eventlog.utc import utc_seconds
 
 IDLE_SECONDS: Final = 30.0
-"""The longest silence while an output is read that is not followed."""
+"""The idle timeout of a read of output. A followed output has none."""
 
 MAX_CONCURRENT_STREAMS: Final = 100
 """How many outputs all callers together may read at once: each needs a connection to the API server."""
@@ -35,7 +35,7 @@ TIMEOUT_SECONDS: Final = 5.0
 """The limit for finding an output, since its reader waits."""
 
 EXIT_CHECK_PAUSES: Final = (0, 0.5, 1, 1.5, 3, 4)
-"""Seconds before each look at a pod whose followed log has ended. Its status lags behind the container's exit."""
+"""The pauses (s) before each check of a pod whose followed log has ended. Its status lags behind the exit."""
 
 _WATCH_CHECK_SECONDS: Final = 0.25
 _ENDED_EARLY: Final = "the kubelet has ended the output, although the container still runs"
@@ -118,7 +118,7 @@ class OutputSource:
         self._request = request
 
     async def stream_as_reader(self, readers: trio.Semaphore, send: Send[OutputPart | OutputMissing]) -> None:
-        """`stream`, if one of the `readers` is free."""
+        """Like `stream`, but holds one of the `readers`. If none is free, it sends `OutputUnavailable`."""
         try:
             readers.acquire_nowait()
         except trio.WouldBlock:
@@ -161,7 +161,10 @@ class OutputSource:
             await send(OutputUnavailable(str(error)))
 
     async def _confirm_exit(self, ref: ContainerRef, running: int) -> None:
-        """The kubelet also ends a followed log cleanly after an error of its own. The reader must then resume."""
+        """Check that the container has exited after its followed log has ended, or raise `OutputUnavailable`.
+
+        The kubelet also ends a followed log cleanly after an error of its own. The reader must then resume.
+        """
         for seconds in EXIT_CHECK_PAUSES:
             await trio.sleep(seconds)
             if _running_instance(await self._list_pods(), ref) != running:
@@ -245,7 +248,7 @@ def log_path(namespace: str, ref: ContainerRef, request: OutputRequest) -> str:
 def find_container(
     name: str, pods: Sequence[objects.PodObject], lost: int, attempt: int | None, starts: AttemptStarts = NO_STARTS
 ) -> ContainerRef:
-    """Where the output of this attempt is (None: the latest), numbered as everywhere. Raises `OutputMissing`.
+    """Find the container that has the output of this attempt (None: the latest). Raises `OutputMissing`.
 
     An attempt that failed in an init container has that container's output.
     """

@@ -1,4 +1,4 @@
-"""Reduces the Jobs and pods of other clusters further than our own, as soon as they are read. Pure.
+"""Drops or shrinks the Jobs and pods of other clusters as soon as they are read, to save memory. Pure.
 
 After a lost log there may be ten thousand of them beside our own. Those of another installation are dropped. Of any
 other cluster's finished Job, only its identity and its end are kept, and its pods are dropped from lists.
@@ -39,7 +39,7 @@ class Ownership(NamedTuple):
         return None if summary is None or self._is_unrelated(summary.owner) else summary
 
     def listed_job(self, job: JobObject) -> JobSummary | ObservedJob | None:
-        """Reduce a Job in a list. Another cluster's finished one needs no pods, and gets its final form."""
+        """Reduce a Job in a list. A finished Job of another cluster becomes an `ObservedJob` at once, without pods."""
         summary = self.job(job)
         if summary is None or not self._is_foreign(summary.owner):
             return summary
@@ -48,7 +48,10 @@ class Ownership(NamedTuple):
         return msgspec.structs.replace(phases.observed(summary, (), 0), detail="")
 
     def listed_pod(self, pod: PodObject) -> PodSummary | None:
-        """Reduce a pod in a list. The results of ten thousand finished runs would not fit into memory."""
+        """Reduce a pod in a list, and drop its result if the run's end is already in the log.
+
+        The results of ten thousand finished runs would not fit into memory.
+        """
         summary = self.pod(pod)
         if summary is not None and summary.result is not None and self.has_finished(summary.owner.run):
             summary = msgspec.structs.replace(summary, result=None)

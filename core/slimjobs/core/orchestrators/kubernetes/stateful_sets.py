@@ -1,7 +1,7 @@
 """Finds a StatefulSet, or that there is none, and can then follow its changes.
 
-Any other response is an error. A node that mistook anything else for "there is none" would believe that it is alone,
-and found a second cluster beside its own.
+Only a 404 that names the StatefulSet means "there is none". A node that mistook another error for that would believe
+that it is alone, and create a second cluster beside its own.
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ _DOUBT: Final = "so the job may not have finished its work"
 
 
 def in_status(pod: objects.PodObject) -> str:
-    """The warning for a success of the pod in this state; empty if there is none."""
+    """The warning to show if the pod succeeds, when its status shows an OOM kill or an eviction. Otherwise empty."""
     for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         ended = each.state.terminated
         if (
@@ -56,7 +56,7 @@ def reports_stop(event: objects.WarningEvent) -> bool:
 
 
 def in_event(event: objects.WarningEvent, pod: objects.PodObject) -> str:
-    """The warning for a success of this pod, about which the event `reports_stop`; empty if there is none."""
+    """The warning to show if the pod succeeds, given an event for which `reports_stop` is true. May be empty."""
     killing = _KILLING.match(event.message)
     # `interruptions.py` judges deletions. Karpenter reports its own as `Evicted`.
     if pod.metadata.deletion_timestamp is not None and not (killing and killing["probed"]):
@@ -70,7 +70,7 @@ def in_event(event: objects.WarningEvent, pod: objects.PodObject) -> str:
 
 
 def with_stop(job: ObservedJob, warning: str, at_ms: int) -> ObservedJob:
-    """The object with the warning of an event, if it has succeeded in the attempt that was stopped at this time.
+    """Add an event's warning to a succeeded object, unless the stop at `at_ms` concerned an earlier attempt.
 
     One stop causes several events, of which the first is the most exact.
     """

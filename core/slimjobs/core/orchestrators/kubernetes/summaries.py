@@ -37,11 +37,14 @@ class Owner(msgspec.Struct, frozen=True, gc=False):
 
 
 class JobSummary(msgspec.Struct, frozen=True):
-    """The parts of a Job that matter. `end` is the result in its conditions, `blocked_reason` why it may not create a
-    pod, `retries` how many failed pods are followed by another. `ttl_seconds` is None until it is set.
-    `has_succeeded`: its main container has, and no other pod follows, although it will say `Failed` (`sidecars.py`).
-    `has_failure_policy`: some failed pods may not count against `retries`.
-    `wants_result`: its job keeps results, and its end is not known to be in the log.
+    """The parts of a Job that matter.
+
+    `end` is the result in the Job's conditions. `blocked_reason` says why the Job may not create a pod. `retries` is
+    how many failed pods it replaces. `ttl_seconds` is None until a TTL is set.
+
+    `has_succeeded` means that the main container has succeeded and no other pod follows, although the Job will say
+    `Failed` (see `sidecars.py`). With `has_failure_policy`, some failed pods may not count against `retries`.
+    `wants_result` means that the job keeps results, and the run's end is not known to be in the log.
     """
 
     owner: Owner
@@ -61,11 +64,11 @@ class JobSummary(msgspec.Struct, frozen=True):
     max_starts: int | None = None
     """As in `ObservedGates`; 0 if it wants no pod now."""
     counts_stops: bool = False
-    """It counts a pod as failed as soon as that is being deleted."""
+    """Whether the Job counts a pod as failed as soon as the pod is being deleted."""
     failed_pods: int = 0
     """How many pods it has counted as failed, if it `counts_stops`. Otherwise 0."""
     stops_its_pods: bool = False
-    """It fails for another reason than that count: its deadline, or the restarts of a container."""
+    """Whether the Job fails because of its deadline or a container's restarts, and not because too many pods failed."""
 
 
 class PodSummary(msgspec.Struct, frozen=True):
@@ -82,13 +85,13 @@ class PodSummary(msgspec.Struct, frozen=True):
     gated_name: str = ""
     """Its name, while it has our scheduling gate."""
     state: PodState | None = None
-    """None if it has ended, and the Job controller has acted on that."""
+    """The pod's state for gating. None if the pod has ended, and the Job controller has processed that."""
     is_complete: bool = False
     """Kubernetes calls it `Succeeded`."""
     others: Ending = NO_ENDING
     """Like `ending`, for its other containers."""
     warning: str = ""
-    """Why its status casts doubt on a success."""
+    """A warning from the pod's status, such as an eviction, to be shown if the run succeeds."""
     running: tuple[str, str] | None = None
     """The names of the pod and of its main container, while that runs."""
 
@@ -102,4 +105,4 @@ class PodSummary(msgspec.Struct, frozen=True):
 PENDING: Final = PhaseStatus(Phase.PENDING)
 
 ONLY_SIDECARS_FAILED: Final = PhaseStatus(Phase.PENDING, SIDECARS_TO_STOP, "its own container has succeeded")
-"""The status of a pod that its Job counts as failed, and must not replace."""
+"""The status of a pod whose main container has succeeded. Its Job counts it as failed, but must not replace it."""

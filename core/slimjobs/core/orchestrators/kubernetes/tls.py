@@ -54,7 +54,10 @@ class TlsStream:
         return content
 
     def _decrypted(self) -> bytes | None:
-        """The content of all complete records. None if there is none yet. An end or an error comes after them."""
+        """Decrypt all complete records; None if there is none yet.
+
+        An end or an error is reported after their content.
+        """
         if self._failure is not None:
             raise self._failure
         chunks: list[bytes] = []

@@ -123,7 +123,7 @@ class _Review:
 
 
 class TokenReviewer:
-    """Recently presented tokens by their digests. The tokens themselves are not kept."""
+    """Reviews tokens, and caches the results by the tokens' digests. The tokens themselves are not kept."""
 
     def __init__(self, api: Api, namespace: str, nursery: trio.Nursery) -> None:
         self._api = api

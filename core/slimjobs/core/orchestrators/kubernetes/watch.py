@@ -39,7 +39,7 @@ smaller.
 """
 
 GATHERED_BYTES: Final = CHUNK_BYTES // 2
-"""After a chunk of this size the next is read at once: more may have arrived, and a watch must not fall behind."""
+"""After a chunk of at least this size, the next is read without a pause, so that the watch does not fall behind."""
 
 IDLE_TIMEOUT_SECONDS: Final = 30.0
 RESUME_TIMEOUT_SECONDS: Final = 5.0
@@ -139,9 +139,8 @@ async def list_and_watch_reduced(
     """Like `list_and_watch`, with each object replaced by the result of `reduce`; None leaves it out.
 
     `on_message` is called whenever the API server has sent anything, even if nothing has changed: at least every
-    `WATCH_SECONDS` while the watch is healthy. Lists are reduced page by page: ten thousand whole pods take 26 MB, what
-    matters of them 5. After each read of the watch, further changes may gather for `gather_seconds`, and then come
-    together.
+    `WATCH_SECONDS` while the watch is healthy. Lists are reduced page by page: ten thousand pods take 26 MB whole, and
+    5 MB reduced. After each read of the watch, further changes may gather for `gather_seconds`, and then come together.
     """
     watch, detail, backoff = _Watch(api, kind, reduce, on_message), "", _Backoff()
     while True:

@@ -72,7 +72,10 @@ class Workload(msgspec.Struct, frozen=True):
 
 
 def observed_service(workload: Workload) -> ObservedService:
-    """The workload as the port shows it. Only one that may be scaled has a version, because versions change often."""
+    """Convert a workload to an `ObservedService`.
+
+    Only a workload that may be scaled gets a `version`, because resource versions change often.
+    """
     replicas, ready = workload.spec.replicas, workload.status.ready_replicas
     minimum, error = _integer_annotation(workload, REPLICAS_MIN, 0)
     scaling, scaling_error = _scaling(workload, minimum)

@@ -1,7 +1,7 @@
 """The files around an attempt: the secrets that are read before it starts, and the result that it leaves.
 
 A secret's value exists only in the runner's memory and in the attempt's environment. Output and results are masked
-(`Masker`) before the runner stores them, so nothing behind it needs to know of secrets. All functions block.
+(`Masker`) before the runner stores them, so no other code needs to know of secrets. All functions block.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from slimjobs.core.text_files import TextFileError, open_regular, read_regular_t
 from slimjobs.eventlog.storage.descriptors import wait_for_descriptor
 
 MAX_SECRET_BYTES: Final = 64 * 1024
-"""Linux starts no process that has a variable of 128 KiB."""
+"""The largest secret. Linux refuses to start a process that has a variable of 128 KiB."""
 
 
 class SecretUnavailable(Exception):
@@ -51,7 +51,7 @@ def read_secret(name: str, path: str) -> str:
 
 
 def secret_warnings(secrets: Mapping[str, str]) -> Iterator[str]:
-    """Warn of the mistakes in these values that the job's masked output would not show."""
+    """Warn of secrets that are empty or have white space around them. Masked output would hide these mistakes."""
     for name, value in secrets.items():
         if not value:
             yield f"the secret file of {name} is empty"
@@ -88,7 +88,10 @@ def remove_results(folder: Path) -> None:
 
 
 def result_of(file: BinaryIO, secrets: Sequence[bytes]) -> ObservedResult | None:
-    """The result in a file; None if it is empty. It is masked first, so that the cut leaves no part of a secret."""
+    """Read a result from an open file; None if it is empty.
+
+    Secrets are masked before the result is truncated, so that the cut cannot leave a part of one readable.
+    """
     limit = MAX_RESULT_BYTES + max(map(len, secrets), default=0)
     content = file.read(limit + 1)
     is_whole = len(content) <= limit

@@ -35,7 +35,7 @@ KEEPER_IDLE_SECONDS: Final = 1.0
 """How long an idle keeper is kept for another attempt. Then its channel is closed, and it exits."""
 
 SPARE_DESCRIPTORS: Final = 32
-"""Attempts leave these to the runner. Without any, it could not even record that one of them is to stop."""
+"""How many descriptors attempts must leave free. Without any, the runner could not even record a request to stop."""
 
 _KILLED_WARNING: Final = (
     "background processes were killed after the program had exited: {}; wait for them, or see SlimFaas__LingerSeconds"
@@ -87,7 +87,7 @@ class KeeperHandle(NamedTuple):
 
 
 class Guard:
-    """The node's guard process and its idle keepers. It is restarted if it is killed; attempts do not need it."""
+    """The node's guard process and its idle keepers. A killed guard is restarted; running attempts do not need it."""
 
     def __init__(self, lock_fd: int | None, cgroup: str = "") -> None:
         self._cgroup = cgroup
@@ -225,7 +225,7 @@ class Attempt:
         flags: int = 0,
         cgroup: CgroupRequest = NO_CGROUP,
     ) -> None:
-        """Hand the process to a keeper, and keep none of its input. `wait` must follow.
+        """Have a keeper start the process. Its arguments and variables are not kept here. Call `wait` next.
 
         `secrets` are masked in the output. Without a `directory`, it starts in the node's. `times` is the file for the
         marks of the output, which begin with these `flags`.
@@ -369,7 +369,7 @@ def write_output(output: Path, message: bytes, secrets: Sequence[bytes] = ()) ->
 
 
 def _start_guard(cgroup: str, fds: list[int]) -> subprocess.Popen[bytes]:
-    # Isolated (-I) and without site (-S), it starts whatever has become of the node's Python environment.
+    # With -I (isolated) and -S (no site), the guard starts even if the node's Python environment has changed.
     command = [sys.executable, "-I", "-S", "-X", "no_debug_ranges", "-c", _GUARD_PROGRAM, cgroup, *map(str, fds)]
     return subprocess.Popen(
         command, pass_fds=fds, start_new_session=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL

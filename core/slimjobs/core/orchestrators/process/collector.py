@@ -19,7 +19,10 @@ _MAX_SLEEP_SECONDS: Final = 30.0
 _DISK_RETRY_MS: Final = 1000
 
 _STARTUP_GRACE_MS: Final = 60_000
-"""A run may have been deleted while the runner was away. Its output is not stored before the node can say so."""
+"""How long a restarted runner waits before it collects old objects whose output would be stored.
+
+Their runs may have been deleted while the runner was down, and the node needs time to say so.
+"""
 
 
 class Collector:

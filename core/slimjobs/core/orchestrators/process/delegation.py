@@ -17,7 +17,7 @@ from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.runs import run_id_text
 
 MAX_TASKS: Final = 4096
-"""The processes and threads of one attempt. It never gets more than half of what the runner may have."""
+"""The cap on the processes and threads of one attempt. It is lowered to half of the runner's own limit."""
 
 
 class DelegatedCgroup(NamedTuple):
@@ -32,7 +32,7 @@ class DelegatedCgroup(NamedTuple):
         return CgroupRequest(f"{self.path}/{name}", run.program.memory_bytes, run.program.millicores, self.tasks)
 
     async def remove(self, run: RunObject) -> None:
-        """Remove that group with its processes, because its keeper was killed."""
+        """Remove the cgroup of the object's last attempt, and kill its processes. Needed if its keeper was killed."""
         await trio.to_thread.run_sync(cgroups.AttemptGroup(self.request(run).path).remove)
 
 
@@ -74,7 +74,11 @@ def task_cap(group: Path) -> int:
 
 
 def _belongs_to_systemd(path: str) -> bool:
-    """Root may write to every group. systemd marks those of its units, and again those that it has delegated."""
+    """Whether systemd manages this cgroup and has not delegated it.
+
+    Write access proves nothing, since root may write to every group. systemd gives the groups of its units the extended
+    attribute `invocation_id`, and the delegated ones also `delegate`.
+    """
     try:
         marks = {name.partition(".")[2] for name in os.listxattr(path)}
     except OSError:

@@ -12,8 +12,11 @@ Report = Callable[[str, str], Awaitable[None]]
 """Records why the next attempt cannot start yet: a reason and its detail."""
 
 Linger = Callable[[states.Exit], Awaitable[None]]
-"""Called when a program has exited and left other processes. They are killed when it returns; if they end first, it is
-cancelled. The argument is the attempt's exit in case their end is never observed."""
+"""Called when a program has exited and left background processes.
+
+They are killed when the callback returns. If they end first, it is cancelled. Its argument is the exit to record in
+case their end is never observed.
+"""
 
 
 class LiveAttempt(Protocol):
@@ -40,27 +43,27 @@ class Executor(Protocol[_Attempt]):
     """Runs attempts. For each, the driver calls `prepare`, writes the attempt, calls `execute`, writes the exit, and
     calls `clean_up`.
 
-    If attempts outlive the runner, the next runner adopts them by calling `execute` again. Those that do not are
-    written without `prepare`.
+    If attempts outlive the runner, the next runner adopts them by calling `execute` again. If they do not, the driver
+    skips `prepare`.
     """
 
     abilities: tuple[str, ...]
     outlives_runner: bool
 
     def program(self, job: ports.Job) -> states.Program | ports.Rejected | ports.Unavailable:
-        """What to keep of a job in its object, or why it gets none."""
+        """The `Program` to store in the job's object, or the reason why no object is created."""
 
     def new_attempt(self, number: int) -> _Attempt:
-        """An attempt of which nothing is done yet."""
+        """Create an attempt that has not been prepared or started."""
 
     async def prepare(self, attempt: _Attempt, run: states.RunObject, report: Report) -> states.Preparation:
-        """Do all that precedes the start and may be cancelled or repeated."""
+        """Do the work that precedes the start, such as pulling an image. It must be safe to cancel and to repeat."""
 
     async def execute(self, attempt: _Attempt, run: states.RunObject, limit: int, linger: Linger) -> states.Exit:
         """Run the attempt until nothing of it runs, and keep `limit` bytes of its output; or return `DETACHED`."""
 
     async def clean_up(self, run: states.RunObject) -> None:
-        """Remove what is left of the attempt that ran in this state of the object."""
+        """Remove the remains of an attempt, such as its container. `run` is the object as it was during the attempt."""
 
     async def run(self) -> None:
         """Do the executor's own work, for ever."""

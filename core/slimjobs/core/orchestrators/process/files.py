@@ -29,7 +29,7 @@ from slimjobs.eventlog.storage.files import (
 )
 
 FORMAT: Final = 2
-"""Only an object that an older runner would run wrongly gets format 2. All others keep format 1."""
+"""The newest file format. Only objects that an older runner would run wrongly get it; all others keep format 1."""
 
 _SUFFIX: Final = ".json"
 
@@ -106,7 +106,10 @@ class ObjectFiles:
         return errors
 
     def with_input(self, run: RunObject) -> RunObject:
-        """The object with the input that its file has. Unchanged if that file is gone or damaged. Raises OSError."""
+        """Read the object's omitted input back from its file. Raises OSError.
+
+        If the file is gone or damaged, the object is returned unchanged.
+        """
         with suppress(FileNotFoundError, DamagedObject):
             if (written := _read(Path(self._path(run.name)))).uid == run.uid:
                 return msgspec.structs.replace(run, path=written.path, program=written.program)
@@ -117,7 +120,10 @@ class ObjectFiles:
         return _encode(self.with_input(run) if needs_input else run)
 
     def _write_from_reserve(self, run: RunObject) -> bool:
-        """The reserve is for ending what has begun, and for the jobs that pass on the alerts. Other new runs wait."""
+        """Write an object into a spare file of the reserve, if it may use one. Returns whether it was written.
+
+        Existing objects may, so that they can end, and so may the jobs that deliver notifications. Other new runs wait.
+        """
         path = self._path(run.name)
         is_entitled = os.path.exists(path) or any(name in NOTIFICATION_VARIABLES for name, _ in run.program.environment)
         return is_entitled and self._reserve is not None and self._reserve.write(path, self._content(run))

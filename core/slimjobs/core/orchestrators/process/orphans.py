@@ -29,7 +29,7 @@ _GUARD_COMMAND: Final = b"\nimport guard\nguard.main("
 
 _POLL_SECONDS: Final = 0.005
 _MAX_POLLS_FOR_EXECVE: Final = 200
-"""Limits the wait for a process that hangs while it loads a program. It may have nothing to do with the runner."""
+"""Limits the wait for a process that hangs in execve, which may be any process on the machine."""
 _PF_EXITING: Final = 0x4
 """The kernel's flag of a process that has begun to exit."""
 
@@ -48,7 +48,10 @@ def service_mark(output: Path) -> Mark:
 
 
 def services_mark(outputs: Path, names: Collection[str]) -> Mark:
-    """The mark of the services with outputs in this folder, also from before it was moved. `names` are its files."""
+    """The mark of all services whose output files are in `outputs`, or were there before the folder was moved.
+
+    `names` are the files in the folder. A process matches if its output has one of these names and no longer exists.
+    """
     prefix = f"{SERVICE_OUTPUT}=".encode()
 
     def marks(variable: bytes) -> bool:
@@ -86,7 +89,7 @@ def _orphans(mark: Mark) -> list[int]:
 
 
 def _environment(pid: int) -> list[bytes]:
-    """Empty for a zombie, for a process that has ended meanwhile, and for another user's."""
+    """A process's variables. Empty for a zombie, a process that has ended meanwhile, and another user's process."""
     try:
         for _ in range(_MAX_POLLS_FOR_EXECVE):
             # It also reads as empty while the process starts another program.
@@ -100,7 +103,10 @@ def _environment(pid: int) -> list[bytes]:
 
 
 def _is_keeper(pid: int) -> bool:
-    """Whether this is a keeper, or another runner's guard. Our own guard has adopted only orphans."""
+    """Whether this process is a keeper, or another runner's guard.
+
+    Our own guard does not count: a job's process that it has adopted has lost its keeper, and so is an orphan.
+    """
     return _GUARD_COMMAND in _read(pid, "cmdline") and _stat(pid).parent != os.getpid()
 
 
@@ -139,7 +145,10 @@ def _stat(pid: int) -> _Stat:
 
 
 def _read(pid: int, name: str) -> bytes:
-    """Empty if the process has ended or may not be read. Other errors are raised, since they prove nothing."""
+    """Read a file in /proc/PID. Empty if the process has ended or may not be read.
+
+    Other errors are raised, since they do not show that the process is gone.
+    """
     try:
         return Path(f"/proc/{pid}/{name}").read_bytes()
     except (FileNotFoundError, ProcessLookupError, PermissionError):

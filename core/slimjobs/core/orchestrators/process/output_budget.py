@@ -16,15 +16,18 @@ import trio
 from slimjobs.eventlog.storage.files import Volume
 
 KEPT_FREE_BYTES: Final = 1024 * 1024
-"""For the files of objects, and for a log on the same volume."""
+"""The space that outputs leave free, for the files of objects and for an event log on the same volume."""
 
 BASIC_OUTPUT_BYTES: Final = 1024 * 1024
 SHARE: Final = 4
-"""Up to the basic size, an attempt may take 1/SHARE of the space that is neither used nor reserved for running ones."""
+"""An attempt may take 1/SHARE of the space that is neither used nor reserved, up to `BASIC_OUTPUT_BYTES`."""
 
 AMPLE_BYTES: Final = 128 * 1024 * 1024
-"""Larger limits leave this much to the log and the history, or three fifths of a small volume. They also leave half of
-the free space, so that a few attempts cannot reserve what hundreds of others need for their basic size."""
+"""A limit above `BASIC_OUTPUT_BYTES` must leave this much to the log and the history, or 3/5 of a small volume.
+
+It must also leave half of the free space. Otherwise a few attempts could reserve the space that hundreds of others need
+for their basic size.
+"""
 
 MIN_OUTPUT_BYTES: Final = 4096
 
@@ -48,7 +51,10 @@ class OutputBudget:
 
     @asynccontextmanager
     async def allowance(self, written: Callable[[], int] = lambda: 0) -> AsyncIterator[int]:
-        """The limit for an attempt that runs during the block. `written` gives the size of its output afterwards."""
+        """Reserve space for the output of an attempt that runs during the block, and yield its limit.
+
+        `written` returns the size that the output has afterwards.
+        """
         if self._share() < self._max_bytes or trio.current_time() > self._measured_at + MEASUREMENT_SECONDS:
             await self._measure()
         limit = min(self._max_bytes, max(MIN_OUTPUT_BYTES, self._share()))

@@ -64,7 +64,10 @@ def program(job: Job) -> Program:
 
 
 def with_limits(program: Program, job: Job) -> Program:
-    """The program with the job's limits, except for the built-in ones of `Default`, which nobody chose."""
+    """Add the job's CPU and memory limits to the program.
+
+    The built-in limits of `Default` are left out: nobody chose them.
+    """
     resources, built_in = job.definition.resources, BUILT_IN_DEFAULT.resources
     is_built_in = resources == built_in if job.has_built_in_resources is None else job.has_built_in_resources
     limits = dict(resources.limits.items() - built_in.limits.items()) if is_built_in else resources.limits

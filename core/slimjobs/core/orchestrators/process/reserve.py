@@ -19,7 +19,10 @@ SPARE_BYTES: Final = 8 * 1024
 
 MIN_FREE_BYTES: Final = 2 * SPARE_FILES * SPARE_BYTES
 MIN_FREE_INODES: Final = 2 * SPARE_FILES
-"""With less, the disk counts as full. The reserve is smaller, so using it up does not hide the fault."""
+"""With fewer free bytes or inodes, the disk counts as full.
+
+These minimums are larger than the reserve, so the disk still counts as full when the spares have been used up.
+"""
 
 
 class Reserve:
@@ -47,7 +50,7 @@ class Reserve:
         return ""
 
     def write(self, path: str, content: bytes) -> bool:
-        """Replace a file atomically, by a spare with this content. The caller syncs its directory. False if that fails.
+        """Write `content` into a spare, and rename that to `path`. False if that fails. The caller syncs the directory.
 
         A spare may be too small, or on a file system that copies on write. Removing it then makes room for the next.
         """

@@ -90,7 +90,7 @@ Forward = Callable[[states.RunObject, LiveAttempt], AbstractAsyncContextManager[
 
 
 class RunDriver:
-    """Drives one object. `attempt` is the one that runs, or else the next whose process is to be started."""
+    """Drives one object. `attempt` is the running attempt, or else the one that will start next."""
 
     def __init__(self, context: RunnerContext, name: str, uid: str, next_attempt: int, forward: Forward) -> None:
         self._forward = forward
@@ -162,7 +162,8 @@ class RunDriver:
         if prepared is None or self._interrupted.is_set() or context.closing.is_set():
             return
         await self._persist(lambda run: states.attempt_started(run, context.now_ms(), prepared))
-        # Also if the node has begun to close: the next one cannot start a written attempt.
+        # Run it even if the node has begun to close, because the next runner never starts an attempt that is already on
+        # the disk.
         if (started := context.store.get(self._name, self._uid)) is not None and started.running:
             await self._run_attempt(started)
 
@@ -200,7 +201,7 @@ class RunDriver:
         self.attempt, self._program_exit = self._executor.new_attempt(run.last_attempt + 1), None
 
     async def _linger(self, exit: states.Exit) -> None:
-        """See `Linger`. The exit is written first, so that the program's outcome counts whatever ends the wait."""
+        """See `Linger`. The program's exit is written before the wait, so that it counts even if the runner dies."""
         self._program_exit, now_ms = exit, self._context.now_ms()
         with trio.move_on_after(self._context.settings.linger_seconds):
             kept = await self._sync_output(self.attempt.number, exit)
@@ -258,7 +259,10 @@ class RunDriver:
             _log.warning("an old output could not be removed", name=self._name, attempt=attempt, error=str(error))
 
     async def _persist(self, step: Step) -> None:
-        """Apply a step, retrying until it is written or the node closes: it records what has already happened."""
+        """Write a step, and retry until that succeeds or the node closes.
+
+        The step records something that has already happened, so it cannot be dropped.
+        """
         while True:
             try:
                 return await self._write_or_remove(step)
@@ -294,7 +298,7 @@ class RunDriver:
         return at_ms is not None and trio.current_time() >= self._due_at(at_ms)
 
     def _restart_future_waits(self, run: states.RunObject) -> None:
-        """Count a deadline or back-off from now if it began in the future: a former node's clock was ahead."""
+        """Restart a deadline or back-off whose start lies in the future, because a former node's clock was ahead."""
         ended_ms = run.attempts[-1].ended_at_ms if run.attempts else None
         for began_ms, until_ms in ((run.released_at_ms, run.deadline_ms), (ended_ms, run.next_attempt_at_ms)):
             if began_ms is not None and until_ms is not None and began_ms > self._context.now_ms():
@@ -302,5 +306,5 @@ class RunDriver:
 
     # Deadlines and back-offs are durations. So a clock that is set in the meantime neither ends nor prolongs them.
     def _due_at(self, at_ms: int) -> float:
-        """An instant on trio's clock, fixed at the first call."""
+        """Convert Unix ms to trio's clock. The result for each time is fixed at the first call."""
         return self._due.setdefault(at_ms, trio.current_time() + (at_ms - self._context.now_ms()) / 1000)

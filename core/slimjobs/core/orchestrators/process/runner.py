@@ -173,7 +173,7 @@ class ProcessRunner:
         """See `OutputPort`."""
         name, uid, attempt, outputs = query.name, query.uid, query.attempt, self._context.outputs
         if query.selection.stored:
-            # An object outlives its run for a moment, and its output is then still to be stored.
+            # A run expires a moment before its object is removed. During that moment, its output is still a live file.
             is_due = any(run.uid == uid and run.program.store_output_days for run in self._context.store)
             open_output = outputs.open if is_due else outputs.open_stored
             return OutputStream(partial(open_output, uid, attempt or 0), query, None)

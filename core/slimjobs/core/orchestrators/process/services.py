@@ -20,8 +20,9 @@ from slimjobs.core.ports import ObservedService, Scaling
 class ServiceState(msgspec.Struct, frozen=True):
     """A service: its declaration, the desired replicas, and the last probe.
 
-    `running` are the ordinals whose process runs and is to stay. `listening` is the result of the last probe, which is
-    `certain` if no process has ended since. `error` is the last failure since a probe succeeded.
+    `running` has the ordinals of the replicas whose process runs and is not being stopped. `listening` is the result of
+    the last probe, which is `certain` if no process has ended since. `error` is the last failure since a probe
+    succeeded.
     """
 
     name: str

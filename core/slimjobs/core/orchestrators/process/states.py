@@ -55,7 +55,7 @@ PHASES: Final[Mapping[Stage, Phase]] = {
 """How each stage appears through the port."""
 
 ACTIVE: Final = frozenset({Stage.PENDING, Stage.RUNNING, Stage.BACKING_OFF})
-"""The stages in which the runner has to drive the object on."""
+"""The stages in which an object needs a driver."""
 
 
 @added(2, "context")
@@ -125,7 +125,10 @@ class RunObject(msgspec.Struct, frozen=True):
 
     @property
     def job(self) -> str:
-        """The name of its job. An object of release 0.1.0 has it only in its own name."""
+        """The name of its job.
+
+        An object of release 0.1.0 has no context, so the name is taken from the object's name.
+        """
         return dict(self.program.context).get(NAME_VARIABLE) or self.name.rpartition("-slimfaas-job-")[0]
 
     @property
@@ -209,7 +212,7 @@ DETACHED: Final = Exit(None, "")
 """The runner closes, and the attempt goes on without it. This is never recorded."""
 
 MAX_WARNING_CHARACTERS: Final = 256
-"""Of one attempt. Every node holds them in memory until the run expires."""
+"""The limit for the warnings of one attempt. Every node holds them in memory until the run expires."""
 
 IMAGE_PULL_BACK_OFF: Final = "ImagePullBackOff"
 
@@ -251,13 +254,13 @@ def first_attempt_started(run: RunObject, now_ms: int) -> RunObject:
 
 
 def program_exited(run: RunObject, exit: Exit, now_ms: int) -> RunObject:
-    """Keep the outcome of the running attempt, which still waits for background processes. Nobody sees it yet."""
+    """Record the program's exit while its attempt still waits for background processes. Observers do not see it yet."""
     assert exit.code is not None
     return msgspec.structs.replace(run, program_exit=ProgramExit(exit.code, now_ms, exit.warnings), result=exit.result)
 
 
 def exit_after_crash(run: RunObject) -> Exit:
-    """How the attempt ended that a former runner left running."""
+    """The exit of an attempt that a former runner left running: the recorded `program_exit`, or else `NODE_LOST`."""
     if (kept := run.program_exit) is None:
         return NODE_LOST
     return msgspec.structs.replace(Exit.of(kept.code), result=run.result, at_ms=kept.at_ms, warnings=kept.warnings)
@@ -313,7 +316,7 @@ def stopped(run: RunObject, now_ms: int) -> RunObject:
 
 
 def expiring(run: RunObject, ttl_seconds: int) -> RunObject:
-    """Set the time to live after the end. The last request counts. The result is in the log by now."""
+    """Set the object's TTL, replacing any earlier one. Its result is dropped, since the log has it by now."""
     return msgspec.structs.replace(run, ttl_seconds=ttl_seconds, result=None)
 
 

@@ -24,7 +24,7 @@ from slimjobs.core.ports import Changed, Listed, Observation, Unobserved, Vanish
 _log = structlog.get_logger(__name__)
 
 _MAX_BATCH: Final = 16
-"""Each change of a batch holds a file open."""
+"""The most changes that are written together. Each holds a file open."""
 
 _CONCURRENT_INPUT_BYTES: Final = 16 * 1024
 """Objects with more input than this start one at a time."""
@@ -78,7 +78,10 @@ class ObjectStore:
 
     @asynccontextmanager
     async def with_input(self, run: RunObject) -> AsyncIterator[RunObject]:
-        """The whole object, to start an attempt. Keep nothing of it after the block. Raises `InputUnavailable`."""
+        """Provide the object with its input, to start an attempt. Raises `InputUnavailable`.
+
+        The caller must not keep the input after the block, since it may be large.
+        """
         async with self._large_input if run.program.omitted_bytes > _CONCURRENT_INPUT_BYTES else nullcontext():
             if run.program.omitted_bytes:
                 try:

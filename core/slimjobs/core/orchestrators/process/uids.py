@@ -12,7 +12,7 @@ from slimjobs.eventlog.events.runs import RunId
 
 
 def uid_prefix(run: RunId) -> str:
-    """How the uids of this run's objects begin."""
+    """The prefix of the uids of this run's objects."""
     return f"{run[:4].hex()}-{run[4:].hex('-', 2)}-"
 
 

@@ -164,7 +164,7 @@ def _ip(address: LoopbackAddress) -> str:
 
 @contextmanager
 def claim_runner(address: RunnerAddress, incarnation: str) -> Iterator[None]:
-    """Be the only node of this incarnation at the runner during the block. Raises `AddressTaken`.
+    """During the block, keep other nodes of this incarnation from using the runner. Raises `AddressTaken`.
 
     A copy of a node's data directory would lead the same cluster, and each node would delete the other's runs as
     unknown. A directory lock cannot prevent that, so this binds an abstract Unix socket named after the incarnation and

@@ -36,7 +36,7 @@ from slimjobs.core.ports.output import OutputQuery, close_output, output_port
 from slimjobs.core.ports.runner_storage import RunnerStorage
 
 MAX_CONCURRENT_EFFECTS: Final = 64
-"""The limit for each connection. Further requests wait unread. A node sends fewer."""
+"""The most effects that one connection runs at once. Further requests wait unread. Nodes stay below this limit."""
 
 T = TypeVar("T")
 

@@ -7,9 +7,9 @@ The handshake fixes the purpose of a connection:
     output         Next               ->  KeepAlive ... then an item (or OutputChunk), OutputEnd or NoOutput
     services       DeclareServices    ->  KeepAlive ... then one discovery event
 
-All but the first are pulled, with one `Next` or `DeclareServices` for each message. So the runner sends nothing but
-`KeepAlive` that the node has not requested. A node requests changes of objects in advance, but a list only after it has
-handled the previous message, as the port demands.
+Except for effects, the node pulls each message with a `Next` or a `DeclareServices`. So `KeepAlive` is the only message
+that the runner sends unrequested. A node requests changes of objects in advance, but a list only after it has handled
+the previous message, as the port demands.
 """
 
 from __future__ import annotations

@@ -64,7 +64,8 @@ class RemoteRunner:
 
     def read_output(self, query: OutputQuery) -> AsyncIterator[OutputItem]:
         """See `OutputPort`."""
-        # An older runner ignores the selection. Without the name, it cannot send live output as if it were stored.
+        # An older runner ignores the selection, and would send live output instead of stored output. Leaving out the
+        # name prevents that.
         name = "" if query.selection.stored else query.name
         request = ForOutput(name, query.uid, query.attempt, query.tail_lines, query.follow, query.selection)
         return CountedOutput(RemoteOutput(self._address, request), query)

@@ -35,7 +35,7 @@ class AttemptGroup:
         self._path = path
 
     def create(self, memory_bytes: int, millicores: int, tasks: int) -> None:
-        """0 means no limit for memory or CPU. Raises OSError."""
+        """Create the group with these limits. For memory and CPU, 0 means no limit. Raises OSError."""
         os.mkdir(self._path)
         _write(self._path, "pids.max", tasks)
         _write(self._path, "memory.oom.group", 1)

@@ -4,8 +4,10 @@ START = b"S"
 TERMINATE = b"T"
 KILL = b"K"
 NOTIFY_OUTPUT = b"?"
-"""Commands to a keeper: a request follows; SIGTERM, and wait for all processes; SIGKILL to everything; report once when
-there is new output.
+"""The commands to a keeper.
+
+`START`: a request follows. `TERMINATE`: send SIGTERM, and wait for all processes. `KILL`: send SIGKILL to all of them.
+`NOTIFY_OUTPUT`: report once when there is new output.
 """
 
 NOT_FOUND = 127

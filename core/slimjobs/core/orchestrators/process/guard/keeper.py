@@ -118,7 +118,7 @@ def _run_attempt(
     sigchld: int,
     death_pipe: tuple[int, int],
 ) -> bytes | None:
-    """The reports of how the attempt ended, or None if the node is gone."""
+    """Run one attempt. Returns the report lines that say how it ended, or None if the node is gone."""
     program, cpu_before, kills_before = request.argv[0], _cpu_seconds_of_children(), cgroups.own_memory_kills()
     try:
         pid, pipe = spawn.start(request.argv, request.variables, cgroup)
@@ -196,7 +196,10 @@ class Keeper:
         self.is_out_of_memory = False  # the kernel has killed in its cgroup before the process exited
 
     def supervise(self, sigchld: int) -> int | None:
-        """The process's wait status once nothing of it is left, or None if the node is gone (and nothing is left)."""
+        """Wait until the process and all its descendants have ended.
+
+        Returns its wait status; None if the node is gone.
+        """
         poll = select.poll()
         for fd in (self._channel, self._pipe, sigchld):
             poll.register(fd, select.POLLIN)
@@ -206,7 +209,8 @@ class Keeper:
                 poll.unregister(self._pipe)
             if sigchld in ready and signal.SIGTERM in os.read(sigchld, 4096):
                 self._on_sigterm()
-            # Before the commands, so that a process which has already exited does not count as interrupted.
+            # Reap before handling the commands, so that a process which has already exited does not count as
+            # interrupted.
             if sigchld in ready or self._channel in ready:
                 self._reap()
             if self._channel in ready and not self._handle_commands():
@@ -316,7 +320,7 @@ class Keeper:
 
 
 def _receive_request(channel: int) -> Request | None:
-    """None if the channel ends."""
+    """Wait for the node's next request. None if the channel ends."""
     while (command := _receive(channel, 1)) != START:  # any other came too late for the previous attempt
         if not command:
             return None

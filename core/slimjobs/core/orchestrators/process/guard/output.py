@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Sequence
 OUTPUT_HEADER_BYTES = 32
 """An output file has four numbers of 8 bytes (head size, ring size, reserved, written), then the head and the ring.
 
-The first `head size` bytes of the output stay; the rest goes round in the ring. `written` counts all bytes that there
-ever were. `reserved` is ahead of it during a write, so that a reader who compares it before and after a read knows what
-was overwritten meanwhile.
+The first `head size` bytes of the output stay; the rest goes round in the ring. `written` counts all bytes ever
+written, including overwritten ones. `reserved` is raised before a write, and `written` after it. A reader checks
+`reserved` after a read, to learn which bytes were overwritten meanwhile.
 """
 
 MARK_BYTES = 16
@@ -24,14 +24,21 @@ A chunk gets a mark unless the last one has the same flags and is less than the 
 HAS_LOSS = 1
 LACKS_SPACE = 2
 LOST_POWER = 4
-"""The flags: output was lost; the disk has lowered the limit; the loss is from a power failure, not an engine."""
+"""The flags of a mark.
+
+`HAS_LOSS`: output was lost. `LACKS_SPACE`: the limit was lowered for lack of disk space. `LOST_POWER`: a power failure
+caused the loss, and not a container engine.
+"""
 
 _MIN_TIMES_BYTES = 64 * 1024
 
 MASK = b"***"
 _CONTROL_BYTES = bytes([*range(9), *range(14, 32), 127])
 _TERMINAL_CODES = rb"\x1b\[[0-?]*[ -/]*(?:[@-~]|\Z)|\x1b\((?:B|\Z)|[\0-\x08\x0e-\x1f\x7f]"
-"""What terminals and notifications do not show. The last code of a chunk may be unfinished."""
+"""Escape sequences and control characters, which terminals and notifications hide.
+
+It also matches a sequence that is cut off at the end of a chunk.
+"""
 
 _MAX_CODE_BYTES = 64 * 1024  # within one secret; it limits how much output is held back
 _MIN_MASKED_LINE_BYTES = 8  # a shorter line of a secret, such as a brace, is common in other text
@@ -52,7 +59,7 @@ class Masker:
         self._masked_bytes = 0  # at the start of `_held`, which the last mask already stands for
 
     def feed(self, chunk: bytes, is_last: bool = False) -> bytes:
-        """The masked text that is certain now. An end that may be the start of a secret waits for the next chunk."""
+        """Mask a chunk, and return the text that is final. An end that may begin a secret waits for the next chunk."""
         if not self._secrets:
             return chunk
         text = self._held + chunk
@@ -73,7 +80,7 @@ class Masker:
         return max(_positions(text, form)[start], len(text) - (len(form) - start) - _MAX_CODE_BYTES)
 
     def _matches(self, text: bytes, form: bytes) -> Iterator[tuple[int, int]]:
-        """Where the text has the secrets that are found in this form of it."""
+        """Find the secrets in `form`, and yield their ranges in `text`. See `_positions`."""
         positions: Sequence[int] = ()
         for secret in self._secrets:
             start = -1
@@ -174,7 +181,7 @@ def encode_mark(position: int, at_ms: int, flags: int) -> bytes:
 
 
 def _whole_marks(limit: int) -> int:
-    """A limit whose halves split no mark."""
+    """Round a limit down, so that both head and ring hold whole marks."""
     return limit - limit % (2 * MARK_BYTES)
 
 
@@ -230,7 +237,11 @@ class OutputRing:
         self.written = reserved
 
     def _shrink(self) -> None:
-        """After a failed write, stop growing. After another, only count. If even that fails, give up."""
+        """Use less space after a failed write.
+
+        The first failure caps the file at its present size. After the next, bytes are only counted and not stored. If
+        even that fails, the file is closed.
+        """
         size, self.has_shrunk = 0, True
         with contextlib.suppress(OSError):
             size = os.fstat(self._fd).st_size - OUTPUT_HEADER_BYTES

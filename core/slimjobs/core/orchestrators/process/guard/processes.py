@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 _MAX_REPORTED_NAMES = 8
 _PR_SET_CHILD_SUBREAPER = 36
 
-# This takes CONFIG_PROC_CHILDREN. Otherwise a search reads the parent of every process, and the cost of ending all
-# attempts at once grows with the square of their number.
+# The kernel lists children only with CONFIG_PROC_CHILDREN. Without it, a search reads the parent of every process, and
+# the cost of ending all attempts at once grows with the square of their number.
 _KERNEL_LISTS_CHILDREN = os.path.exists("/proc/thread-self/children")
 
 libc = ctypes.CDLL(None, use_errno=True)
@@ -94,7 +94,7 @@ def _children_finder() -> Callable[[set[int]], set[int]]:
 
 
 def _listed_children(pid: int) -> list[int]:
-    """Each thread has a list of its own. The process or a thread may end at any time."""
+    """The children of all threads of a process, as /proc lists them. The process or a thread may end at any time."""
     found: list[int] = []
     gone_or_hidden = contextlib.suppress(FileNotFoundError, ProcessLookupError, PermissionError)
     with gone_or_hidden:

@@ -21,7 +21,7 @@ _IGNORED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def run_guard(cgroup: str, control_fd: int, lock_fd: int | None = None) -> None:
-    """Fork keepers until the node is gone, then wait until all other processes are.
+    """Fork keepers until the node is gone. Then wait until all descendants have ended.
 
     `cgroup` is the delegated cgroup that the node has divided, or empty.
     """

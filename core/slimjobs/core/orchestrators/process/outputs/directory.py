@@ -39,11 +39,14 @@ UPKEEP_SECONDS: Final = 2.0
 
 VOLUME_SHARE: Final = 4
 RESERVE_BYTES: Final = 256 * 1024 * 1024
-"""The store leaves this much free, or half of a small volume. The log and the history begin to shrink below that."""
+"""The store leaves this much space free, or half of a small volume. With less, the log and the history shrink."""
 
 SMALL_STORE_SHARE: Final = 64
 SMALL_STORE_BYTES: Final = 1024 * 1024
-"""Even then it may take 1/64 of the free space, up to this size. Removing so little would help nobody."""
+"""When less than that is free, the store may still take 1/64 of the free space, up to this size.
+
+Removing so small a store would help nobody.
+"""
 
 _MIN_STORE_BYTES: Final = 128 * 1024  # its empty tables take a third of this
 
@@ -126,7 +129,10 @@ class Outputs:
         return self._folder / f"{uid}.{attempt}"
 
     def flags(self, limit: int) -> int:
-        """The first flags of an output with this limit. They keep the cause of its gap when the setting changes."""
+        """The initial flags of an output with this limit.
+
+        `LACKS_SPACE` records that the disk lowered the limit, so a gap keeps its cause even if the setting changes.
+        """
         return LACKS_SPACE if limit < self.max_bytes else 0
 
     async def sync(self, uid: str, attempt: int) -> str:
@@ -142,7 +148,7 @@ class Outputs:
             return self.open_stored(uid, attempt)
 
     def open_stored(self, uid: str, attempt: int) -> OpenOutput:
-        """An output that is stored or waits for that. Raises `OutputMissing`."""
+        """Open an output that is in the store, or waits to be stored. Raises `OutputMissing`."""
         if uid in self._to_delete:
             raise OutputMissing("the output of this run was deleted")
         with self._renaming:
@@ -158,9 +164,10 @@ class Outputs:
         return stored
 
     def retire(self, run: RunObject, attempts: Iterable[int]) -> None:
-        """Have the outputs of these ended attempts stored, or remove them if the job stores none.
+        """Queue the outputs of these ended attempts for the store, or remove them if the job stores no output.
 
-        Without any room for a store they go at once: runs may be expiring early because the log waits for their space.
+        If the disk has no room for a store, they are removed at once. Their runs may be expiring early precisely
+        because the log needs that space.
         """
         room = small_store = 0
         with suppress(OSError):
@@ -194,13 +201,13 @@ class Outputs:
         self._store.delete(uid)  # last, since it waits for a transaction that has already opened the files
 
     def delete_later(self, uid: str) -> None:
-        """Hide what is stored of an object, and have `upkeep` repeat its failed deletion. This raises nothing."""
+        """Hide an object's stored output after its deletion has failed, and have `upkeep` try again. Never raises."""
         with suppress(OSError):  # the empty file is needed only after a restart
             self._deletion_path(uid).touch()
         self._to_delete.add(uid)
 
     async def run(self, objects: Iterable[RunObject]) -> None:
-        """Store and trim, for ever. `objects` gives the present ones whenever it is iterated."""
+        """Run `upkeep` at intervals, for ever. Each iteration of `objects` must give the runner's current objects."""
         thread, logged = trio.CapacityLimiter(1), ""
         try:
             while True:
@@ -216,7 +223,10 @@ class Outputs:
             self._store.close()
 
     def upkeep(self, objects: Iterable[RunObject]) -> Iterator[bool]:
-        """Do what is due now. It yields between short steps, so that a closing runner need not wait for all."""
+        """Repeat failed deletions, store waiting outputs, and trim the store.
+
+        It yields between short steps, so that a closing runner need not wait for all of them.
+        """
         with suppress(OSError):  # it was logged the first time, and the limits must still be kept
             for uid in self._to_delete.copy():
                 self.delete(uid, ())
@@ -240,7 +250,7 @@ class Outputs:
                     del sizes[label]
                 yield True
         except OSError:
-            # They stay readable and are tried again, but must not pile up.
+            # The waiting outputs stay readable and are tried again, but must not pile up.
             for label in list(sizes)[: None if sum(sizes.values()) > min(limit.size, spare) else -_BATCH_OUTPUTS]:
                 self._drop_waiting(label)
             raise
@@ -261,9 +271,10 @@ class Outputs:
             yield True
 
     def _store_early(self, objects: Iterable[RunObject], volume: Volume) -> None:
-        """Have ended outputs stored before their TTL is over. They shrink there, and the largest job loses first.
+        """Free space by queuing the outputs of ended objects for the store before their TTL is over.
 
-        If there is no room for a store even then, storing means removing. Only large outputs go, as many as needed.
+        The store compresses them, and trims the job with the most output first. If there is no room for a store even
+        then, a queued output is simply removed. In that case only large ones are queued, and only as many as needed.
         """
         sizes = [
             (allocated_bytes(self.path(run.uid, attempt.number)), run, attempt.number)

@@ -35,7 +35,7 @@ PATIENCE_SECONDS: Final = 5.0
 CLOSE_SECONDS: Final = 2.0
 
 MAX_LINE_BYTES: Final = 64 * 1024
-"""A line is printed in pieces once this much of it is waiting for its end."""
+"""An unfinished line is printed in pieces once it has reached this length."""
 
 _TIME: Final = re.compile(rb"[0-9-]{10}T[0-9:.]{12}Z ")
 _LAST_CHARACTER: Final = re.compile(rb"[^\x80-\xbf]?[\x80-\xbf]{0,3}\Z")
@@ -160,7 +160,10 @@ class OutputForwarder:
 
 
 def _written_bytes(output: Path) -> int:
-    """Above 0 for an adopted container, whose earlier lines the former runner has forwarded."""
+    """The position from which to forward. It is above 0 only for an adopted container.
+
+    The former runner has already forwarded that container's earlier lines.
+    """
     try:
         return RingFile(output).extent().end
     except OSError:

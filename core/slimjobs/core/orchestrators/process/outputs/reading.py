@@ -26,10 +26,10 @@ from slimjobs.core.ports.output import (
 from slimjobs.eventlog.utc import utc_millis
 
 _MAX_TIMED_LINES: Final = 1024
-"""In one part. The times of short lines take many times the space of the lines."""
+"""The most lines in one part with timestamps. For short lines, these take many times the space of the text."""
 
 _RECHECK_SECONDS: Final = 1.0
-"""Output may arrive between a follower's read and its wait."""
+"""How often a follower reads without being woken, since output may arrive between its read and its wait."""
 
 
 class Mark(NamedTuple):
@@ -71,7 +71,10 @@ class Marks:
 
     @property
     def are_complete(self) -> bool:
-        """False if a release without times began the output, or the disk refused the first mark."""
+        """Whether all of the output has times.
+
+        Not if a release without times began it, or the first mark was not written.
+        """
         return len(self) > 0 and self[0].position == 0
 
 
@@ -108,11 +111,11 @@ class OutputReader:
         self._is_amid_line = position is not None and self._follows_text(position.offset)
 
     def here(self, gap: OutputGap | None = None) -> OutputPart:
-        """A part that has none of the job's bytes."""
+        """An empty part at the current position, or the marker of a gap."""
         return OutputPart(gap.marker if gap else b"", OutputPosition(self._position), gap)
 
     def next(self) -> OutputPart | None:
-        """None if there is no more at present."""
+        """Read the next part. None if there is no more at present."""
         start, end = self._position, self._text.extent().end if self._end is None else self._end
         if start >= end:
             if (loss := None if self._is_loss_reported else Marks(self._output.times()).loss) is None:

@@ -1,7 +1,8 @@
 """Tells whether a store is damaged, and copies what can be read of it. It is imported only when damage is suspected.
 
-A damaged page ends a scan of its table or index. So each is scanned from both ends, and indexes stand in for their
-table: together they have every column of an output's label. What was found is collected in the new file, not in memory.
+A damaged page ends a scan of its table or index. So each is scanned from both ends. The indexes are read too, because
+together they have every column of an output's label, and can replace lost rows. What was found is collected in the new
+file, not in memory.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ _DAMAGE_CODES: Final = (
 )
 
 _PAGE_COUNT: Final = slice(28, 32)
-"""In the header of a database. If it is zero, SQLite takes the size of the file."""
+"""The page count in a database's header. If it is zero, SQLite uses the size of the file."""
 
 _FOUND: Final = """
 CREATE TABLE found_outputs (id INTEGER PRIMARY KEY, uid, attempt, job, expires_at, gap_cause);
@@ -67,9 +68,10 @@ def is_damaged(path: Path) -> bool:
 
 
 def salvage(damaged: Path, empty: Path, max_bytes: int) -> int:
-    """Make an empty file a store with up to `max_bytes` of the readable outputs. Returns their number.
+    """Copy up to `max_bytes` of readable outputs into a new store in the file `empty`. Returns their number.
 
-    Jobs with little output come first, and a job's newest. The copy is durable on return. Raises `sqlite3.Error`.
+    Jobs with little output are copied first, and within a job the newest outputs. The copy is durable on return. Raises
+    `sqlite3.Error`.
     """
     page = _create_store(empty)
     with _first_page(damaged, page), closing(_connect(damaged)) as old, closing(_connect(empty)) as new:
@@ -85,7 +87,10 @@ def salvage(damaged: Path, empty: Path, max_bytes: int) -> int:
 
 
 def _create_store(empty: Path) -> bytes:
-    """Returns its first page, with header and schema. That fits any store, since all have the same root pages."""
+    """Create the schema in an empty file, and return the first page, which has the header and the schema.
+
+    That page can replace the first page of any store, since all stores have the same root pages.
+    """
     with closing(sqlite3.connect(empty)) as db:
         db.executescript(f"PRAGMA journal_mode = OFF; {SCHEMA}")
         page_bytes = db.execute("PRAGMA page_size").fetchone()[0]

@@ -59,10 +59,10 @@ class SizeLimit(NamedTuple):
 
 
 class OutputStore:
-    """The file is created with the first output, and removed with the last.
+    """The SQLite file of stored outputs. It is created with the first output, and removed with the last.
 
-    A damaged file is replaced by a copy of what can be read, and set aside. Nothing can be removed from it there. So it
-    goes as a whole: after a day, when space is short, or when any output is deleted.
+    A damaged file is set aside, and replaced by a copy of what can be read. Single outputs cannot be removed from the
+    damaged file, so all of it is removed: after a day, when space is short, or when any output is deleted.
     """
 
     def __init__(self, path: Path, losses: OutputLosses, volume: Callable[[], Volume]) -> None:
@@ -76,7 +76,7 @@ class OutputStore:
         self._checked_at: int | None = None
 
     def prepare(self) -> None:
-        """Find what a former runner's repair has left."""
+        """Finish a repair that a former runner has begun, and remember the damage if a file was set aside."""
         self._finish_repair()
         with suppress(FileNotFoundError):
             self.losses.note_damage(self._damaged_path.stat().st_ctime_ns // 1_000_000)
@@ -131,7 +131,7 @@ class OutputStore:
 
     # A changed id or expiry makes an output look absent. Each is stored twice, in the table and in an index.
     def _check_labels(self, now_ms: int) -> None:
-        """Call this before reporting that there is no output."""
+        """Check the table of outputs against its indexes, at most once a minute. Call it before reporting no output."""
         with self._lock:
             if self._checked_at is None or abs(now_ms - self._checked_at) >= _CHECK_INTERVAL_MS:
                 if self.select("PRAGMA integrity_check(outputs)", ()) not in ([], [("ok",)]):
@@ -151,7 +151,10 @@ class OutputStore:
         self.remove_damaged()
 
     def trim(self, max_bytes: int, now_ms: int) -> bool:
-        """Take one step: remove what has expired, or else the oldest of the job that has most. False if none is due."""
+        """Remove some expired outputs, or if the store is too large, the oldest ones of the job with the most output.
+
+        Returns False if there was nothing to remove.
+        """
         if self._remove_some("WHERE expires_at <= ?", (now_ms,)):
             return True
         with self._lock:
@@ -185,7 +188,8 @@ class OutputStore:
             except sqlite3.OperationalError as error:
                 if not _is_out_of_space(error):
                     raise
-                # There is no space for the journal, and the log may need ours. Only this step is not safe from a crash.
+                # The disk has no space for the journal, and the event log may need the store's space. So remove without
+                # a journal file. Only this step is not safe from a crash.
                 db.rollback()
                 db.execute("PRAGMA journal_mode = MEMORY")
                 jobs = _remove(db, query, values, _STEP_BYTES)
@@ -207,7 +211,7 @@ class OutputStore:
                 raise OSError(f"{self._path.name}: {error}") from error
 
     def _repair_if_damaged(self, error: str) -> NoReturn:
-        """Fail the present call, and repair the file if a second look confirms the damage."""
+        """Raise OSError for the current call. If a check of the whole file confirms damage, repair the file first."""
         from slimjobs.core.orchestrators.process.outputs.salvage import is_damaged
 
         self.close()
@@ -216,7 +220,10 @@ class OutputStore:
         raise OSError(f"{self._path.name}: {error}")
 
     def _repair(self, damage: str) -> NoReturn:
-        """Replace the damaged file, and fail the present call. The next one finds what was kept."""
+        """Replace the damaged file by a copy of its readable outputs, and raise OSError.
+
+        The next call uses the copy.
+        """
         with self._lock:
             self.close()
             self.losses.note_damage()
@@ -228,7 +235,10 @@ class OutputStore:
         raise OSError(f"{self._path.name}: {damage}")
 
     def _copy_readable(self) -> int:
-        """Returns the number of copied outputs. On a full disk there is no copy: the store must give up its space."""
+        """Copy the readable outputs to a new file, and return their number.
+
+        If the disk is full, no copy is made, because the store must then give up its space anyway.
+        """
         from slimjobs.core.orchestrators.process.outputs.salvage import salvage
 
         try:
@@ -307,7 +317,10 @@ class _StoredTrack:
         return int(rows[0][0]) if rows and type(rows[0][0]) is int and rows[0][0] > position else self._extent.end
 
     def _load(self, position: int) -> None:
-        """Load the block with this position. Damage is a gap, since a follower would retry an error for ever."""
+        """Load the block that contains this position.
+
+        A damaged block reads as a gap and raises nothing, since a follower would retry an error for ever.
+        """
         rows = self._store.select(
             f"SELECT {_BLOCK} FROM outputs JOIN blocks ON output = id WHERE id = ? AND uid = ? AND expires_at "
             "AND track = ? AND position <= ? ORDER BY position DESC LIMIT 1",
@@ -353,7 +366,10 @@ def _insert(db: sqlite3.Connection, label: OutputLabel, output: OpenOutput, limi
 
 
 def _insert_track(db: sqlite3.Connection, key: tuple[object, int], track: Track, max_bytes: int) -> tuple[Extent, int]:
-    """Take blocks from both ends in turn, while they fit. Returns what is stored, and its compressed size."""
+    """Store a track's blocks, alternately from its start and its end, until `max_bytes` is reached.
+
+    Returns the extent that was stored, and its compressed size.
+    """
     whole = track.extent()
     low, high, taken = 0, whole.end, 0
     while True:

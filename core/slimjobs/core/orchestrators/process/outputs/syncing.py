@@ -14,7 +14,7 @@ import trio
 from slimjobs.eventlog.storage.files import sync_directory
 
 _MAX_BATCH: Final = 8
-"""Each output of a batch holds two files open."""
+"""The most outputs that are synced together. Each holds two files open."""
 
 
 @dataclass(eq=False)

@@ -1,4 +1,4 @@
-"""Reads bytes of which only a head and a tail may be left. Everything here blocks."""
+"""Reads tracks: streams of bytes of which only the head and the tail may have been kept. Everything here blocks."""
 
 from __future__ import annotations
 
@@ -36,7 +36,10 @@ class Track(Protocol):
 
 
 class RingFile:
-    """The `Track` in a file of `OutputRing`. It outlasts a removal, and closes with its last reference."""
+    """A `Track` in a file that `OutputRing` writes.
+
+    It stays readable after the file is removed, and closes with its last reference.
+    """
 
     def __init__(self, path: Path) -> None:
         """Raises FileNotFoundError."""
@@ -44,7 +47,7 @@ class RingFile:
         weakref.finalize(self, os.close, self._fd)
 
     def has_header(self) -> bool:
-        """A power failure can leave a file that was not synced empty, or filled with zeros."""
+        """Whether the file has a header. After a power failure, an unsynced file can be empty or filled with zeros."""
         return os.fstat(self._fd).st_size >= OUTPUT_HEADER_BYTES and any(self._header())
 
     def extent(self) -> Extent:

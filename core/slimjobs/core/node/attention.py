@@ -13,7 +13,10 @@ from slimjobs.eventlog.events.roles import Right, Rights
 
 
 async def attention_query(service: NodeService, viewer: Rights, *, stale: bool) -> ShowAttention | Reply:
-    """The query for the whole list, or a refusal. On a follower, a stale one lacks the findings of other nodes."""
+    """Build the query that lists all that needs attention, or return a refusal.
+
+    With `stale`, the list of a follower lacks the findings of other nodes.
+    """
     try:
         failures = await last_failures(service, viewer, stale=stale)
     except HistoryRefused as refused:
@@ -29,14 +32,14 @@ async def attention_query(service: NodeService, viewer: Rights, *, stale: bool) 
 
 
 async def last_failures(service: NodeService, viewer: Rights, *, stale: bool) -> tuple[AttentionEntry, ...]:
-    """The failed runs by the history. Raises `HistoryError`."""
+    """An entry for the last failure of each job, from the history. Raises `HistoryError`."""
     if viewer.grant is not None and not viewer.grant.has(Right.READ):
         return (_failures_unknown(missing_right(viewer.grant, Right.READ).detail, 403, "use a token with that right"),)
     failed = await service.history.read(lambda history: history.last_failures(), viewer=viewer, stale=stale)
     return tuple(failure_entry(job, run.id, run.finish_timestamp) for job, run in failed.items())
 
 
-# Scripts know this text with the status that `GET /jobs/recent` would have.
+# Scripts match this text, including the HTTP status that `GET /jobs/recent` would have returned.
 def _failures_unknown(reason: str, status: int, remedy: str) -> AttentionEntry:
     text = f"Failed runs cannot be listed: {reason} (HTTP {status})"
     return AttentionEntry(AttentionKind.FAILURES_UNKNOWN, AttentionSeverity.FAULT, text, remedy)

@@ -30,7 +30,7 @@ class Declaration:
                 wait.cancel()
 
     def until_changed(self) -> trio.CancelScope:
-        """A scope to wait in with the present declaration. It is cancelled when that changes."""
+        """A cancel scope that is cancelled when the declaration changes."""
         wait = trio.CancelScope()
         self._waits.add(wait)
         return wait

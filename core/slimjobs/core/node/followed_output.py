@@ -1,9 +1,9 @@
-"""Follows the output of attempts whose pods are being deleted, and holds its end until the machine reads it.
+"""Follows the output of attempts whose pods are being deleted, and keeps its last bytes until the machine reads them.
 
 A kubelet removes a container's log about a second after the exit, but a stream that is already open gets all of it.
 
 Each attempt takes one connection and its kept bytes. Connections are opened only into free memory, and closed when it
-runs short. All streams share one pace, so that a job which prints without a pause cannot occupy the node.
+runs short. All streams share one rate limit, so that a job which prints without a pause cannot occupy the node.
 """
 
 from __future__ import annotations
@@ -31,21 +31,27 @@ RENEW_SECONDS: Final = 120.0
 """A stream that is silent for so long is replaced too, since a load balancer may have dropped it without notice."""
 
 CHUNK_SECONDS: Final = 0.002
-"""The pause after each chunk, which one stream takes at a time."""
+"""The pause before each chunk. Streams take their pauses one after another, which limits their combined rate."""
 
 INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS = 0.5, 30.0
 
 SILENCE_SECONDS, CATCH_UP_SECONDS = 5.0, 30.0
-"""A read waits for the end of a stream. It gives up after so long a silence, and after so long in all."""
+"""A read waits for its stream to end.
+
+It gives up after `SILENCE_SECONDS` without data, or `CATCH_UP_SECONDS` in all.
+"""
 
 STREAM_BYTES, OPENING_SECONDS = 160 << 10, 2.0
-"""The memory of a stream with TLS, and how long it is set aside for a new one, until the measurement includes it."""
+"""The memory that a stream with TLS takes, and how long that is set aside for a new stream.
+
+After that time, the measurement of the process includes the stream.
+"""
 
 RECORD_COPIES: Final = 4
-"""The kept bytes are also set aside so many times, for their record in the log, to the peers and in the history."""
+"""How many copies of the kept bytes are set aside: their record goes to the log, to the peers and to the history."""
 
 MARGIN_BYTES: Final = REQUEST_MARGIN_BYTES + (1 << 20)
-"""Streams are closed at this distance from the node's capacity, which is before it refuses requests."""
+"""Streams are closed when less memory than this is free. That happens before the node refuses requests."""
 
 INCOMPLETE: Final = b"\n[... the rest of the output could not be read ...]\n"
 
@@ -71,7 +77,7 @@ class _Tail:
 
     @property
     def may_be_short(self) -> bool:
-        """Whether the job's lines were so short that earlier ones would also have fitted."""
+        """Whether the tail is below its byte limit only because the stream began too few lines before the end."""
         return len(self.content) <= self._max_bytes and self._lines + 1 >= self.earlier_lines
 
 
@@ -149,7 +155,7 @@ class OutputFollowers:
         records = RECORD_COPIES * sum(each.request.max_bytes for each in held)
         return self._has_memory(self._streams + 1, records + STREAM_BYTES * (len(self._opened_at) + 1))
 
-    # As many streams as there are ordinary reads fit into the reserve.
+    # The first `MAX_CONCURRENT_READS` streams are always allowed, since they fit into the reserve like ordinary reads.
     def _has_memory(self, streams: int, growth: int = 0) -> bool:
         needed = MARGIN_BYTES + growth
         return streams <= MAX_CONCURRENT_READS or self._memory.limit is None or self._memory.free(needed) >= needed

@@ -16,7 +16,7 @@ from slimjobs.core.configuration.host import Environment
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 _DEFAULT_DIRECTORY_MARKS: Final = ("data/identity", "data/objects")
-"""A file that every log has, and the folder of a shared runner."""
+"""Paths that show that the default directory is in use: a file of every log, and the folder of a shared runner."""
 
 
 def in_container() -> bool:

@@ -18,7 +18,7 @@ RETRY_SECONDS: Final = 0.02
 Locked = TypeVar("Locked")
 
 
-# Only the attempts are made in threads, because a thread that waits cannot be cancelled.
+# Only `acquire` runs in a thread. The pauses do not, because a waiting thread cannot be cancelled.
 async def acquire_with_retry(acquire: Callable[[], Locked]) -> Locked:
     """Returns what `acquire` returns in a thread. Retries for `WAIT_SECONDS` while another process holds the directory,
     then raises `DirectoryLocked`.

@@ -51,7 +51,10 @@ class SnapshotFile(Protocol):
 
 
 class MachineService(ABC):
-    """A subclass runs the machine. It sets `_feed` when it has a disk, and wakes `_turn_waiters` after its turns."""
+    """The base class of a node's service. A subclass runs the machine.
+
+    It must set `_feed` once it has a disk, and wake `_turn_waiters` after each turn.
+    """
 
     def __init__(self, machine: Machine, clock: Clock, random_bytes: Callable[[int], bytes]) -> None:
         self.history: HistoryService = NoHistory()
@@ -141,11 +144,11 @@ class MachineService(ABC):
         self._post(machine_inputs.ProblemsReported(source, problems))
 
     def problems_and_faults(self) -> tuple[AttentionEntry, ...]:
-        """What the node's log warns of."""
+        """The current problems and faults, for the warnings that `problem_log` writes."""
         return self._machine.problems_and_faults(self._clock.now())
 
     def report_attention(self, source: str, entries: tuple[AttentionEntry, ...]) -> None:
-        """Replace the entries that every node's `GET /attention` lists for this part of this node."""
+        """Replace the entries that `source`, a part of this node, adds to `GET /attention` on every node."""
         self._post(machine_inputs.AttentionReported(source, entries))
 
     def report_configuration(self, jobs: frozenset[str], index: int) -> None:

@@ -38,7 +38,7 @@ async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> O
 
 
 def usual_lines(max_bytes: int) -> int:
-    """How many lines usually have more than so many bytes."""
+    """How many lines to request so that they usually exceed `max_bytes`."""
     return max_bytes // SHORT_LINE_BYTES + 2
 
 

@@ -30,7 +30,7 @@ async def log_problems_forever(problems: Callable[[], Sequence[AttentionEntry]])
 
 
 def new_problems(known: Sequence[AttentionEntry], current: Sequence[AttentionEntry]) -> list[AttentionEntry]:
-    """The problems that are new. One that replaces a problem with the same subject is not."""
+    """The problems that have appeared. One that only replaces a problem with the same subject does not count."""
     before = set(known)
     replaced = Counter(problem.subject for problem in before - set(current) if problem.subject)
     new = []

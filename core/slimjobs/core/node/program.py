@@ -85,8 +85,9 @@ async def _without_webhooks(started: outputs.StartDelivery) -> machine_inputs.De
 class Node(MachineService):
     """A running node: the service that REST and the command line use (see `NodeService`).
 
-    `post` sends messages to peers; set it before `run`, or they are dropped. Messages from peers go to `deliver`, and
-    those for the history store from there to `on_backfill`. `send_notification` makes the requests to webhooks.
+    `post` sends messages to peers; set it before `run`, or they are dropped. Pass messages from peers to `deliver`.
+    Those that are meant for the history store are handed on to `on_backfill`. `send_notification` makes the requests to
+    webhooks.
     """
 
     def __init__(
@@ -205,8 +206,8 @@ class Node(MachineService):
         while self.not_ready:
             await self._turn_waiters.park()
 
-    # A node spends most of its time on turns, so no event and no cancel scope is created for each. This task parks
-    # itself, and another one (`_run_timer`) waits for the next deadline, in a scope whose deadline is moved.
+    # A node spends most of its time on turns, so a turn creates neither a `trio.Event` nor a cancel scope. This task
+    # parks itself instead. `_run_timer` waits for the next deadline, in one scope whose deadline is moved.
     async def _wait_for_input(self) -> None:
         if self._inbox or self._failure is not None:
             await trio.lowlevel.checkpoint()
@@ -245,7 +246,7 @@ class Node(MachineService):
         if self._wake_at != self._timer_scope.deadline:
             self._timer_scope.deadline = self._wake_at
 
-    # Ordered by frequency: a case that does not match costs more than most of what is done here.
+    # The cases are ordered by frequency, because testing a case costs more than most of the actions do.
     def _dispatch(self, output: outputs.Output, disk: NodeDisk, nursery: trio.Nursery) -> None:
         match output:
             case outputs.Response():

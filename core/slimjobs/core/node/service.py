@@ -61,16 +61,19 @@ class NodeService(Protocol):
         """
 
     async def records(self, first: Index, committed: Index, *, accept_gap: bool) -> RecordPage | Unavailable:
-        """A page of committed records from `first` on, once this node has the log up to `committed`. Waits without a
-        limit. Dropped entries are skipped if the gap is accepted, or if no other node has them.
+        """A page of committed records from `first` on, once this node has the log up to `committed`.
+
+        Waits without a limit. Entries that this node has dropped are skipped with `accept_gap`, or if no other node has
+        them.
         """
 
     async def select_runs(
         self, where: RunFilter, limit: int, caller: Rights, among: bytearray | None = None
     ) -> SelectedRuns | Refusal:
-        """The matching runs that have not expired, from this node's state. It is refused if there are more than
-        `limit`. The filter must have neither `caller` nor `schedule`, which only the history knows. For those, pass
-        the concatenated ids that it has found as `among`.
+        """Select the runs that match and have not expired, from this node's state. Refused if more than `limit` match.
+
+        The filter must have neither `caller` nor `schedule`, which only the history knows. To filter by those, query
+        the history first, and pass the concatenated ids that it finds as `among`.
         """
 
     def queue_position(self, run: RunId) -> int:

@@ -64,7 +64,7 @@ class OpenedNode:
         return self._storage.incarnation
 
     def log_source(self, files: Files) -> LogSource:
-        """The log of the directory, which is `files`, for the history store. Call it before `start_disk`."""
+        """The history store's access to the log. `files` is this node's directory. Call it before `start_disk`."""
         storage = self._storage
         return LogSource(files, storage.incarnation, storage.pages(), storage.last_index, storage.size_budget)
 
@@ -204,7 +204,10 @@ def cluster_in_log(storage: Storage) -> str:
 
 
 def _log_enables_address_check(storage: Storage) -> bool:
-    """Whether the log begins with a founding that enables the check. After a compaction, the snapshot has it."""
+    """Whether the log's first record founds a cluster that checks its peers' addresses.
+
+    After a compaction that record is gone, and the snapshot has the setting.
+    """
     first = next((entry for entry in storage.entries(storage.first_index) if entry.kind is EntryKind.RECORD), None)
     if first is None or founded_by(first.payload) is None:
         return False

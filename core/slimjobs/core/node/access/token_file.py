@@ -5,8 +5,8 @@
     group NAME ROLE [JOB ...]       a group of such users
     proxy TOKEN                     the token by which that proxy proves itself
 
-An invalid line must not widen anybody's rights. So it also disables the line above if it looks like that line's end,
-and an invalid line of a user or group still matches the name that it has, but gives no role.
+An invalid line must not widen anybody's rights. If it looks like a role or jobs that have slipped from the line above,
+that line is disabled too. An invalid line for a user or group still matches its name, but gives no role.
 
 No message quotes the file, since any part of a wrong line may be a secret.
 """
@@ -27,14 +27,14 @@ MAX_PATTERNS: Final = 100
 MAX_PROXY_NAME: Final = 256
 MIN_CHARACTERS, MAX_CHARACTERS = 32, 512
 MIN_DISTINCT_CHARACTERS: Final = 8
-"""32 random hexadecimal digits have fewer with a probability of 4 in 100 million."""
+"""The fewest different characters in a token. Of tokens with 32 random hexadecimal digits, 4 in 100 million fail."""
 
 _NAME: Final = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._@+-]{0,63}")
 _PATTERN: Final = re.compile(rb"[a-z0-9*][a-z0-9._*-]{0,%d}" % (MAX_JOB_NAME - 1))
 _ROLES: Final = {role.encode(): role for role in Role}
 _FOR_ALL_JOBS: Final = (Role.ADMIN, Role.BACKUP)
 _TOKEN: Final = re.compile(rb"[A-Za-z0-9._~+/-]+=*")  # what a header can carry (RFC 6750 §2.1)
-# In `user : TOKEN`, the first word is the name of a token.
+# A colon after the keyword makes it a token's line: `user : TOKEN` declares a token that is named `user`.
 _KEYWORD_LINE: Final = re.compile(rb'(user|group|proxy)\s+(?:"([^"]*)"(?!\S)|([^\s:]\S*))(.*)', re.IGNORECASE)
 
 
@@ -127,7 +127,7 @@ def _split(content: bytes) -> Iterator[_Line]:
 
 
 def _continues(line: _Line, following: _Line) -> bool:
-    """Whether the next line looks like a role or jobs that were meant to limit this valid one."""
+    """Whether `following` looks like a role or jobs that belong to the valid `line`, and would have limited it."""
     begins_token = b":" in following.text and _NAME.fullmatch(following.name)
     if line.kind is LineKind.PROXY or following.kind is not LineKind.TOKEN or begins_token:
         return False

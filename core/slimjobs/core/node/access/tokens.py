@@ -28,7 +28,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.con
 
 
 class Credential(NamedTuple):
-    """What a caller has signed in with: a named token, or the proxy's word for a user."""
+    """The credential of a caller: a named token, or a user whom the authenticating proxy vouches for."""
 
     name: str
     owner: str  # see `roles`; it differs between a token and a user of one name
@@ -63,11 +63,17 @@ class AccessTokens:
         return bool(self._lines.proxy_tokens or self._lines.users_and_groups)
 
     def find(self, token: bytes) -> Credential | None:
-        """The holder of a named token. Only keyed digests are compared, so the time that this takes reveals none."""
+        """The credential for a named token.
+
+        Only keyed digests are compared, so timing reveals nothing about a token.
+        """
         return self._holder(self._digest(token))
 
     def find_user(self, proxy_token: bytes, user: bytes, groups: bytes) -> Credential | None:
-        """The user in a proxy's headers, with an empty name if they have no valid one. None if its token is wrong."""
+        """The credential for the user in a proxy's headers. None if the proxy's token is wrong.
+
+        Its name is empty if the headers have no valid user name.
+        """
         found = self._user(self._digest(proxy_token), proxy_name(user) or "", groups)
         if found is not None and found.name:
             self._track_role(found)
@@ -122,7 +128,10 @@ class AccessTokens:
         return Credential(name, owner, EXTERNAL, digest, groups)
 
     def _track_role(self, user: Credential) -> None:
-        """Log a change since the user's last request. Joining a group changes the role, but not the file."""
+        """Log if the user's role has changed since their last request.
+
+        A reload cannot log every such change, since joining a group changes the role without changing the file.
+        """
         role = _role_text(user.rights)
         _log_if_changed(LineKind.USER, user.name, self._user_roles.pop(user.name, role), role)
         self._user_roles[user.name] = role

@@ -27,7 +27,7 @@ from slimjobs.eventlog.events.levels import encode
 FORMAT: Final = 1
 
 MAX_PAYLOAD_BYTES: Final = 16 * 1024 * 1024
-"""More than the largest entry of a log. It keeps a damaged length from taking all memory."""
+"""The largest payload, which exceeds the largest log entry. It keeps a damaged length from taking all memory."""
 
 _FIRST_LINE: Final = re.compile(rb"slimjobs-backup (\d{1,6})\n")
 _MAX_LINE_BYTES: Final = 32

@@ -31,7 +31,10 @@ from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_t
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL, Backup, BackupSchedule, QueueRestriction
 
 FORMAT: Final = 4
-"""The newest format. Each has the additions of that event level. The oldest one that can hold a backup is written."""
+"""The newest format. Format N has the additions of event level N.
+
+A backup is written in the oldest format that can hold it.
+"""
 
 SLIMFAAS: Final = "SlimFaas"
 """The cluster of a backup that was converted from SlimFaas' format."""
@@ -46,10 +49,16 @@ PART_BYTES: Final = 64 * 1024
 must not be busy for long."""
 
 MAX_ENTRY_VALUES: Final = 25_000
-"""More than a request can give a schedule. Each takes 300 bytes while its entry is read."""
+"""The most keys and values in one entry. Each takes 300 bytes while the entry is read.
+
+No request can give a schedule that many.
+"""
 
 MAX_COMMENTED_BYTES: Final = 1 << 20
-"""Removing comments takes a few copies, which a node cannot afford for a large file that is merely damaged."""
+"""The largest file from which comments are removed, unless it is read as an edited one.
+
+That takes a few copies of the content, which a node cannot afford for a large file that is merely damaged.
+"""
 
 _KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author", "Owner", "Administrator")
 _QUEUE_KEYS: Final = readers.known_keys("Job", "Pool", "Limit", "Until", "Reason")
@@ -193,7 +202,10 @@ def _strict_json(content: bytes, edited: bool) -> bytes:
 
 
 def errors_of(head: BackupHead) -> tuple[str, ...]:
-    """The entries of the file that this backup lacks. Our own format is valid as a whole or not at all."""
+    """The errors of the entries that a conversion has left out.
+
+    Our own format has none: it is valid only as a whole.
+    """
     return head.errors if isinstance(head, ConvertedBackup) else ()
 
 
@@ -219,7 +231,10 @@ def split(head: BackupHead) -> Iterator[BackupHead]:
 
 
 def read(head: BackupHead, *, check_only: bool = False) -> Backup:
-    """The backup with its schedules; with `check_only`, without. Raises `UnusableBackup`, which lists their errors."""
+    """Parse and validate a backup's entries. Raises `UnusableBackup`, which lists their errors.
+
+    With `check_only`, the result has no schedules.
+    """
     problems = _Problems()
     schedules: dict[ScheduleId, BackupSchedule | None] = {}
     restrictions: list[QueueRestriction | None] = []

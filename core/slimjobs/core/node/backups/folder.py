@@ -40,7 +40,7 @@ class BackupFolder:
         return self._read(lambda file: read_any(file.read(), time.time_ns() // 1_000_000))
 
     def summary(self) -> BackupSummary | None:
-        """The same without its schedules, in constant memory."""
+        """Like `load`, but without the schedules, and in constant memory."""
         return self._read(read_summary)
 
     def _read(self, read: Callable[[BinaryIO], _T]) -> _T | None:
@@ -49,7 +49,8 @@ class BackupFolder:
                 found = read(file)
                 if found.cluster != SLIMFAAS:
                     return found
-                # That format has no time, so the file's decides which node has the newest backup.
+                # SlimFaas' format has no time. So the file's modification time decides which node has the newest
+                # backup.
                 return msgspec.structs.replace(found, time=max(1, os.fstat(file.fileno()).st_mtime_ns // 1_000_000))
         except FileNotFoundError:
             return None

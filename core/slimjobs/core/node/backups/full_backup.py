@@ -51,7 +51,8 @@ class FullBackups:
         with trio.move_on_after(CATCH_UP_SECONDS):
             while self._machine.settled < committed:
                 await self._node.next_turn()
-        # While the node reloads its state or installs a snapshot, nothing is settled. So both are read before any wait.
+        # While the node reloads its state or installs a snapshot, nothing is settled. So read the settled index and the
+        # state together, before any further wait.
         settled, state = self._machine.settled, self._machine.state
         if settled < committed:
             raise BackupUnavailable("This node is behind, or its disk is slow.")
@@ -85,7 +86,7 @@ class FullBackups:
             SnapshotReader(self._log.files, index).verify()
         return index
 
-    # A generator that is never started does not run its `finally`, so the backup counts only from here on.
+    # A generator that is never started does not run its `finally`. So `_is_running` is set in here, and not in `open`.
     async def _stream(self, begin: BackupBegin, settled: Index) -> AsyncGenerator[bytes, None]:
         writer = BlockWriter(begin)
         yield writer.first

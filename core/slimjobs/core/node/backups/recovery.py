@@ -31,7 +31,10 @@ from slimjobs.projections.snapshot import restore
 from slimjobs.projections.state import State
 
 EVENTS_PER_RECORD: Final = 500
-"""There may be an event for each of 10,000 schedules. One record with all would take much memory on every node."""
+"""The most events in one record of a recovery.
+
+There may be an event for each of 10,000 schedules. One record with all would take much memory on every node.
+"""
 
 _NO_CLUSTER: Final = "this directory does not belong to a cluster yet; start a node with it to join or form one"
 
@@ -41,8 +44,10 @@ class NothingToRecover(Exception):
 
 
 class Recovered(msgspec.Struct, frozen=True):
-    """The new cluster and its node, the previous cluster, the last index of the log, the number of runs that are still
-    queued or have failed, and the queues that the recovery has paused.
+    """The result of a recovery.
+
+    `cluster` is the new cluster, `name` its node, and `before` the previous cluster. `index` is the last index of the
+    log. `queued` and `failed` count runs, and `paused` names the queues that the recovery has paused.
     """
 
     cluster: str
@@ -69,7 +74,7 @@ def recover_directory(files: Files, options: StorageOptions, name: str, *, is_ba
 
 @contextmanager
 def opened_storage(files: Files, options: StorageOptions) -> Iterator[Storage]:
-    """Lock the directory during the block. What a block that succeeds has written is durable."""
+    """Lock and open the directory during the block. If the block succeeds, its writes are synced."""
     storage = Storage.open(files, secrets.token_hex(16), options)
     try:
         yield storage

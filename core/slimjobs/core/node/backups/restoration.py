@@ -34,7 +34,7 @@ class DirectoryNotEmpty(Exception):
 
 
 def restore_directory(backup: BlockReader, directory: Path, name: str) -> Recovered:
-    """Make an empty or missing directory that of the node `name`, the only member of a new cluster.
+    """Restore a backup into an empty or missing directory, for the node `name` as the only member of a new cluster.
 
     After an error it is empty or missing again. Raises `BrokenBackup`, `DirectoryNotEmpty`, `HistoryError`, `OSError`,
     SQLite's errors and those of `recover_directory`.
@@ -49,7 +49,7 @@ def restore_directory(backup: BlockReader, directory: Path, name: str) -> Recove
 
 @contextmanager
 def _staged(directory: Path) -> Iterator[DirectoryOnDisk]:
-    """A folder whose files become those of the directory, if the block succeeds."""
+    """Yield a staging folder inside `directory`. If the block succeeds, the folder's files are moved up."""
     files, staging = DirectoryOnDisk(directory), directory / UNFINISHED_RECOVERY
     existed = directory.exists()
     _check_empty(directory)

@@ -28,7 +28,7 @@ from slimjobs.eventlog.events.runs import RUN_ID_BYTES
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 
 MAX_BYTES: Final = 4 << 20
-"""Some 10,000 schedules. The file is converted in memory."""
+"""The largest file, of some 10,000 schedules. It is converted in memory."""
 
 MAX_ENTRY_BYTES: Final = 256 << 10
 MAX_NAMED: Final = 100

@@ -80,7 +80,7 @@ def advice_about(path: Path | None, result: ConfigurationResult) -> list[str]:
 
 
 def _files_in_subfolders(root: Path) -> Iterator[Path]:
-    """Those that have the name of a configuration file, unless a link in `root` leads to them."""
+    """The files in subfolders that are named like configuration files, except those that a link in `root` loads."""
     folders, loaded = [root], set()
     for folder in folders:
         with suppress(OSError, ValueError), os.scandir(folder) as entries:
@@ -101,7 +101,7 @@ def display_name(path: Path) -> str:
 
 
 def _reserve_to_read(files: list[Path], reserve: ReserveMemory) -> None:
-    """Reserve for the content of these files, in the name of the largest. That one may be converted from UTF-16."""
+    """Reserve memory to read these files, and to convert the largest from UTF-16. A refusal names the largest."""
     sizes = {}
     for file in files:
         with suppress(OSError, ValueError):  # reading it gives the reason

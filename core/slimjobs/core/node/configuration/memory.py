@@ -20,7 +20,7 @@ MINIMUM_RELOAD_BYTES: Final = 2 << 20
 
 
 def reserve_at_start(memory: MemoryBudget) -> ReserveMemory:
-    """For the first load. Nothing else runs yet, so it may use the budget's reserve."""
+    """The `ReserveMemory` for the first load. Nothing else runs yet, so it may use the budget's reserve."""
 
     def reserve(name: str, size: int) -> None:
         if memory.limit is not None and memory.used() + size > memory.limit - REQUEST_MARGIN_BYTES:
@@ -30,10 +30,10 @@ def reserve_at_start(memory: MemoryBudget) -> ReserveMemory:
 
 
 def reserve_for_reload(memory: MemoryBudget, reservation: Reservation) -> ReserveMemory:
-    """For one reload in a thread.
+    """The `ReserveMemory` for one reload, which runs in a thread.
 
-    Each step waits for the event loop, also without a limit. A leader may be deciding another node's proposal, and
-    under a CPU limit, parsing meanwhile would double that time.
+    Each step waits for the event loop, even without a memory limit. So parsing pauses while a leader decides another
+    node's proposal. Under a CPU limit, doing both at once would double the time of that decision.
     """
     always_allowed = memory.used() + MINIMUM_RELOAD_BYTES
 

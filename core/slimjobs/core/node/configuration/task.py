@@ -22,7 +22,10 @@ from slimjobs.eventlog.events.levels import additions
 
 FIRST_RETRY_SECONDS: Final = 10.0
 MAX_RETRY_SECONDS: Final = 600.0
-"""A configuration that did not fit is read again, at intervals that double. Each try may take all free memory."""
+"""The longest pause before a configuration that did not fit into memory is read again.
+
+The pauses double, because each try may take all free memory.
+"""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.configuration")
 

@@ -35,13 +35,13 @@ class Cursor(msgspec.Struct, frozen=True):
 
 
 COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
-"""The response header which says that events before this index are missing."""
+"""The response header that gives the first index for which events exist, if older ones are missing."""
 
 OLDEST: Final = Cursor(Index(0))
-"""As far back as there are events."""
+"""The cursor of the oldest event that is still available."""
 
 END: Final = Cursor(Index(2**62))
-"""Where a client continues once no later event can match its filters."""
+"""The cursor that a client gets once no later event can match its filters."""
 
 
 def parse_cursor(text: str) -> Cursor | None:
@@ -51,7 +51,7 @@ def parse_cursor(text: str) -> Cursor | None:
 
 
 def cursor_after(last_id: str) -> Cursor | None:
-    """Where a client continues whose last event had this id; None if it is not an id.
+    """The cursor that follows the event with this id; None if `last_id` is not an id.
 
     An id such as `7.0` names an event. A bare index such as `7` means that all earlier entries were delivered.
     """
@@ -83,7 +83,7 @@ class EventQuery(NamedTuple):
 
     @property
     def all_jobs(self) -> bool:
-        """Whether no event is left out because of its job, which therefore need not be known."""
+        """Whether the query includes every job, so that an event can be delivered without knowing its job."""
         return self.viewer.is_admin and self.job is None
 
 

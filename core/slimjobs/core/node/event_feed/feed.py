@@ -80,7 +80,8 @@ class _Records(NamedTuple):
 class EventFeed:
     """Serves all clients that read a node's events. `next_turn` waits until the machine has run once more.
 
-    While it waits, it refers to the state only weakly: a node has no memory for a released state beside its next one.
+    While it waits, it holds only a weak reference to the state. When the state is rebuilt, the node has no memory for
+    both the old and the new one.
     """
 
     def __init__(self, machine: Machine, read: ReadPage, next_turn: Callable[[], Awaitable[None]]) -> None:
@@ -129,7 +130,7 @@ class EventFeed:
                 )
         return RecordPage(cluster, level, settled, begin, begin, [])
 
-    # Level 1 does not record what the members have dropped, so any of them may still have older records.
+    # At event level 1, the log does not record what members have dropped, so any of them may still have older records.
     def _holders_before(self, begin: Index) -> str:
         state = self._machine.state
         others = sorted(name for name, node in state.members.items() if node != self._machine.hello.node)

@@ -27,7 +27,7 @@ _NAMES: Final[Mapping[tuple[type, str], str]] = {
     (BackupExpected, "at"): "BackupAt",
     (CheckpointAgreed, "index"): "Checkpoint",
 }
-"""The same for single event types. No field may be shown as `Index` or `At`, which every event has already."""
+"""Names for users that apply to one event type. No field may be shown as `Index` or `At`, which every event has."""
 
 _AS_CONFIGURED: Final = (EnvironmentVariable, Hook, Parameter, ParameterValue)
 """These are shown whole, as the user wrote them in the configuration, and not field by field."""

@@ -171,7 +171,10 @@ class LogResolver:
         self._leaving: tuple[run_events.RunId, ...] = ()
 
     def observe(self, event: Event) -> None:
-        """Process the next event. A run is forgotten one call after its last event, which still needs its job."""
+        """Process the next event.
+
+        A run is forgotten only at the call after its last event, which still needs the job.
+        """
         for run in self._leaving:
             self._jobs.pop(run, None)
             self._bound.discard(run)

@@ -12,7 +12,10 @@ from slimjobs.eventlog.utc import utc_offset_millis
 
 _HEAD: Final = frozenset({"Index", "At", "Cause", "Type", "Job", "Id"})
 _NOT_LISTED: Final = _HEAD | {"CpuSeconds", "PeakMemoryBytes", "ScheduledDate"}
-"""These fields of level 5 are only in JSON. Later fields need no entry: their declaration with `added` decides."""
+"""The fields that are not listed as `KEY=VALUE`: those of the line's head, and three of level 5 that only JSON has.
+
+Later fields need no entry here, since their declaration with `added` decides.
+"""
 
 
 def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
@@ -32,7 +35,7 @@ def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
 
 
 def _without(value: Any, key: str, *below: str) -> Any:
-    """A copy of a JSON value without the field at this path, and without an object that had only this field."""
+    """Copy a JSON value without the field at this path. A nested object that becomes empty is removed too."""
     if isinstance(value, list):
         return [_without(each, key, *below) for each in value]
     if not isinstance(value, dict) or key not in value:

@@ -151,7 +151,10 @@ class MemoryBudget:
         return trio.current_time() < self._refused_at + PROBLEM_SECONDS
 
     async def watch(self, wake: Callable[[], None]) -> NoReturn:
-        """Shed connections near the capacity, and `wake` the node, which measures too. Needs a limit."""
+        """Measure for ever, close connections near the capacity, and `wake` the node so that it measures too.
+
+        Call it only if there is a limit.
+        """
         while True:
             self._socket_bytes = 0 if self._cgroup is None else socket_bytes(self._cgroup)
             if (free := self.free(REQUEST_MARGIN_BYTES)) < REQUEST_MARGIN_BYTES:

@@ -34,7 +34,7 @@ STEP_BYTES: Final = 256 * 1024
 
 
 class Share(enum.IntEnum):
-    """Whose work it is."""
+    """The kind of caller or work that a reservation is for. Each has its own minimum."""
 
     EXTERNAL = enum.auto()
     ROLE = enum.auto()
@@ -52,7 +52,7 @@ MINIMUM_BYTES: Final = {
     Share.EFFECT: 512 << 10,
     Share.RELOAD: 0,  # it reserves in small steps, so a minimum would never stop it
 }
-"""What each share gets however short memory is. The sum must fit the reserve of the `MemoryBudget`."""
+"""The memory that each share gets even in a shortage. The sum must fit the reserve of the `MemoryBudget`."""
 
 
 class FreeMemory(Protocol):
@@ -155,7 +155,10 @@ class Reservation:
         self.release()
 
     async def reserve(self, size: int) -> bool:
-        """Release what it holds, then wait for this many bytes. False if they are refused, which no effect is."""
+        """Release what is reserved, then wait for `size` bytes.
+
+        False if they are refused. An effect is never refused.
+        """
         self.release()
         if self._all is None or size <= SMALL_COST or self._all.grant(self, size):
             return True
@@ -171,14 +174,17 @@ class Reservation:
     def could_fit(self, size: int) -> bool:
         """Whether this size would fit once all other work has ended.
 
-        If not, its refusal shows no shortage: anybody can send a body that is too large for an idle node.
+        If not, its refusal is not reported as a shortage: anybody can send a body that is too large for an idle node.
         """
         if self._all is None:
             return True
         return size <= MINIMUM_BYTES[self.share] + max(self._all.memory.free() + self._all.total, 0)
 
     async def reserve_for_read(self) -> bool:
-        """Reserve `READ_BYTES`. Work that has memory already must not wait, and reads within what it has."""
+        """Reserve `READ_BYTES` for a read.
+
+        Work that already holds memory must not wait, so it reads within what it has.
+        """
         return self.size > 0 or await self.reserve(READ_BYTES)
 
     def extend(self, size: int) -> bool:
@@ -186,7 +192,7 @@ class Reservation:
         return self._all is None or self._all.grant(self, size)
 
     def meter(self) -> Callable[[int], bool]:
-        """A function for the thread of a read, which asks it for bytes before it uses them.
+        """Return a function that a reading thread calls before it uses more bytes. It returns False to refuse them.
 
         It hands out what is reserved, and then extends the reservation for as long as that is possible.
         """

@@ -11,7 +11,7 @@ from typing import Final
 
 _SO_MEMINFO: Final = 55
 _MEMINFO: Final = struct.Struct("I12x2I")
-"""Of the counters in sock_diag(7): received, allocated in advance, and queued for sending."""
+"""Unpacks three of the counters in sock_diag(7): bytes received, allocated in advance, and queued for sending."""
 
 _NEGLIGIBLE_BYTES: Final = 256 * 1024
 
@@ -31,7 +31,7 @@ def socket_bytes(cgroup: Path) -> int:
 
 
 def _buffered_bytes(fd: int) -> int:
-    """0 for a descriptor that is not a socket."""
+    """The bytes in a socket's kernel buffers; 0 for a descriptor that is not a socket."""
     with suppress(OSError):
         borrowed = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 0, fd)  # given a type, it does not ask the kernel
         try:

@@ -30,7 +30,7 @@ BODY_SECONDS: Final = 0.25
 """How long to wait for the rest of a response, which is read so that the connection can be used again."""
 
 ADDRESS_SECONDS: Final = 2.0
-"""How long to wait for one address of a host that has more."""
+"""How long to wait for a connection to one address, if the host has further addresses to try."""
 
 MIN_HASHED_CERTIFICATES: Final = 50
 """A directory with fewer certificates probably lacks the public authorities, so the system's bundle is loaded too."""
@@ -103,7 +103,8 @@ async def open_socket(
 ) -> tuple[trio.socket.SocketType, ssl.SSLContext | None]:
     """A connected socket, and if needed the context that verifies servers. Raises `CONNECTION_ERRORS`.
 
-    What blocks runs in a `thread` of this webhook, so it delays no other.
+    Resolving the name and loading certificates block. They run in this webhook's own `thread`, so they delay no other
+    webhook.
     """
 
     def prepare() -> tuple[list[tuple[int, tuple[object, ...]]], ssl.SSLContext | None]:
@@ -141,7 +142,7 @@ def _tls_context() -> ssl.SSLContext:
 
 
 def describe_failure(error: BaseException) -> str:
-    """One of `CONNECTION_ERRORS` without its own text, which may quote the URL or the response."""
+    """Describe one of `CONNECTION_ERRORS` in fixed words. Its own text may quote the URL or the response."""
     cause = error.__cause__ if isinstance(error, trio.BrokenResourceError) else error
     if isinstance(cause, ssl.SSLCertVerificationError):
         reason = re.sub(r",? [^,]*'.*", "", cause.verify_message)  # a mismatch quotes the host

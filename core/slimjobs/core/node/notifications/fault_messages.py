@@ -54,7 +54,7 @@ _LOSS: Final = "An earlier message could not be delivered, so this one has all f
 
 
 class FaultMessage:
-    """`outputs` has the last lines of the runs that the message shows them for."""
+    """A message about faults. `outputs` has the last lines of output of the failed runs for which it shows them."""
 
     def __init__(self, queued: FaultMessageQueued, links: NotificationLinks, outputs: Mapping[RunId, str]) -> None:
         self._queued = queued
@@ -62,7 +62,7 @@ class FaultMessage:
         self._outputs = outputs
 
     def subject(self) -> str:
-        """It names the first fault of the most urgent list."""
+        """The subject line. It names the first new fault, or else the first resolved one, or else an ongoing one."""
         queued = self._queued
         parts = ("", queued.began), ("Resolved: ", queued.ended), ("Reminder: ", queued.ongoing)
         prefix, faults = next((each for each in parts if each[1].count), ("", FaultList()))

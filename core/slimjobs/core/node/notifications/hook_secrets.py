@@ -28,7 +28,10 @@ def _load(hook: Hook, source: Credential) -> tuple[bytes, ...]:
 
 
 def _parse_lines(text: str) -> tuple[bytes, ...]:
-    """GitHub and Stripe use the text itself as the key, and GitHub's may contain spaces."""
+    """One key for each line, as text.
+
+    GitHub and Stripe use the text itself as the key, and GitHub's may have spaces.
+    """
     lines = [line.strip() for line in text.split("\n") if line.strip()]
     if not 0 < len(lines) <= MAX_SECRETS or not all(line.isprintable() for line in lines):
         raise ValueError(f"expected 1 to {MAX_SECRETS} lines of text, each with one secret")

@@ -11,7 +11,7 @@ from slimjobs.projections.notifications.tables import Notification, RunEnding, S
 
 
 class NotificationLinks(NamedTuple):
-    """Makes them from the settings `PublicUrl` and `LogsUrl`. Without its setting, a link is None."""
+    """Builds links from the settings `PublicUrl` and `LogsUrl`. Without its setting, a link is None."""
 
     public_url: str | None = None
     logs_url: LogsUrl | None = None
@@ -28,7 +28,7 @@ class NotificationLinks(NamedTuple):
         return f"{self.public_url.rstrip('/')}/#/{path}" if self.public_url else None
 
     def log_store(self, notification: Notification) -> str | None:
-        """The lines of the run, if it had an attempt."""
+        """The link to the run's output in the log store, if the run had an attempt."""
         ending = notification.details
         if self.logs_url is None or not isinstance(ending, RunEnding) or not ending.attempts:
             return None

@@ -24,7 +24,7 @@ from slimjobs.core.node.notifications.messages import Message
 from slimjobs.eventlog.events.notifications import NotificationId
 
 MAX_DEFERRED_MAILS: Final = 2048
-"""Beyond this, the oldest is forgotten. If it is still pending, it goes to everybody again."""
+"""How many partly delivered mails are remembered. A forgotten one that is still pending goes to everybody again."""
 
 
 class Mailer:
@@ -44,11 +44,17 @@ class Mailer:
 
     @property
     def refusals(self) -> str:
-        """The recipients that miss mails which count as delivered. Empty if there are none."""
+        """Describes the recipients that the server refuses for good, although their mails count as delivered.
+
+        May be empty.
+        """
         return self._describe(self._refused) if self._refused else ""
 
     async def send(self, key: NotificationId, make_message: Callable[[], Awaitable[Message]]) -> DeliveryResult:
-        """Make one attempt. Its timeout begins with its turn, and it holds no message until then."""
+        """Try once to send a mail, after the earlier ones.
+
+        While it waits for them, its message is not built yet, and its timeout does not run.
+        """
         timeouts = self._timeouts
         timed_out = DeliveryResult(f"no response within {smtp.TIMEOUT_SECONDS:g} s")
         async with self._turn:

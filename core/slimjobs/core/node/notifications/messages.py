@@ -47,7 +47,7 @@ _SUBJECTS: Final = {
 _JobDetails = RunEnding | SkippedInstants | JobOverdue
 
 _STATUSES: Final = {NotifyOutcome.FIRST_FAILURE: NotifyOutcome.FAILED, NotifyOutcome.RECOVERED: NotifyOutcome.SUCCEEDED}
-"""The status of the run, for the outcomes that say more than that."""
+"""The run's status for the outcomes that are more specific: a first failure is a failure, and a recovery a success."""
 
 _SLACK_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
 """Slack reads `<...>` as a link or a mention, such as `<!channel>`."""
@@ -78,7 +78,7 @@ class Message(NamedTuple):
 
 
 def render(notification: Notification, links: NotificationLinks, outputs: Mapping[RunId, bytes]) -> Message:
-    """`outputs` has what was kept of the last attempts of its runs, if anything."""
+    """Build the message of a notification. `outputs` has the kept output of its runs' last attempts, if any."""
     lines = {run: _last_lines(output, notification.output_lines) for run, output in outputs.items()}
     details = notification.details
     if isinstance(details, FaultMessageQueued):

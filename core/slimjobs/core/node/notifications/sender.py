@@ -92,7 +92,7 @@ class WebhookSender:
             yield f"does not reach everybody: {refusals}. 'slimjobs check --send-test' shows the server's answer"
 
     def refusals(self, name: str) -> str:
-        """The recipients of this webhook that miss mails which count as delivered. Empty if there are none."""
+        """See `Mailer.refusals`. Empty for a webhook that sends no mail."""
         endpoint = self._endpoints[name]
         return "" if isinstance(endpoint, Endpoint | str) else endpoint.refusals
 
@@ -184,7 +184,7 @@ def kept_outputs(notification: Notification, queries: HistoryQueries) -> dict[Ru
 
 
 def _answer(endpoint: Endpoint, response: h11.Response, body: bytes) -> str:
-    """A response in one text. Error pages often quote the URL's path, which is a credential."""
+    """Describe a response in one text. The URL's path is a credential that error pages often quote, so it is masked."""
     words = b": ".join(filter(None, (response.reason, body))).decode(errors="replace")
     path = endpoint.target.partition("?")[0]
     for each in (endpoint.target, path):

@@ -75,7 +75,10 @@ class WebhookTask:
         return await self._sender.send(started)
 
     async def _read_earlier_failures(self) -> None:
-        """Once is enough: from this event level on, the state has every new failure."""
+        """Read from the history the failures that the state lacks, once.
+
+        From `FAULTS_LEVEL` on, the state has new ones.
+        """
         wants_faults = self._reported is not None and self._reported.faults
         if wants_faults and self._earlier_failures is None and self._node.event_level >= FAULTS_LEVEL:
             with suppress(HistoryError):

@@ -23,7 +23,10 @@ _UNWRAPPED: Final = ("Definition.", "Plan.Overrides.", "Plan.")
 
 
 def changed_fields(change: StoredChange, *, viewer: Rights) -> Iterator[tuple[str, object, object]]:
-    """Each field that differs, with its old and new value. The viewer gets only what it sees of the events."""
+    """Each field that differs, with its old and new value.
+
+    Fields that the viewer may not see in events are left out.
+    """
     if change.kind is ChangeTopic.CLUSTER and not viewer.is_admin:
         return iter(())
     before, after = _fields(change.before, viewer), _fields(change.after, viewer)

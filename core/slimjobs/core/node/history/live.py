@@ -53,7 +53,7 @@ QUERY_SECONDS: Final = 5.0
 """How long a query waits for the store to reach its index, and how long it may then take."""
 
 READERS: Final = 2
-"""Queries at a time. Each takes a thread and a connection. External callers get all but one."""
+"""How many queries run at once. Each takes a thread and a connection. One is kept from external callers."""
 
 FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 1.0, 8.0
 SPACE_POLL_SECONDS: Final = 0.5
@@ -159,8 +159,8 @@ class LiveHistory:
     async def _query(self, query: Callable[[HistoryReader], _T], scope: Scope, index: int) -> _T:
         reservation = current_reservation()
         with trio.move_on_after(QUERY_SECONDS) as timeout:
-            # Most of the wait for a thread comes before the reservation. Work that has memory already skips this
-            # queue, since those in it may be waiting for that memory.
+            # Queries queue for a thread before they reserve memory, so that they hold none for most of the wait. Work
+            # that already holds memory skips this queue, since the queries in it may be waiting for that memory.
             async with nullcontext() if reservation.size else self._turns[reservation.share]:
                 left, timeout.deadline = timeout.relative_deadline, math.inf  # the reservation has its own timeout
                 if not await reservation.reserve_for_read():
@@ -404,7 +404,8 @@ class LiveHistory:
         else:
             _log.warning("the history store cannot be used; building a new one from the log", reason=str(error))
             self._report()
-        # SQLite finds the write-ahead log by name, so no query of the old file may see that of the new one.
+        # SQLite finds the write-ahead log by name, so a query of the old file could open that of the new one. Wait for
+        # all queries, and keep new ones out, while the file is closed.
         borrowers = [object() for _ in range(READERS)]
         try:
             for each in borrowers:

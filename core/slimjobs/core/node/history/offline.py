@@ -38,7 +38,7 @@ STALL_SECONDS: Final = 0.6
 """How long to wait for a running node's store, and how long it may stand still before the node counts as stopped."""
 
 REBUILDS: Final = 5
-"""A running node may remove the part of the log that a rebuild is reading."""
+"""How often a rebuild is tried. It fails if a running node removes the part of the log that it is reading."""
 
 OnProgress = Callable[[int, int], None]
 
@@ -94,7 +94,7 @@ def _log_source(directory: Path, last_index: int, first_index: int = 1) -> LogSo
 
 
 class _RebuildingReader(HistoryReader):
-    """Repeats a query on a new store if the first one is damaged, or was trimmed of rows that the log still has."""
+    """Repeats a query on a store built from the log, if the first store is damaged or lacks rows of that log."""
 
     def __init__(
         self, connection: sqlite3.Connection, rebuild: Callable[[], sqlite3.Connection], log_first_index: int
@@ -127,13 +127,16 @@ class _RebuildingReader(HistoryReader):
         return super().changes(where, limit, before) if is_short and self._restore_trimmed() else result
 
     def _may_lack_rows(self, cursor: int | None, from_ms: int) -> bool:
-        """Whether a page that ends at this cursor, of a period from this time on, reaches into what was trimmed."""
+        """Whether a page reaches back into the trimmed rows.
+
+        It ends at `cursor`, and its filter begins at `from_ms`.
+        """
         dropped = self.progress.dropped
         is_in_period = from_ms < dropped.at or self.progress.dropped_unfinished
         return is_in_period and (cursor is None or cursor >> POSITION_BITS < dropped.index)
 
     def _restore_trimmed(self) -> bool:
-        """Change to a store built from the log, if that has more. Returns whether it did."""
+        """Switch to a store built from the log, if the log still has trimmed rows. Returns whether it switched."""
         if self.progress.dropped.index <= self._log_first_index and not self.progress.dropped_unfinished:
             return False
         self.tables = Tables(self._rebuild())

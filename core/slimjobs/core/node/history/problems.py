@@ -34,7 +34,7 @@ class StoreFacts(NamedTuple):
 
     @property
     def inner_gaps(self) -> list[HistoryGap]:
-        """The gaps without the time before the history begins."""
+        """The gaps within the history. The time before its beginning does not count as one."""
         return [gap for gap in gaps_of(self.start) if gap.first > 1]
 
 

@@ -36,7 +36,7 @@ CHUNK_BYTES: Final = 96 * 1024
 """A chunk ends with the row that reaches this size."""
 
 SCAN_ROWS: Final = 20_000
-"""How many rows the search for one chunk passes at most, when runs are older than the receiver keeps them."""
+"""The most rows that are scanned for one chunk. This matters when many runs are too old for the receiver."""
 
 NO_LIMIT: Final = 1 << 62
 
@@ -45,12 +45,12 @@ _TABLES: Final = ("definitions", "runs", "changes", "dependencies")
 
 @added(REVISION_LEVEL, "revision", optional=True)
 class ChunkCursor(msgspec.Struct, frozen=True):
-    """Asks for rows from before the index `start`: those of the `table`th table that are before `before`.
+    """A request for rows from before the log index `start`: the rows of `_TABLES[table]` with a key below `before`.
 
     The peer must have reached `snapshot_index`, where the receiver's own knowledge of runs begins. It leaves out
     expired runs that ended before `dropped_at` or longer than `max_age_ms` ago. `complete_from` has the gaps of all
-    histories from which the earlier chunks came. With a `revision`, the peer also sends what it has from within its
-    own gaps, but nothing if it still has that revision.
+    histories from which the earlier chunks came. With a `revision`, the peer also sends the rows that it has within its
+    own gaps. If its store is still at that revision, it has nothing new and sends no rows.
     """
 
     schema: int
@@ -66,7 +66,10 @@ class ChunkCursor(msgspec.Struct, frozen=True):
 
 @added(REVISION_LEVEL, "revision", optional=True)
 class _Chunk(msgspec.Struct):
-    """Rows, where the sender's history begins, the request that this responds to, and the next one if more follow."""
+    """A peer's response: some rows, the `request` that it answers, and the `next` request if more follow.
+
+    `start` says where the sender's history begins.
+    """
 
     start: HistoryStart
     request: ChunkCursor
@@ -91,7 +94,7 @@ class _Chunk(msgspec.Struct):
 
 
 def wanted_gaps(progress: rows.HistoryProgress, max_age_ms: int = NO_LIMIT) -> list[HistoryGap]:
-    """The gaps that are within the store's own limits, at least in part."""
+    """The gaps to fill from peers: those that are at least partly within the store's limits of age and size."""
     gaps = () if progress.lacks_space else gaps_of(progress.start)
     return [gap for gap in gaps if gap.end > progress.dropped.index and gap.to_ms > progress.at - max_age_ms]
 
@@ -202,7 +205,7 @@ def _import(writer: HistoryWriter, chunk: _Chunk) -> None:
 
 
 def _within_gap(cursor: ChunkCursor | None, gap: HistoryGap) -> ChunkCursor | None:
-    """The cursor, moved to the next table if the rest of its own is older than all that the gap concerns."""
+    """Skip to the next table once the cursor has passed the gap's oldest run. None if no table is left."""
     if cursor is None or _TABLES[cursor.table] == "definitions" or cursor.before > gap.oldest_run << rows.POSITION_BITS:
         return cursor
     return replace(cursor, table=cursor.table + 1, before=NO_LIMIT) if cursor.table + 1 < len(_TABLES) else None

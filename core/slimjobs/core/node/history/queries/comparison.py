@@ -101,7 +101,7 @@ class ComparisonQuery:
         return [DifferenceJson(field, old, new, times.get(field)) for field, old, new in changed], notes
 
     def _change_times(self, success: StoredRun, run: StoredRun, values: Mapping[str, object]) -> dict[str, int | None]:
-        """When the definition got these values. A value that comes from the run's overrides has no time."""
+        """When each of these fields got its value in the definition. A value from the run's overrides has no time."""
         times: dict[str, int | None] = {}
         if success.definition == run.definition or not values:
             return times

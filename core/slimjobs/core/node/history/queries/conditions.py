@@ -14,13 +14,14 @@ from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, RunFi
 LAST_MS: Final = 10**17
 
 MAX_INDEXED_CALLERS: Final = 32
-"""A name that more callers have, such as `Internal`, is found faster by a scan."""
+"""The most callers of one name for which the index is used. With more, as for `Internal`, a scan is faster."""
 
 
 class Scope(NamedTuple):
     """The rows that a caller may see: those that its role covers.
 
-    An external caller has none. It sees the public rows of these `names`, or with `inverted` of all other jobs.
+    An external caller has no role. It sees the public rows of the jobs in `names`. With `inverted`, it sees those of
+    all other jobs instead.
     """
 
     viewer: Rights
@@ -65,7 +66,10 @@ def visible(scope: Scope) -> Conditions:
 
 
 def restores() -> Conditions:
-    """Selects the changes that record a restore. The action has no column, and no valid text contains these bytes."""
+    """Selects the changes that record a restore.
+
+    The action has no column, so this searches the encoded body. No valid text contains the same bytes.
+    """
     kind_name_job_action = (ChangeTopic.CLUSTER, "", "", "Restored")
     where = Conditions()
     where.add("instr(body, ?)", b"".join(map(encode, kind_name_job_action)))

@@ -1,7 +1,8 @@
 """The queries about the items of a group.
 
-Groups can exist before a store is migrated, so items cannot have a column of their own. They have no schedule, and use
-its indexed column for the id of their group, as text (see `StoredRun.origin`). No schedule's id equals a text.
+Groups can exist before a store is migrated, so the id of an item's group cannot have a column of its own. Items have no
+schedule, so the indexed column `schedule` holds that id, as text (see `StoredRun.origin`). The ids of schedules are
+blobs, which never equal a text.
 """
 
 from __future__ import annotations
@@ -23,9 +24,10 @@ ITEMS: Final = "runs AS item INDEXED BY runs_by_schedule WHERE schedule = hex({}
 
 
 def progress_of(tables: Tables, group: StoredRun, in_state: Progress | None) -> Progress:
-    """The recorded progress of an ended group. That of another is counted from the items that the history has.
+    """The progress of a group: as recorded if it has ended, or else counted from its items in the history.
 
-    `in_state` may be ahead of what is committed. So it is used only if a gap or trimming has taken outcomes of items.
+    `in_state` is the progress in the node's state, which may be ahead of what is committed. So it is used only if the
+    history has lost outcomes of items, to a gap or to trimming.
     """
     if (recorded := final_progress(each.event for each in group.events)) is not None:
         return recorded
@@ -39,7 +41,7 @@ def progress_of(tables: Tables, group: StoredRun, in_state: Progress | None) -> 
 
 
 def without_hidden_groups(tables: Tables, scope: Scope, rows: list[StoredRun]) -> list[StoredRun]:
-    """The rows without the ids of groups that the caller may not see, or that the history no longer has."""
+    """Remove the group's id from each row whose group the caller may not see, or the history no longer has."""
     if scope.viewer.is_admin or not (groups := {row.group for row in rows if row.group is not None}):
         return rows
     hidden = groups - {each.id for each in tables.runs(groups) if scope.includes_run(each)}

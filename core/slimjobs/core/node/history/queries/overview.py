@@ -34,8 +34,8 @@ CHUNK_ROWS: Final = 5000
 
 _STATUSES: Final = {code: status for status, code in STATUS_CODES.items()}
 
-# All runs of one version of a definition are equally private, so one of them decides. The `+` removes the integer
-# affinity of `number`, with which SQLite would not search the index.
+# All runs of one version of a definition are either private or public, so checking one of them is enough. The `+`
+# removes the integer affinity of `number`, with which SQLite would not search the index.
 _OUTCOMES: Final = f"""SELECT seq, id, job, status, reason, enqueued_at, admitted_at, ended_at
 FROM runs INDEXED BY runs_by_outcome WHERE {IS_OUTCOME} AND definition IN (
     SELECT +number FROM definitions WHERE name = ?1 AND (?2 OR NOT (
@@ -47,8 +47,8 @@ _LAST_STARTED: Final = f"SELECT * FROM ({_OUTCOMES}) ORDER BY admitted_at DESC, 
 
 _FAILED: Final = f"status = {STATUS_CODES[HistoryStatus.FAILED]}"
 
-# The run that was due last, if it has a scheduled time. Of several for one time, a success is taken. Decoding a row is
-# slow, so none is read unless one has failed.
+# The run that was due last, if it has a scheduled time. If several runs have that time, a success is preferred.
+# Decoding a row is slow, so none is read unless one of the runs has failed.
 _LAST_DUE: Final = f"""SELECT * FROM (
     SELECT *, (SELECT scheduled_at(body) FROM runs WHERE seq = outcome.seq) AS instant FROM ({_OUTCOMES}) AS outcome
     WHERE EXISTS (SELECT 1 FROM ({_OUTCOMES}) WHERE {_FAILED})
@@ -56,7 +56,7 @@ _LAST_DUE: Final = f"""SELECT * FROM (
 ) WHERE instant IS NOT NULL"""
 
 MAX_OVERLAPPING: Final = 1000
-"""The runs that started last and were due last are sought among this many of those that ended last."""
+"""How many of the most recently ended runs are searched for the one that started last, and the one due last."""
 
 
 def recent_outcomes(tables: Tables, scope: Scope, limit: int) -> list[RecentJson]:
@@ -77,7 +77,10 @@ def last_failures(tables: Tables, scope: Scope) -> dict[str, OutcomeJson]:
 
 
 def _latest_runs(tables: Tables, scope: Scope, name: str) -> Iterator[OutcomeJson]:
-    """The run that ended last, and the newer work that it may hide as a slow run, a retry or a make-up."""
+    """The runs that ended last, started last and were due last.
+
+    A late success of old work must not hide a newer failure.
+    """
     for last in _outcomes(tables, scope, _OUTCOMES, name, 1):
         yield last
         yield from _outcomes(tables, scope, _LAST_STARTED, name, MAX_OVERLAPPING, ended_since=last.start_timestamp)

@@ -1,4 +1,4 @@
-"""Selects what a retry of failures or of a group repeats: no piece of work that has succeeded or is under way.
+"""Selects the runs to repeat when failures or a group are retried. Work that has succeeded or is under way is skipped.
 
 `slimjobs.core.work.pieces` defines a piece of work and its first run. They are found here by the column `retry_of`.
 Runs count whether or not the caller may see them. `RecentRetries` notices the retries that come after the selection.
@@ -37,7 +37,7 @@ def has_retry(row: str) -> str:
 
 
 def _first_run(row: str) -> str:
-    """SQL for the id with which the work of a row began. That run may have been trimmed."""
+    """SQL for the id of the first run of a row's piece of work. That run itself may have been trimmed."""
     return f"""CASE WHEN {row}.retry_of IS NULL THEN {row}.id ELSE (
         WITH RECURSIVE line (id, depth) AS (
             SELECT {row}.id, 0
@@ -73,7 +73,11 @@ _HAS_ITEMS: Final = f"EXISTS (SELECT 1 FROM {ITEMS.format('runs.id')})"
 _IS_REPAIRED: Final = f"{_work_state('item')} = {WorkState.DONE}"
 _GROUP_STATE: Final = f"""max({_work_state("runs")}, coalesce(
     (SELECT max(nullif({_work_state("item")}, {WorkState.DONE})) FROM {_failed_items("runs.id")}), 0))"""
-"""A group is under way while one of its items is. It is done only by a success of its own, which has the follow-ups."""
+"""SQL for the `WorkState` of a group.
+
+A group is under way while one of its items is. Repaired items do not make it done: only a success of the group itself
+does, since that starts its follow-ups.
+"""
 
 
 class RetryQuery:
@@ -117,7 +121,7 @@ class RetryQuery:
         return self._tables.number(f"SELECT sum({self.is_taken}) FROM {self._matching}", self._where.parameters)
 
     def counts(self, taken: int) -> RetryCounts:
-        """All counts, given the one that is expensive to find."""
+        """Complete the counts. `taken` is expensive to count, so the caller passes it in."""
         select = f"SELECT count(*), total({self._cancelled}) FROM {self._matching}"
         matching, cancelled = map(int, self._tables.connection.execute(select, self._where.parameters).fetchone())
         return RetryCounts(taken, matching - taken - cancelled, cancelled)
@@ -136,7 +140,7 @@ class RetryQuery:
             )
 
     def _take_groups(self, skips: RetrySkips) -> None:
-        """Choose the groups first, and leave out the other runs whose work their retries will do."""
+        """Choose the groups to retry first, and skip the other runs whose work those retries will do anyway."""
         is_taken, piece = self.is_taken, "seq"
         if skips.done_items:
             is_taken, piece = f"{is_taken} AND {_GROUP_STATE} <= {WorkState.FAILED_AGAIN}", _first_run("runs")
@@ -211,7 +215,10 @@ def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, skips: Retr
 def _rows(
     tables: Tables, triggers: TriggerReader, select: str, *parameters: Value
 ) -> Iterator[tuple[StoredRun, StoredTrigger, RunId | None, WorkState]]:
-    """Read the runs of a SELECT of `seq`, `first_run` and `state`, in order. A first run itself has None."""
+    """Read the runs that `select` names, in order. It must give the columns `seq`, `first_run` and `state`.
+
+    The yielded `first_run` is None if the run is itself the first of its piece of work.
+    """
     found = sorted(tables.tuples(tuple[int, str, WorkState], "seq, hex(first_run), state", select, parameters))
     rows = {each.seq: each for each in tables.at(StoredRun, "runs", (seq for seq, _, _ in found))}
     by_seq = triggers.read(rows)

@@ -18,13 +18,13 @@ from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, Store
 from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, RunFilter
 
 MAX_FORMS: Final = 10
-"""How many forms of a schedule are searched, the present one included."""
+"""How many forms of a schedule are searched, including the present one. Each edit makes a new form."""
 
 MAX_RETRIES: Final = 50
 """How many of a job's successful retries are searched, and how many retries in a row are followed to their schedule."""
 
 MAX_EDITED: Final = 200
-"""A record that adds and removes more schedules of one job is not paired, since all of them would be decoded."""
+"""The most schedules of one job that a record may add and remove and still be paired. Pairing decodes them all."""
 
 
 def latest_seqs(tables: Tables, table: str, where: Conditions, limit: int) -> list[int]:

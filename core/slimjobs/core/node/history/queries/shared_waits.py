@@ -1,7 +1,7 @@
 """Finds the periods in which a run waited for a pool or for its concurrency key.
 
-No event says that one is full, so its holders are counted from their admissions and ends. A run counts for the pool of
-the definition that accepted it. The holds of a pool follow from the starts of its runs.
+No event says that a pool or a key is full, so its holders are counted from their admissions and ends. A run counts for
+the pool of the definition that accepted it. The holds of a pool follow from the starts of its runs.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.views import WhyKind
 
 MAX_HOLDERS: Final = 10_000
-"""After this many runs have held a slot of one limit, the rest of a wait stays unexplained."""
+"""The most slot holders that are read for one limit. After them, the rest of a wait stays unexplained."""
 
 MAX_PERIODS: Final = 20
-"""Of one limit, only the longest periods are listed."""
+"""How many full periods are listed for one limit. The longest ones are chosen."""
 
 MAX_DECODED_ROWS: Final = 200
 
@@ -38,11 +38,15 @@ DELETION_MS: Final = 3_600_000
 """A run that was deleted this long before a wait is taken to have freed its slot."""
 
 RELEASE_LAG_MS: Final = 1000
-"""A leader ends a hold a little late. If a run was admitted this soon after, the hold is taken to last until then."""
+"""A leader ends a hold a little late. If a run was admitted within this time after it, the hold lasts until then."""
 
 
 class SlotLimit(NamedTuple):
-    """Counts the runs of these `versions`, with this `key` if any. `sizes`: its slots from each time on."""
+    """A limit on slots: a job's cap, a concurrency key or a pool.
+
+    It counts the runs of the definitions numbered in `versions`, and with a `key` only those that have it. `sizes` maps
+    each time to the number of slots from then on.
+    """
 
     kind: WhyKind
     name: str
@@ -87,7 +91,7 @@ class SlotWait(NamedTuple):
 
 
 UsageBetween = Callable[[int, int, int], "SlotUsage"]
-"""Gives a usage that covers the time between its first two arguments, and holds of the length of the third."""
+"""Called with (since, until, hold_ms). Returns a `SlotUsage` that covers that period, and holds of that length."""
 
 
 def shared_waits(
@@ -157,7 +161,7 @@ class SlotUsage:
             yield wait.during(period, limit.kind, detail, ids)
 
     def holders(self, limit: SlotLimit, at_most: int) -> tuple[list[SlotHolder], int]:
-        """The holders of a limit in the order of the log, and the time until which none is missing."""
+        """The holders of a limit's slots in the order of the log, and the time up to which that list is complete."""
         has_holds = _longest_hold_ms(limit.changes) > 0
         most = at_most // 4 if has_holds else at_most  # the holds get the rest of the memory
         holders = self._admitted_holders(limit, most)
@@ -184,7 +188,7 @@ class SlotUsage:
         return self._tables.tuples(SlotHolder, "seq, admitted_at, until", select, where.parameters)
 
     def _deleted_holders(self, limit: SlotLimit) -> Iterator[SlotHolder]:
-        """The time after their end for which deleted runs kept their slots."""
+        """The periods in which deleted runs still kept their slots, from their end until their objects were gone."""
         since, deleted = self._since - DELETION_MS, (HistoryStatus.DELETED,)
         selected = RunFilter(statuses=deleted, from_ms=since, to_ms=self._until, concurrency_key=limit.key)
         where = self._admitted(selected, limit.versions)
@@ -195,7 +199,10 @@ class SlotUsage:
 
     # The `MinHoldSeconds` before the first of the changes is unknown, so runs that ended earlier are left out.
     def _holds(self, limit: SlotLimit, holders: Sequence[SlotHolder], most: int) -> Iterator[SlotHolder]:
-        """The time after their end for which runs kept the slots of a pool. A hold that still lasts has an open end."""
+        """The holds of a pool: the periods in which ended runs kept their slots.
+
+        A hold that still lasts has an open end.
+        """
         now = LAST_MS if (meta := self._tables.meta()) is None else meta.progress.at
         since = max(self._since - _longest_hold_ms(limit.changes), limit.changes[0].at)
         where = self._admitted(RunFilter(from_ms=since, to_ms=self._until), limit.versions)
@@ -221,7 +228,10 @@ def _longest_hold_ms(changes: Sequence[StoredDependency]) -> int:
 
 
 def _hold_end(started_at: int, freed_at: int, changes: Sequence[StoredDependency]) -> int:
-    """When the hold of a run ended, or `freed_at` if it left none. Each change of the pool moves a hold that lasts."""
+    """When a run's hold ended, or `freed_at` if it had none.
+
+    Changing `MinHoldSeconds` moves the end of a current hold.
+    """
     until = freed_at
     for change in changes:
         if change.at <= until:

@@ -1,7 +1,7 @@
 """Finds the failures of `ReplaceQueued` jobs whose retry would write old input over newer.
 
 A failure is *superseded* if a later trigger that may replace it has a run that has succeeded or is unfinished. A try or
-a retry has the input of the trigger with which its series began, so that trigger gives it its age and its owner.
+a retry has the input of the trigger with which its series began. So its age and its owner are those of that trigger.
 
 Concurrency keys have no index. So each pass takes a limited number of failures, and reads the later runs of their jobs
 once, newest first.
@@ -23,7 +23,7 @@ from slimjobs.projections.history.rows import StoredRun, StoredTrigger
 from slimjobs.projections.runs.replacement import owner_may_replace
 
 MAX_FAILURES: Final = 50_000
-"""Each takes up to 20 bytes of SQLite's memory."""
+"""The most failures that one query checks. Each takes up to 20 bytes of SQLite's memory."""
 
 FAILURES_PER_PASS: Final = 2000
 PAGE_ROWS: Final = 100
@@ -46,7 +46,7 @@ class _KeyedRun(NamedTuple):
     key: str
     owner: str
     trigger_seq: int
-    """0 if the history no longer has the run with which its series began."""
+    """The `seq` of the run with which its series began; 0 if the history no longer has that run."""
 
 
 def select_superseded(tables: Tables, failures: str, parameters: Sequence[Value]) -> str:
@@ -86,7 +86,7 @@ def _superseded_in(tables: Tables, job: str, failures: list[_KeyedRun]) -> Itera
 def _keyed_runs(
     tables: Tables, runs: str, parameters: Sequence[Value], is_wanted: Callable[[str], bool]
 ) -> Iterator[_KeyedRun]:
-    """Those of these runs to whose trigger `ReplaceQueued` applied, and whose key `is_wanted`, newest first."""
+    """Yield the runs whose trigger fell under `ReplaceQueued` and whose key `is_wanted`, newest first."""
     select_oldest = f"SELECT seq, {_OLDEST_OF_SERIES} AS oldest FROM runs WHERE seq IN {EACH}"
     for seqs in _pages(tables, runs, parameters):
         triggers = map(_decode_trigger, tables.at(msgspec.Raw, "triggers", seqs))
@@ -99,7 +99,11 @@ def _keyed_runs(
 
 
 def _is_replaceable(oldest: StoredRun) -> bool:
-    """A retry whose original was trimmed counts too, unless it may be that of an item or a make-up."""
+    """Whether `ReplaceQueued` applied to the trigger of a series, judged by its oldest stored run.
+
+    If that is a retry whose original was trimmed, the answer is yes, unless the original may have been an item of a
+    group or a make-up.
+    """
     if oldest.debounce_until is not None:
         return True
     return oldest.retry_of is not None and oldest.group is None and oldest.instant < 0

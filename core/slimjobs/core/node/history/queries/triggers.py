@@ -32,12 +32,13 @@ class TriggerReader:
         self._taken = 0
 
     def read_leading(self, seqs: Collection[int]) -> dict[int, StoredTrigger]:
-        """The triggers of as many of these runs as fit, from the first on, by `seq`."""
+        """Read the triggers of these runs in order, until memory is refused. Returns them by `seq`."""
         stored = {_decode_key(raw).seq: raw for raw in self._tables.at(msgspec.Raw, "triggers", seqs)}
         triggers = {}
         for seq in seqs:
             encoded = bytes(stored.get(seq, b""))
-            # Half of the cost arises right here, and the next measurement includes it. The rest stays reserved.
+            # Decoding takes half of the cost at once, and the next measurement of the process includes that. So only
+            # the other half is reserved.
             size = max(cost(shape_of_msgpack(encoded)) // 2, DECODED_COPIES * OBJECT_BYTES)
             fits = self._taken + size <= self._max_bytes and self._take_memory(size)
             if self._taken and not fits:

@@ -2,9 +2,9 @@
 
 At `SlimData__RetentionBytes` the store is trimmed first, and the log follows (see `SizeBudget`).
 
-A full volume alone costs no rows: the store stops writing, and the log keeps the records for it. Rows are dropped only
-while the log cannot go on without their space, or when the log does go on and its new records have no other room. They
-are copied back from the peers once there is space again.
+A full volume alone does not cause rows to be dropped: the store stops writing, and catches up from the log later. Rows
+are dropped in two cases: if the log cannot go on without their space, or if the log goes on and the store has no other
+room for the new rows. They are copied back from the peers once there is space again.
 
 SQLite needs free space even to delete rows. So the store keeps a ballast file, which it gives up first.
 """
@@ -86,7 +86,7 @@ def _spare_bytes(volume: Volume, reserves: float = 1) -> float:
 
 
 class _Release(NamedTuple):
-    """One period of shrinking for the log: its start, the size of the store then, and the most that it gives up."""
+    """A period of shrinking for the log: its start, the store's size then, and the most bytes to give up."""
 
     since_ms: int
     from_bytes: int
@@ -145,7 +145,7 @@ class BoundedWriter(HistoryWriter):
         return self.make_space()
 
     def _add_missing_index(self) -> bool:
-        """Try that once after each opening. Returns whether it did."""
+        """Add the name index if it is missing, at most once after each opening. Returns whether it tried."""
         is_missing = not self._is_index_checked and not has_name_index(self.tables.connection)
         self._is_index_checked = True
         if is_missing:
@@ -202,7 +202,7 @@ class BoundedWriter(HistoryWriter):
     # A full volume --------------------------------------------------------------------------------------------------
 
     def _yield_to_log(self, node: NodeState) -> bool:
-        """Take one step towards the space that the log demands, if the store has that much. Returns whether it did."""
+        """Free some space for the log, if it needs space and the store has enough to give. Returns whether it did."""
         if not node.demanded_bytes:
             self._release = None
             return False
@@ -222,7 +222,10 @@ class BoundedWriter(HistoryWriter):
         return self._shrink(lacking, node.now_ms)
 
     def _find_space(self, node: NodeState) -> bool:
-        """Take one step towards the space for new records. Returns False if there is enough. Raises `NoSpace`."""
+        """Free some space for new rows.
+
+        Returns False if there is enough already. Raises `NoSpace` if none can be freed.
+        """
         if self._log.files.volume().free >= WRITE_FREE_BYTES:  # but space that was freed for the log is left to it
             if self._release is None or self._release.from_bytes <= self._lasting_bytes():
                 return False
@@ -245,7 +248,7 @@ class BoundedWriter(HistoryWriter):
         return size > 0
 
     def _shrink(self, size: int, now_ms: int) -> bool:
-        """Free up to about this size, of the oldest rows if need be. Returns whether that was possible."""
+        """Free up to about `size` bytes: free pages first, or else the oldest rows. Returns whether it freed any."""
         free = self._log.files.volume().free
         if free < TRIM_FREE_BYTES:
             return False

@@ -19,7 +19,7 @@ _RETRIES_PER_STEP: Final = 100
 
 
 def save_snapshot_runs(tables: Tables, mapper: RowMapper, events: Sequence[Located], through: int) -> None:
-    """Store the runs of a snapshot, given their events up to an index. A stored row contributes its details."""
+    """Store the runs of a snapshot, from their events up to `through`. A run's existing row keeps its details."""
     rows = map_events(mapper, events)
     ids = [event.run for _, _, _, event in events if type(event) is RunEnqueued]
     stored, positions = {row.id: row for row in tables.runs(ids)}, _Positions(tables, rows.runs.values())
@@ -78,7 +78,7 @@ def save_peer_runs(
 
 
 def _complete_retries(tables: Tables, originals: Collection[int]) -> None:
-    """Pass the callers of the runs at these `seq` on to their tries and retries, which may have been stored first."""
+    """Copy the caller of each run at these `seq` to its tries and retries, which may have been stored before it."""
     select = f"""SELECT seq FROM runs INDEXED BY runs_by_original
         WHERE retry_of IS NOT NULL AND retry_of IN (SELECT id FROM runs WHERE seq IN {EACH})"""
     pending: list[int] = []
@@ -122,7 +122,7 @@ def _update_last_ended(tables: Tables, progress: HistoryProgress, runs: Collecti
 
 
 class _Positions:
-    """Finds a `seq` for each new row. A run from a snapshot has a made-up one, which another run may have here."""
+    """Finds a free `seq` for each new row. A run from a snapshot has a made-up `seq`, which may be taken here."""
 
     def __init__(self, tables: Tables, runs: Iterable[StoredRun]) -> None:
         self._tables = tables

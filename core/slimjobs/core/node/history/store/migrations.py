@@ -36,7 +36,7 @@ class Migration(NamedTuple):
 
 # The state limits the number of listed runs, and with it the memory in which SQLite sorts the index.
 def _index_listed_runs(connection: sqlite3.Connection) -> bool:
-    """After a snapshot install, the runs that had not expired are found without reading all others."""
+    """Index the runs that have not expired, so that a snapshot install finds them without reading all others."""
     connection.execute("CREATE INDEX runs_listed ON runs (seq) WHERE listed")
     return True
 

@@ -28,7 +28,7 @@ from slimjobs.projections.runs.groups import final_progress
 STORE_NAME: Final = "history.sqlite"
 
 SET_ASIDE_PREFIX: Final = "unreadable-history-"
-"""With a number, the name of a folder in the data directory that has a store which the node could not use."""
+"""With a number appended, the name of a folder in the data directory that holds an unusable store."""
 
 CACHE_KIB: Final = 256
 """Per connection. The operating system caches the file as well, in memory that it can reclaim."""
@@ -39,8 +39,11 @@ WRITER_STATEMENTS, READER_STATEMENTS = 128, 32
 PAGE_BYTES: Final = 4096
 
 PERIOD_MS: Final = 300_000
-"""`periods` has, for each time span this long, the first run that ended in it and the last that was enqueued in it.
-They turn a range of times into one of `seq`, also if the clock was reset."""
+"""The length of a time span in the table `periods`.
+
+For each span, the table has the first run that ended in it and the last that was enqueued in it. That turns a range of
+times into a range of `seq`, even if the clock was reset.
+"""
 
 STATUS_CODES: Final = {
     HistoryStatus.QUEUED: 0,

@@ -39,7 +39,7 @@ RUN_BYTES: Final = (
 """SQL for the size of a run with its trigger and outputs."""
 
 _ROWS_PER_STATEMENT: Final = (48, 6, 1)
-"""Few sizes keep the cache of prepared statements small."""
+"""An INSERT has one of these numbers of rows. Few sizes keep the cache of prepared statements small."""
 
 _SHORT_ROW_BYTES: Final = 16 * 1024
 """Longer rows are read one by one. As one hexadecimal value, they would take eight times their size."""
@@ -80,7 +80,7 @@ class Meta(msgspec.Struct):
     """`incarnation` is that of the data directory. `entry` is the digest of the log's entry at `progress.index`.
 
     While a snapshot is being stored, `seeding` has the index instead, and `progress.index` is 0. So neither queries nor
-    an earlier release take the rows for finished.
+    an earlier release mistake the half-stored rows for a complete store.
     """
 
     incarnation: str
@@ -297,7 +297,7 @@ def json_array(values: Iterable[int | str]) -> str:
 
 
 def within(sizes: Iterable[tuple[int, int]], max_bytes: int) -> list[int]:
-    """The first of these `seq` whose sizes together reach `max_bytes`, or all."""
+    """Take the leading `seq` of these (seq, size) pairs, up to and including the one that reaches `max_bytes`."""
     seqs = []
     for seq, size in sizes:
         seqs.append(seq)
@@ -322,14 +322,18 @@ def _statement(head: str, rows: int, values: str | int, tail: str) -> str:
 
 
 def _case_folded(text: str) -> bytes:
-    """As UTF-8, and in pieces: `casefold` needs up to sixteen bytes for each character."""
+    """Case-fold a text and encode it as UTF-8.
+
+    It works in pieces, since `casefold` needs up to 16 bytes a character.
+    """
     return b"".join([text[at : at + _FOLD_STEP].casefold().encode() for at in range(0, len(text), _FOLD_STEP)])
 
 
 def _searchable_input(overrides: Overrides) -> bytes | None:
-    """The arguments, then `P` before each `name=value` of a parameter. `D` stands for the definition's arguments.
+    """The text to search in a run's overrides: its arguments, then `P` and `name=value` for each parameter.
 
-    Case-folded text has neither of these letters, so no search can match or forge them.
+    `D` stands for the definition's arguments. Case-folded text has neither of these capital letters, so no search can
+    match or forge them.
     """
     args = None if overrides.args is None else b" ".join(map(_case_folded, overrides.args))
     if not overrides.parameters:
@@ -339,7 +343,7 @@ def _searchable_input(overrides: Overrides) -> bytes | None:
 
 
 def _default_input(definition: Definition) -> str:
-    """The same for a run without overrides. Defaults are not searched, but count towards the size of a page."""
+    """`_searchable_input` for a run without overrides. Defaults are not searched, but count towards a page's size."""
     defaults = tuple(ParameterValue(each.name, each.default or "") for each in definition.parameters)
     return (_searchable_input(Overrides(args=definition.args, parameters=defaults)) or b"").decode()
 

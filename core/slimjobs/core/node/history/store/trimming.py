@@ -21,7 +21,7 @@ INDEX_BYTES: Final = 250
 
 
 def trim_by_age(writer: HistoryWriter, before_ms: int, log_first_index: int) -> bool:
-    """Drop some rows from before a time that the log no longer has either. Returns whether there were any."""
+    """Drop some rows that are older than `before_ms` and no longer in the log. Returns whether there were any."""
     tables, before_seq = writer.tables, log_first_index << POSITION_BITS
     select = "SELECT body FROM runs INDEXED BY runs_by_end WHERE ended_at < ? AND seq < ? AND NOT listed LIMIT ?"
     runs = tables.bodies(StoredRun, select, (before_ms, before_seq, ROWS_PER_ROUND))
@@ -67,7 +67,7 @@ def trim_by_size(writer: HistoryWriter, excess_bytes: int) -> bool:
 def _oldest(
     tables: Tables, table: str, before_ms: int = LAST_SEQ, before_seq: int = LAST_SEQ
 ) -> list[tuple[int, int, int]]:
-    """The `seq`, time and size of the first rows of a table, as far as they are before a time and a `seq`."""
+    """The `seq`, time and size of a table's first rows, as long as they precede `before_ms` and `before_seq`."""
     select = f"SELECT seq, at, length(body) AS size FROM {table} WHERE seq < ? ORDER BY seq LIMIT ?"
     rows = sorted(tables.tuples(tuple[int, int, int], "seq, at, size", select, (before_seq, ROWS_PER_ROUND)))
     return rows[: next((count for count, (_, at, _) in enumerate(rows) if at >= before_ms), len(rows))]
@@ -87,7 +87,10 @@ def _drop_runs(writer: HistoryWriter, mapper: RowMapper, runs: list[StoredRun]) 
 
 
 def _move_start(progress: HistoryProgress, index: int, at: int) -> None:
-    """Note that something of this index and time was dropped. A time after the present is from before a clock reset."""
+    """Move the start of the history past a dropped row with this index and time.
+
+    A time in the future stems from before a clock reset, and counts as the present.
+    """
     at = min(at, progress.at or at)
     progress.dropped = HistoryStart(max(progress.dropped.index, index + 1), max(progress.dropped.at, at + 1))
     start = start_after(union(gaps_of(progress.start), gaps_of(progress.dropped)))

@@ -88,7 +88,10 @@ class HistoryWriter:
         self.tables.connection.close()
 
     def release_snapshot(self) -> None:
-        """Close the snapshot that is being stored, and start over later. An open file takes space even if removed."""
+        """Close the snapshot file that is being stored, and start over later.
+
+        An open file keeps its space even after it has been removed.
+        """
         if self._seeding is not None and self._is_half_seeded:
             self._seeding.close()
             self._seeding = self._seed(self.progress.index + 1)

@@ -149,8 +149,10 @@ class Client:
         """Wait until a run has succeeded, failed or was deleted, through any outage of the service.
 
         If its job has `Requeue`, this waits for the last try, and returns that run.
-        Raises `WaitTimeout` after `timeout` seconds. Until the end, `on_status` gets the run at each change of its
-        status, and every 20 s. For a group, `on_progress` gets the counts of its items every second, and at its end.
+
+        Raises `WaitTimeout` after `timeout` seconds. While the run has not ended, `on_status` gets it at each change of
+        its status, and every 20 s. For a group, `on_progress` gets the counts of its items every second, and at its
+        end.
         """
         seconds = None if timeout is None else values.to_seconds("timeout", timeout)
         return RunWatch(self.transport, self._ref(run), on_status, seconds, on_progress).last_try()
@@ -167,8 +169,9 @@ class Client:
     def logs(
         self, run: RunLike, *, tail: int | None = None, attempt: int | None = None, timestamps: bool = False
     ) -> str:
-        """The output so far of the latest attempt; of an expired run, what is stored or kept.
+        """The output that the latest attempt has written so far.
 
+        For an expired run, this is the output that the runner has stored, or else the end that the history keeps.
         `timestamps` starts each line with its time. If a part is missing, `on_warning` is told how much and why.
         """
         name = run_id = arguments.split_run(run)[1]
@@ -204,9 +207,10 @@ class Client:
     ) -> Iterator[bytes]:
         """The output of all attempts as it is written, until the run or its last try ends. Resumes after any outage.
 
-        Of an expired run, it yields what is stored or kept. If an attempt's output is unavailable,
-        `on_gap` gets its number and the error; if only a part is missing, its number and None. By default that is
-        logged.
+        For an expired run, this yields the output that the runner has stored, or else the end that the history keeps.
+
+        `on_gap` is called with an attempt's number if its output is incomplete. The second argument is the error if the
+        output is unavailable, and None if only a part is missing. By default, gaps are logged.
         """
 
         def report(attempt: int, cause: ClientError | str) -> None:
@@ -248,7 +252,10 @@ class Client:
             return self.request("POST", f"/runs/{self._checked_id(run)}/cancel").status == 200
 
     def delete(self, run: RunLike) -> bool:
-        """Stop a run and remove it with its output, except for the kept end. Returns what `cancel` does."""
+        """Stop a run and remove it with its output, except for the end that the history keeps.
+
+        Returns whether the orchestrator has confirmed that nothing of it can start any more.
+        """
         return self.request("DELETE", run_path(self._ref(run))).status == 200
 
     # Many runs --------------------------------------------------------------------------------------------------------
@@ -296,7 +303,7 @@ class Client:
         key: Text | None = None,
         **filters: Unpack[RunFilters],
     ) -> RetryCount:
-        """Retry the matching runs that have ended, all or none. Returns their number; with `dry_run` only that.
+        """Retry the matching runs that have ended, all or none, and return their number. `dry_run` only counts them.
 
         Unsuccessful runs that already have a retry are left out, unless `include_retried` is set. So are cancelled
         runs, unless `reason` is `Cancelled`. Runs that `ids` names are always taken.
@@ -308,11 +315,11 @@ class Client:
         return RetryCount(counts["Count"], counts.get("SkippedRetried", 0), counts.get("SkippedCancelled", 0))
 
     def cancel_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
-        """Cancel the matching runs that have not ended. Returns their number; with `dry_run` only that."""
+        """Cancel the matching runs that have not ended, and return their number. `dry_run` only counts them."""
         return int(self._bulk("cancel", arguments.run_query(filters, self._clock), dry_run).body["Count"])
 
     def delete_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
-        """Delete the matching runs that have not expired. Returns their number; with `dry_run` only that."""
+        """Delete the matching runs that have not expired, and return their number. `dry_run` only counts them."""
         return int(self._bulk("delete", arguments.run_query(filters, self._clock), dry_run).body["Count"])
 
     # Queues -----------------------------------------------------------------------------------------------------------
@@ -379,9 +386,11 @@ class Client:
     ) -> Generator[LogEvent, None, None]:
         """The events of the log, each once and in order, also if the connection is lost in between.
 
-        They begin after the event whose `cursor` is `after`, at the index `start`, or else with the oldest; with
-        `follow` with the next new one, and never end. If older events are missing, `on_gap` gets the index from which
-        on they are complete. By default that is logged.
+        They begin after the event whose `cursor` is `after`, or at the index `start`. Without either, they begin with
+        the oldest event, or with the next new one if `follow` is set. With `follow`, the iterator never ends.
+
+        If older events are missing, `on_gap` gets the first index from which the events are complete. By default that
+        is logged.
         """
         query = {
             "from": start,
@@ -471,7 +480,10 @@ class Client:
 
     @contextmanager
     def _route(self, feature: str) -> Iterator[None]:
-        """Raise `ServerTooOld` for a 404 without a problem type. The 404 for an unknown run or queue has one."""
+        """Raise `ServerTooOld` if the server lacks the route that the block requests.
+
+        Such a server responds with 404 or 405 and no problem type. The 404 for an unknown run or queue has a type.
+        """
         try:
             yield
         except RequestRefused as refused:

@@ -82,7 +82,7 @@ class UnexpectedServer(ClientError):
 
 
 class ServerTooOld(ClientError):
-    """The server's version lacks the route. `feature` completes "too old to"."""
+    """The server's version lacks the route. `feature` ends the message: "the server is too old to FEATURE"."""
 
     def __init__(self, url: str, feature: str) -> None:
         super().__init__(url, feature)
@@ -127,7 +127,8 @@ class RequestRefused(ClientError):
 
     def __str__(self) -> str:
         detail, errors = self.detail, self.errors
-        # The detail begins with the first error. That needs no line of its own if it is clear which field is meant.
+        # The detail begins with the text of the first error. If it is clear which field that error is about, it is not
+        # repeated on a line of its own.
         if errors and detail.startswith(errors[0].detail):
             is_only_top_level = len(errors) == 1 and errors[0].pointer.count("/") <= 1
             if is_only_top_level and _text_lacks_subject(errors[0]):

@@ -55,7 +55,10 @@ class JsonReader:
             yield key
 
     def member(self, name: str) -> Iterator[None]:
-        """Stop before the value with this key in the next object, which the caller must read, and skip the others."""
+        """Stop before the value of the key `name` in the next object, and skip all other members.
+
+        The caller must read that value.
+        """
         for key in self.members():
             if key == name:
                 yield
@@ -67,7 +70,7 @@ class JsonReader:
         return (self.value() for _ in self.elements())
 
     def skip(self) -> None:
-        """Pass over the next value; over an array one element at a time."""
+        """Skip the next value. An array is read one element at a time, so it is never in memory as a whole."""
         for _ in self.chunks(1):
             pass
 

@@ -25,7 +25,10 @@ _NO_POSITION: Final = "a part of this output may be missing: it cannot be resume
 
 
 class AttemptOutput:
-    """`on_notice` gets a sentence for each gap, and if times were wanted but are not there."""
+    """The output of one attempt, and how much of it the caller has received.
+
+    `on_notice` gets a sentence for each missing part, and one if `timestamps` is set but the output has no times.
+    """
 
     def __init__(
         self,
@@ -47,7 +50,10 @@ class AttemptOutput:
         self._was_interrupted = False
 
     def read(self, path: str) -> Iterator[bytes]:
-        """What is new in one response of a route for output. After a `ClientError`, another call resumes."""
+        """Request the output at `path`, and yield the bytes that no earlier call has yielded.
+
+        After a `ClientError`, call it again to resume.
+        """
         try:
             headers, blocks = self._request(path)
         except ClientError as error:  # the tail moves on meanwhile, even if nothing has arrived yet
@@ -103,7 +109,7 @@ class AttemptOutput:
             self._on_notice(_RUNNER_AWAY if key == "unreachable" else describe_kept_end(key))
 
     def _parts(self, blocks: Iterable[bytes]) -> Iterator[tuple[bytes, str | None]]:
-        """Each content, and the position after it."""
+        """Decode JSON lines. Yields each piece of output, and the position from which to resume after it."""
         rest = b""
         for block in blocks:
             *lines, rest = (rest + block).split(b"\n")
@@ -116,7 +122,10 @@ class AttemptOutput:
         raise ResponseLost(self._transport.url, "the output breaks off", False)
 
     def _without_delivered(self, parts: Iterable[tuple[bytes, str | None]]) -> Iterator[tuple[bytes, str | None]]:
-        """Resume without a position, as with an older node: skip as many bytes, and check that they are the same."""
+        """Resume without a position, as with an older node, which sends the output from its beginning again.
+
+        Skips as many bytes as were already delivered, and checks by their checksum that they are the same.
+        """
         if self._tail is not None:
             self._on_notice(_NO_POSITION)
             yield from parts

@@ -37,7 +37,10 @@ MAX_DELAY_SECONDS: Final = 2.0
 _BLOCK_BYTES: Final = 64 * 1024
 
 _CONCLUSIVE: Final = frozenset({400, 409, 422})
-"""An earlier try would have got these statuses too. So they prove that a try with a lost response had no effect."""
+"""Refusals that a request would have got at every try.
+
+If a retry gets one, the earlier try whose response was lost cannot have had an effect either.
+"""
 
 _T = TypeVar("_T")
 
@@ -206,7 +209,7 @@ class HttpTransport:
     def _send_with_retries(
         self, request: _Request, read: Callable[[_ResponseHead], _T], retry_seconds: float | None = None
     ) -> _T:
-        """What `read` makes of the first successful response."""
+        """Try the nodes in turn until one responds with success, and return the result of `read` for that response."""
         backoff = Backoff(self.retry_seconds if retry_seconds is None else retry_seconds, self.on_retry)
         key = request.headers.get(KEY_HEADER)
         # The error of a try that may have been applied. It is raised in place of later errors, which would wrongly tell

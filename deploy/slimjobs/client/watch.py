@@ -66,7 +66,8 @@ def read_run(
             return read(history_path)
         except NotFound:
             raise missing from None
-    # That route leaves the result out while the history is unavailable. This one fails then, and is tried again.
+    # The run's own route leaves the result out while the history is unavailable. So ask the history's route, which
+    # fails in that case, and is tried again.
     may_have_result = state.has_ended and state.attempts and state.definition.get("KeepResult")
     if needs_result and may_have_result and state.result is None:
         with suppress(NotFound):
@@ -133,7 +134,10 @@ class RunWatch:
         return state
 
     def _next(self, state: JobRun) -> JobRun:
-        """The state at its next change, or after `POLL_SECONDS`. Progress ends no long poll, so it needs short ones."""
+        """The state at its next change, or after `POLL_SECONDS`.
+
+        A group's progress does not end a long poll. So while the caller wants progress, this makes short polls.
+        """
         status, end = state.status, self._deadline.elapsed() + POLL_SECONDS
         while self._report_progress(state):
             state = self._read(PROGRESS_SECONDS)

@@ -65,7 +65,10 @@ def print_warning(warning: str) -> None:
 
 
 class _LocalConnector(client.Connector):
-    """Beside a node, as in its pod, also sends that node's local token and trusts exactly its certificate."""
+    """A connector for commands that may run beside a node, such as in its pod.
+
+    On a local connection, it also sends that node's local token, and trusts exactly that node's certificate.
+    """
 
     def credentials(self, connection: socket.socket) -> Mapping[str, str]:
         return {**super().credentials(connection), **local_token_headers(connection)}
@@ -111,7 +114,10 @@ def command_error(error: client.ClientError) -> CommandError:
 
 
 def trigger_error(refused: client.RequestRefused, parameters: Mapping[str, str]) -> CommandError:
-    """The error of a refused trigger, with the options that it calls for. The service knows only a request's fields."""
+    """The error of a refused trigger, with advice on which options to use.
+
+    The service cannot give that advice, since it knows only the fields of a request.
+    """
     error, advice = command_error(refused), []
     if refused.status == 422:
         advice.append("  --key names one request; to name a customer or a document, use --concurrency-key")

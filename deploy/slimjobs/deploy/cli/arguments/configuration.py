@@ -19,7 +19,7 @@ _YAML_MANIFEST: Final = re.compile(r"""(?m)^(?:([ \t]*)|["'])(?:apiVersion|kind)
 
 
 def load_argument(path: Path) -> Configuration:
-    """Raises `CommandError` with all problems, each after the name of its file."""
+    """Read and parse a configuration. Raises `CommandError` with all problems, each after the name of its file."""
     return parse_argument(path, read_argument(path))
 
 
@@ -41,7 +41,7 @@ def parse_argument(path: Path, texts: Sequence[ConfigurationText]) -> Configurat
 
 
 def print_advice(advice: Sequence[str]) -> None:
-    """It goes to stderr, so that piped output stays the same."""
+    """Print advice on stderr, so that piped output stays the same."""
     for text in advice:
         print_stderr(f"slimjobs: advice: {text}")
 

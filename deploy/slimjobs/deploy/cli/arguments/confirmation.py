@@ -10,7 +10,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 
 
 def needs_yes(effect: str) -> CommandError:
-    """The error if nobody can be asked. `effect` says what would happen."""
+    """The error for a command that needs a confirmation but has no terminal. `effect` says what it would do."""
     return CommandError(ExitCode.USAGE, f"{effect}; stdin is not a terminal, so confirm with --yes")
 
 

@@ -70,7 +70,10 @@ class _Mounted(NamedTuple):
 
 
 class ManifestCheck:
-    """What a set of manifests declares, each with its place, and what is wrong with it. Call `add`, then `finish`."""
+    """Collects the configurations and CronJobs in a set of manifests, each with its place, and their problems.
+
+    Call `add` for each file, then `finish`.
+    """
 
     def __init__(self) -> None:
         self.problems: list[str] = []
@@ -150,7 +153,8 @@ class ManifestCheck:
             self.settings[name.casefold()] = text
         result = read_settings({name: text}, {}, host)
         self.problems += (f"{place}: {each}" for each in value_problems(name, text, host))
-        unknown = [strict_warning(each) for each in unknown_settings([name])]  # only advice in a shell's environment
+        # An unknown setting fails `--strict` here, whereas in a shell's environment it only gets advice.
+        unknown = [strict_warning(each) for each in unknown_settings([name])]
         self.warnings += (each.prefixed(f"{place}: ") for each in unknown or result.warnings)
 
     def _check_variable(self, workload: ManifestValue, variable: ManifestValue) -> bool:
@@ -169,7 +173,7 @@ class ManifestCheck:
         return has_text
 
     def _require_key(self, needed_by: str, keys: Sequence[_Key], *, is_optional: bool) -> ManifestValue | None:
-        """The value of any of these keys. Reports why there is none."""
+        """The value of the first of these keys that the manifests have. If they have none, reports why."""
         entries = {(*_identity(each), key): value for each in self._objects for key, value, _ in _entries(each)}
         found = next((entries[key] for key in keys if key in entries), None)
         if keys and found is None:
@@ -303,7 +307,10 @@ class ManifestCheck:
             self.problems.append(f"{_place(owner, value)}: {_quoting_advice(value)}")
 
     def _advise_quotes(self, owner: ManifestValue, value: ManifestValue) -> None:
-        """As `_require_string`, for a value that release 0.4.0 accepted and that must therefore fail no pipeline."""
+        """Like `_require_string`, but only warns.
+
+        This is for values that release 0.4.0 accepted without quotes, which must not begin to fail a pipeline.
+        """
         if value.needs_quotes:
             self.warnings.append(InputWarning(f"{_place(owner, value)}: {_quoting_advice(value)}"))
 
@@ -334,7 +341,10 @@ def _has_yaml_jobs(holder: ManifestValue) -> bool:
 
 
 def _mounted(pod: ManifestValue, container: ManifestValue, file: PurePosixPath) -> Iterator[_Mounted]:
-    """What can supply this file or folder of the container. A projected volume may have several sources."""
+    """The ConfigMaps and Secrets that may be mounted at this path of the container.
+
+    There can be several, since a projected volume has several sources.
+    """
     mounts = [each for each in container.at("volumeMounts").items() if file.is_relative_to(each.at("mountPath").text)]
     if not mounts:
         return

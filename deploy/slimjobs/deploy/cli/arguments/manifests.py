@@ -12,18 +12,21 @@ from slimjobs.core.json.characters import visible
 from slimjobs.core.json.yaml_scalars import NULLS, kubectl_scalar
 
 MAX_VALUES: Final = 1_000_000
-"""Per document, with its aliases expanded: ten lines of them can stand for billions of values."""
+"""The most values in one document, with its aliases expanded. Ten lines of aliases can expand to billions."""
 
 _TYPED: Final = "!typed"
 """The tag of an unquoted scalar that kubectl reads as a boolean or a number."""
 
 _TOLERATED: Final = "!tolerated"
-"""The same, for the spellings that release 0.4.0 took for text, such as `n` and `1e3`. They are still read as text."""
+"""The tag of such a scalar if release 0.4.0 took it for text, as with `n` and `1e3`. It is still read as text."""
 
 _TYPED_FIELD: Final = re.compile(
     r"spec\.(suspend|completions|parallelism|ttlSecondsAfterFinished|\w+Seconds|\w+Limit)|\w+KeyRef\.optional"
 )
-"""The checked fields that take a boolean or a number, each after its parent's key. No spelling is text there."""
+"""Matches `parent.key` of the checked fields that take a boolean or a number.
+
+In these fields, even a `_TOLERATED` spelling is read as a boolean or a number.
+"""
 
 
 class ManifestError(Exception):

@@ -74,7 +74,7 @@ class TimeParameter(click.ParamType[int]):
 
 
 class InstantParameter(TimeParameter):
-    """An absolute time only. A duration is refused, because in other options it means that long ago."""
+    """An absolute time only. A duration such as 12h is refused, because in other options it means 12 hours ago."""
 
     accepts_durations = False
 
@@ -114,7 +114,10 @@ def _duration_ms(text: str) -> int | None:
 
 
 def instant_or_delay(instant: int | None, delay_ms: int | None, options: str) -> int | None:
-    """The time that one of two `options` gives, in Unix ms."""
+    """The given instant, or the time after the given delay, in Unix ms.
+
+    Giving both is a usage error, whose message names the two `options`.
+    """
     if instant is not None and delay_ms is not None:
         raise click.UsageError(f"Give only one of {options}.")
     return instant if delay_ms is None else min(int(time.time() * 1000) + delay_ms, MAX_MS)

@@ -123,7 +123,10 @@ def verify(
 
 
 def _warn_of_gaps(result: VerifiedArchive, snapshots: list[int]) -> None:
-    """Name each gap by its times, and the entries after it that none of these snapshots precedes."""
+    """Warn of each gap, with its period.
+
+    Also warn of the entries after a gap that cannot be replayed, because none of `snapshots` lies between it and them.
+    """
     for (first, last), times in zip(result.gaps, result.gap_times, strict=True):
         warn(f"the gap of the entries {first} to {last} is {describe_period(*times)}")
         next_gap = next((each for each, _ in result.gaps if each > last), sys.maxsize)

@@ -84,7 +84,7 @@ def _requested_comparison(source: HistorySource, run_id: str) -> Row | None:
 
 
 def _default_comparison(source: HistorySource, run_id: str) -> Row | None:
-    """A terminal gets the comparison without asking for it, so its failure does not fail the command."""
+    """The comparison that a terminal gets without asking for it. If it cannot be read, the command still succeeds."""
     try:
         return source.comparison(run_id) if is_for_terminal() else None
     except ClientError as error:

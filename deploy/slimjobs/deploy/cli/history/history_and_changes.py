@@ -200,7 +200,10 @@ def _print_listing(
 
 
 def _touches_gap(source: HistorySource, since: int | None, until: int | None, active_at: int | None) -> bool:
-    """Whether the history lacks a part of the requested period. Without `since`, that begins with the history."""
+    """Whether the history lacks a part of the requested period.
+
+    Without `since`, only `active_at` and the last moment before `until` are checked.
+    """
     moments = [at for at in (active_at, until and until - 1) if at is not None]
     return any(
         any(first <= at < last for at in moments)

@@ -163,7 +163,7 @@ def _report_stop(name: str, run: str, outcome: str, is_certain: bool, as_json: b
 def _act_on_all(
     client: Client, verb: str, act: Callable[..., int], where: HistoryFilter, dry_run: bool, yes: bool, as_json: bool
 ) -> None:
-    """`act` is the client's bulk method."""
+    """Apply the client's bulk method `act` to the matching runs, and print their number. Asks first if needed."""
     RemoteHistory(client).check_search(where)
     filters = where.for_client()
     try:

@@ -127,7 +127,11 @@ def _followed(client: Client, run: RunRef, output: AttemptOutput) -> Iterator[by
 
 
 def _show_past(source: HistorySource, run: str, output: AttemptOutput, live_error: RequestRefused) -> None:
-    """Show stored or kept output. If there is none, the live output's error says more, unless the run has expired."""
+    """Show stored or kept output, after the request for live output has failed with `live_error`.
+
+    If there is none either, this raises `live_error`, which explains more. Only for an expired run does it raise the
+    history's error.
+    """
     if "/" not in run and live_error.status == 404 and source.run(run) is None:  # output may outlast the history
         try:
             write_output(output.read(history_output_path(run)))

@@ -104,7 +104,10 @@ def _text(entry: AttentionItem) -> str:
 
 
 def _requeue_text(client: Client, entry: AttentionItem) -> str | None:
-    """The text of a failure that an unfinished try follows; None for any other entry, or if the history cannot tell."""
+    """The text for a failed run that was requeued, while its next try has not ended.
+
+    None for any other entry, or if the history cannot tell.
+    """
     if entry.kind != AttentionKind.RUN_FAILED or entry.subject is None:
         return None
     try:

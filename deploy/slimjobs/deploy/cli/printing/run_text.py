@@ -13,7 +13,10 @@ from slimjobs.deploy.streams import print_stderr, printable
 
 
 def is_for_terminal() -> bool:
-    """Whether a person reads stdout. Scripts search it for the service's own names of events, waits and outcomes."""
+    """Whether stdout is a terminal, and may get friendlier wording.
+
+    Piped output keeps the service's own names of events, waits and outcomes, since scripts search for them.
+    """
     return sys.stdout.isatty()
 
 

@@ -24,10 +24,13 @@ RUN_COLUMNS: Final = {
     "REASON": 0,
     "NOTE": 0,
 }
-"""The columns and their minimum widths. A long list is measured by its first rows, whose cells are mostly empty."""
+"""The columns and their minimum widths.
+
+The widths of a long list are measured on its first rows, whose cells are mostly empty.
+"""
 
 STATUS_DEPTH: Final = 4
-"""How deep runs and schedules are nested in the status: its definitions, one of them, its list, an element."""
+"""The depth of a run or schedule in the JSON of the status: list of jobs, job, list of runs or schedules, element."""
 
 
 def print_runs(name: str, rows: Iterable[Row], selection: str = "") -> bool:
@@ -52,7 +55,7 @@ def _columns(row: Row) -> tuple[str, ...]:
 
 
 def print_status(reader: JsonReader, as_json: bool) -> bool:
-    """Print every definition of the status that the reader has, a line each. False if it has said "no jobs"."""
+    """Print the status from `reader`, with a line for each job. Returns False if it has printed "no jobs"."""
     if as_json:
         print_chunks(reader.chunks(STATUS_DEPTH))
         return True

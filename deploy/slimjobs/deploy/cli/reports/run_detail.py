@@ -60,7 +60,7 @@ def print_run(detail: Row, as_json: bool) -> None:
 
 
 def _wait_words(why: WaitCause) -> str:
-    """The cause, with a label for the ids that follow if those runs hold the slots."""
+    """The cause of a wait. It ends with "Holders:" if the run ids that are printed after it hold the slots."""
     label = " Holders:" if why.run_ids and why.kind in ("Cap", "Key", "Pool") else ""
     return with_local_times(why.detail) + label
 

@@ -32,7 +32,10 @@ from slimjobs.projections.state import State
 
 @contextmanager
 def open_archive(archive: ArchiveLocation) -> Iterator[ArchiveView]:
-    """Also converts the errors of reading it. With a public key, says how far the signed checkpoint reaches."""
+    """Open an archive, and convert the errors of reading it during the block into `CommandError`.
+
+    With a public key, it also prints how far the signed checkpoint reaches.
+    """
     with archive_errors(), ExitStack() as stack:
         keys = None if archive.public_key is None else read_keys(archive.public_key)[0]
         store, index = open_store(archive.location), open_index_store(archive.location, archive.index_location)
@@ -91,7 +94,7 @@ def _consequence(seed: GapSeed) -> str:
 
 
 def archived_state_at(archive: ArchiveLocation, target: int) -> State:
-    """See `log.state_at`."""
+    """See `event_log.state_at`."""
     with open_archive(archive) as view:
         return _state_at(view, target)
 
@@ -100,7 +103,7 @@ def archived_state_at(archive: ArchiveLocation, target: int) -> State:
 def archived_records_after(
     archive: ArchiveLocation, target: int | None, until_ms: int
 ) -> Iterator[tuple[State, Iterator[tuple[int, Record]]]]:
-    """See `log.records_after`. The records end at a gap after `until_ms`."""
+    """See `event_log.records_after`. The records end at a gap after `until_ms`."""
     with open_archive(archive) as view:
         log = replay.unbroken_log_until(view, until_ms)
         state = _oldest_state(view, log) if target is None else _state_at(view, target)
@@ -110,7 +113,10 @@ def archived_records_after(
 
 
 class ArchiveReplayer:
-    """What an audit of a period needs of `log.Replayer`. Of the `state`, only the index advances."""
+    """Stands in for `event_log.Replayer` in the audit of a period.
+
+    It does not apply the records: only the index of `state` advances.
+    """
 
     def __init__(self, view: ArchiveView, period: tuple[int, int]) -> None:
         self._view, self._period, self._log = view, period, replay.unbroken_log_until(view, period[1])

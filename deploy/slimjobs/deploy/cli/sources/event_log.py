@@ -64,7 +64,7 @@ def state_at(directory: Path, target: int) -> State:
 
 
 def records_after(directory: Path, target: int | None) -> tuple[State, Iterator[tuple[int, Record]]]:
-    """The state at a target of `state_at`, or else the oldest one, and all later records with their indices."""
+    """The state at `target` (see `state_at`; None for the oldest), and all later records with their indices."""
     state = open_replayer(directory).state if target is None else state_at(directory, target)
     records = read_records(open_reader(directory), state.index + 1)
     return state, ((entry.index, record) for entry, record in records)
@@ -81,7 +81,8 @@ def _state_at(directory: Path, target: int) -> State:
     if state is None:
         raise CommandError(ExitCode.FAILED, open_replayer(directory, with_runs=False).describe_start())
     last = target
-    if MIN_TIME_MS <= target < MAX_MS:  # a clock reset may follow a later record, so all of them count
+    # After a clock reset, a record up to this time can follow later ones. So the whole log is searched.
+    if MIN_TIME_MS <= target < MAX_MS:
         earlier = (entry.index for entry, record in read_records(reader, state.index + 1) if record.at <= target)
         last = max(earlier, default=state.index)
     for entry, record in read_records(reader, state.index + 1):

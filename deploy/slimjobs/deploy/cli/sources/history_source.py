@@ -39,7 +39,7 @@ class HistorySource(ABC):
     """The time of the last record of a directory; None for a service, whose history reaches the present."""
 
     partial: bool = False
-    """Its oldest rows may be missing or lack details."""
+    """Whether the history's oldest rows may be missing or lack details."""
 
     truncated: bool = False
     """The output is only the end of a longer one."""
@@ -65,13 +65,13 @@ class HistorySource(ABC):
 
     @abstractmethod
     def check_search(self, where: HistoryFilter) -> None:
-        """After a list of runs, name the fields that could not be searched. An archive may raise that as an error."""
+        """Warn about the fields that a search for runs could not look at. An archive may raise an error instead."""
 
     def warn_if_external(self) -> None:  # noqa: B027
         """After a search that found nothing, say if it could not see private jobs. A directory hides none."""
 
     def run_without_waits(self, run_id: str) -> Row | None:
-        """Like `run`, but `Waits` is not valid. To explain a wait, an archive must read all of that period."""
+        """Like `run`, but `Waits` is not valid. This saves an archive from reading the whole period of each wait."""
         return self.run(run_id)
 
     def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
@@ -87,7 +87,7 @@ class HistorySource(ABC):
         return self.gaps or ([(0, self.begins_at)] if self.begins_at else [])
 
     def describe_extent(self) -> str:
-        """Where the history begins, or what it lacks, as the rest of a sentence about it."""
+        """Words that complete "the history ...", such as "begins at TIME" or "lacks the time before TIME"."""
         if not self.gaps:
             return f"begins at {local_time(self.begins_at, dated=True)}"
         return "lacks " + ", and ".join(

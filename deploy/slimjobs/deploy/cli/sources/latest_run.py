@@ -16,9 +16,10 @@ from slimjobs.deploy.streams import print_stderr
 def run_or_latest(source: HistorySource, text: str, *, for_output: bool = False) -> str:
     """The run `NAME/ID` or `ID`, or the last triggered run of the job `NAME`. Raises `CommandError`.
 
-    `for_output`: a try that is still queued has none, so take the one that failed before it.
+    A requeued try that is still queued has no output. With `for_output`, the failed try before it is taken instead.
     """
-    is_like_id = RUN_ID.fullmatch(text) is not None  # so is a job's name of 16 letters
+    # A job's name of 16 letters may look like an id too.
+    is_like_id = RUN_ID.fullmatch(text) is not None
     if not text or "/" in text or (is_like_id and source.run(text) is not None):
         return run_argument(text)
     for row in source.rows("runs", HistoryFilter(job=text).checked(), 1):

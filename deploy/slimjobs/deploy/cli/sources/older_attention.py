@@ -23,7 +23,10 @@ def derive_attention(client: Client) -> list[Row]:
 
 
 def _last_failures(client: Client, problems: list[str]) -> dict[str, Row]:
-    """By job, its last outcome if that is a failure. If the history is unavailable, that is added to `problems`."""
+    """The failed run of each job whose last outcome is a failure.
+
+    If the history is unavailable, a line about that is added to `problems`.
+    """
     try:
         recent = client.request("GET", "/jobs/recent?limit=1").body
     except RequestRefused as refused:

@@ -15,7 +15,7 @@ from slimjobs.deploy.streams import progress
 
 
 class Indexing:
-    """`index` is None if there is no location for it."""
+    """Keeps the index of an archive up to date. `index` is None if there is no location for it."""
 
     def __init__(self, index: ArchiveStore | None, warn: Callable[[str], None], *, rotate_key: bool) -> None:
         self._index, self._warn, self._may_rotate = index, warn, rotate_key

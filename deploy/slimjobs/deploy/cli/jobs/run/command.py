@@ -152,7 +152,10 @@ def run_job(
 
 
 def _debounced_time(client: Client, run: RunRef, requested: int) -> tuple[int, str]:
-    """When a run with a concurrency key is due, and a note. Replacements can postpone the work only so long."""
+    """When a run with a concurrency key is due, and a note to print after that time.
+
+    It may be due earlier than requested, since runs that replace each other can postpone their work only up to a limit.
+    """
     try:
         due = client.get(run).raw.get("NotBeforeTimestamp", requested)
     except ClientError:  # the run was accepted, so the command must not fail

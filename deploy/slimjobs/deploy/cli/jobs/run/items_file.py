@@ -46,7 +46,10 @@ class GivenItems(NamedTuple):
     places: list[str]
 
     def explain(self, refused: RequestRefused) -> CommandError:
-        """The errors of a refusal with the lines of their items. One that repeats, as for a column, is shown once."""
+        """The errors of a refusal, each with the file and line of its item.
+
+        An error that many items share, such as one about a column, is shown once.
+        """
         places: dict[tuple[str, str], list[str]] = {}
         for pointer, detail in refused.errors:
             match = re.match(r"/Items/([0-9]+)/?(.*)", pointer)

@@ -28,10 +28,10 @@ _AMOUNT: Final = re.compile(r"-?[0-9]{1,18}(?:[.,][0-9]{1,9})?")
 def table_rows(
     text: str, delimiter: str, parameters: Sequence[str], warn: Callable[[str], None]
 ) -> Iterator[tuple[int, dict[str, str]]]:
-    """Each row's line, and its cells by parameter without the empty ones. Raises ValueError.
+    """Yield each row's line number, and its non-empty cells by parameter. Raises ValueError.
 
-    The header shows the delimiter, since no name contains one. `delimiter` applies if it has only one column.
-    `parameters` are those that the items' job declares, if they are known.
+    The delimiter is detected in the header, since no name contains one. `delimiter` applies if the header has only one
+    column. `parameters` are those that the items' job declares, if they are known.
     """
     if declared := _DECLARED_DELIMITER.match(text):
         text, delimiter = text[declared.end() :], declared[1]
@@ -44,7 +44,8 @@ def table_rows(
     rows = _filled_rows(text, delimiter, quoting)
     header_line, header = next(rows, (1, []))
     names = _declared_spellings(header, parameters)
-    # While a parameter lacks its column, a further one may be a typo. It is sent, and the service refuses it.
+    # Extra columns are left out only if every parameter has a column. Otherwise one of them may be a typo, so it is
+    # sent, and the service refuses it.
     further = {*names} - {*parameters, ""} if parameters and {*parameters} <= {*names} else set()
     _check_header(header_line, [name for name in names if name not in further])
     if further:
@@ -72,7 +73,7 @@ def table_rows(
 
 
 def _declared_spellings(header: Sequence[str], parameters: Sequence[str]) -> list[str]:
-    """The header in the case of the parameters, wherever exactly one column matches exactly one of them."""
+    """Respell columns as their parameters: `email` becomes `EMAIL`. Ambiguous names stay."""
     columns, declared = Counter(map(str.lower, header)), Counter(map(str.lower, parameters))
     spellings = {name.lower(): name for name in parameters if columns[name.lower()] == declared[name.lower()] == 1}
     return [spellings.get(name.lower(), name) for name in header]
@@ -90,7 +91,11 @@ def _is_unquoted(text: str) -> bool:
 
 
 def _ends_in_totals(rows: Sequence[Sequence[str]]) -> bool:
-    """Whether only the last row is labelled as a total, or has a sum after a cell that only it leaves empty."""
+    """Whether the last row looks like a row of totals.
+
+    It does if it has a label such as "Total" that no row above has in that column. It also does if it leaves a cell
+    empty that all other rows fill, and a later cell is the sum of its column.
+    """
     if len(rows) < 2:
         return False
     has_sum = has_gap = False

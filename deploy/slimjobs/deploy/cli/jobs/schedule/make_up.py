@@ -22,7 +22,10 @@ from slimjobs.deploy.streams import discard_output, print_stderr, printable
 def make_up_period(
     schedule: RemoteSchedule, first: date, last: date, *, dry_run: bool, yes: bool, as_json: bool
 ) -> None:
-    """Raises `CommandError` with 1 at the end if an instant is unknown or was refused."""
+    """Queue a run for each instant of these days that needs one, and print the outcome of each.
+
+    Raises `CommandError` with 1 at the end if an instant is unknown or was refused.
+    """
     plan = schedule.plan(schedule.past_instants(first, last))
     needed = sum(each.needs_run for each in plan)
     print_stderr(f"slimjobs: {_summary(plan)}")
@@ -54,7 +57,7 @@ def make_up_period(
 
 
 def _print(line: str) -> None:
-    """A reader that leaves, such as `head`, must not end the work halfway."""
+    """Print a line, even if the reader of stdout has left, as `head` does. That must not end the work halfway."""
     try:
         sys.stdout.write(f"{line}\n")
         sys.stdout.flush()
@@ -73,7 +76,8 @@ def _summary(plan: Sequence[PlannedInstant]) -> str:
 def _warnings(schedule: RemoteSchedule, plan: Sequence[PlannedInstant]) -> Iterator[str]:
     if (policy := schedule.row.get("ConcurrencyPolicy", "Allow")) != "Allow":
         yield f"these runs ignore ConcurrencyPolicy {policy}; NumberParallelJob still limits them"
-    # These are not left out: an outage is what people make up for, and only they know when it began.
+    # Instants before a restore get a warning, but are still made up for. Users make up for an outage, and only they
+    # know when it began.
     restored_at = schedule.last_restore()
     if earlier := sum(each.needs_run and each.instant <= restored_at for each in plan):
         yield (
@@ -93,7 +97,7 @@ def _is_own_success(schedule: RemoteSchedule, planned: PlannedInstant) -> bool:
 
 
 def _words(schedule: RemoteSchedule, planned: PlannedInstant, outcome: MakeUpOutcome | None) -> Iterator[str]:
-    """The time is in a form that `--for` takes."""
+    """The columns of an instant's line. Its time is written in a form that `--for` accepts."""
     yield datetime.fromtimestamp(planned.instant / 1000, schedule.zone).isoformat(timespec="minutes")
     yield planned.state.lower()
     if outcome is None:

@@ -31,7 +31,7 @@ MINUTE_MS: Final = 60_000
 
 
 class MakeUpOutcome(NamedTuple):
-    """What became of an instant that needed a run. With neither field, another request has started one."""
+    """The outcome for an instant that needed a run. If both fields are None, another request has started the run."""
 
     new_run: str | None = None
     error: str | None = None
@@ -82,7 +82,11 @@ class RemoteSchedule:
         return next(iter(self._preview(moment, count=1)), None)
 
     def _instant_before(self, instant: int) -> int | None:
-        """The service only looks ahead, so this searches for the last minute that has an earlier instant after it."""
+        """The schedule's last instant before this one, if there is one.
+
+        The service only tells the next instant after a time. So this bisects for the last minute whose next instant is
+        still earlier than `instant`.
+        """
         minutes = range(0, instant, MINUTE_MS)
         position = bisect_left(minutes, instant, key=lambda minute: self._instant_after(minute) or instant)
         return self._instant_after(minutes[position - 1]) if position else None
@@ -119,7 +123,10 @@ class RemoteSchedule:
         return next((int(row["At"]) for row in changes if row["Action"] == "Restored"), 0)
 
     def make_up(self, planned: PlannedInstant) -> MakeUpOutcome:
-        """Start the run that an instant needs. Raises the refusals that later instants would get too."""
+        """Start the run that an instant needs.
+
+        A refusal of this one run is returned in the outcome. One that later instants would get too is raised.
+        """
         return self._run_missed(planned.instant) if planned.run is None else self._retry(planned.run.id)
 
     def _run_missed(self, instant: int) -> MakeUpOutcome:

@@ -43,7 +43,7 @@ _OTHER_FORMATS: Final = {
     r"(?m)^(export )?\w+=": f"this is a file of variables, which is {_NEITHER}; export them, and give no FILE",
     r"(?m)^(- )?[\w.-]+:(\s|$)": f"this YAML is {_NEITHER}, which has an 'apiVersion' and a 'kind'",
 }
-"""The problem of a file that is no configuration, by the first pattern that it matches."""
+"""Patterns that recognise other file formats, each with the problem to report. The first match counts."""
 
 _FILE: Final = FileName(path_type=Path, allow_dash=True)
 
@@ -51,7 +51,7 @@ _UNUSED_WEBHOOK: Final = "no job here notifies the webhook '{}'; to send it ever
 
 
 class _Findings(msgspec.Struct):
-    """What was checked. Each valid configuration or CronJob has the prefix of its messages."""
+    """The results of a check. Each valid configuration or CronJob is paired with the prefix for its messages."""
 
     problems: list[str] = []
     warnings: list[InputWarning] = []

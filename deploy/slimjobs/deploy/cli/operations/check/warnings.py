@@ -168,7 +168,10 @@ def _literal_secrets(configuration: Configuration) -> Iterator[InputWarning]:
 
 
 def _doubtful_secrets(configuration: Configuration) -> Iterator[InputWarning]:
-    """Secret files of which an attempt would warn. One that cannot be read here may exist where the jobs run."""
+    """The warnings that an attempt would give about its secret files.
+
+    A file that cannot be read here is skipped, since it may exist where the jobs run.
+    """
     for job, definition in configuration.definitions.items():
         for variable in definition.environments:
             if variable.file:
@@ -210,7 +213,10 @@ def _unusable_hooks(configuration: Configuration) -> Iterator[InputWarning]:
 
 
 def _retries_beyond_keys(configuration: Configuration) -> Iterator[InputWarning]:
-    """Hooks for Stripe that forget an event while it may still be sent again, by the settings of this environment."""
+    """Hooks for Stripe whose idempotency keys expire while Stripe may still send the event again.
+
+    The lifetime of keys is taken from the settings in this environment.
+    """
     for job, definition in configuration.definitions.items():
         if definition.hook is None or definition.hook.signature is not HookSignature.STRIPE:
             continue

@@ -100,7 +100,8 @@ def _exclusive(path: Path) -> Iterator[BinaryIO]:
             raise CommandError(ExitCode.IN_USE, f"another backup is writing {path}")
         try:
             file.truncate()
-            if os.fstat(descriptor).st_mode & 0o077:  # Kubernetes opens the files of a volume to the pod's group
+            # Kubernetes may have given the pod's group access to the files of the volume.
+            if os.fstat(descriptor).st_mode & 0o077:
                 with suppress(PermissionError):  # network file systems may have fixed modes
                     os.fchmod(descriptor, PRIVATE_FILE_MODE)
             yield file

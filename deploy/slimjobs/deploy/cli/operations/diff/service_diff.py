@@ -70,7 +70,10 @@ class ServiceDiff:
         self._hidden = set(filter(self._may_be_hidden, self._proposed))
 
     def _may_be_hidden(self, subject: Subject) -> bool:
-        """Whether the service would not show this if it had the configuration. A role sees a pool by its jobs."""
+        """Whether the service would hide this subject from the caller, even if it had the configuration.
+
+        A caller with a role sees a pool only through the jobs in it.
+        """
         if self._sees_only_jobs:
             return subject.kind != "Definition"
         if self._viewer.is_admin or subject.kind != "Pool" or subject.name in self._pools:
@@ -78,7 +81,10 @@ class ServiceDiff:
         return all(each.pool != subject.name for each in self._configuration.definitions.values())
 
     def _read_schedules(self, client: Client, job: Row) -> Iterator[Row]:
-        """The status lists only a job's first schedules. Default also has those of the names without a definition."""
+        """The schedules of a job in the status. If the status has cut their list off, they are requested separately.
+
+        The entry of `Default` also has the schedules of job names that have no definition.
+        """
         if len(job["Schedules"]) < MAX_STATUS_ROWS:
             yield from job["Schedules"]
             return
@@ -186,13 +192,16 @@ class ServiceDiff:
 
 
 def _plan(fields: Row) -> Plan:
-    """A stand-in that is paired like the schedule. The service shows the input as JSON, so that is its argument."""
+    """A `Plan` for pairing a schedule with its successor in the way that the leader would.
+
+    Pairing only compares inputs. The service shows an input as JSON, so that JSON becomes the plan's only argument.
+    """
     shown = [fields.get("Args"), *(fields.get(key) or None for key in ("Image", "Environments", "Parameters"))]
     return Plan(fields["Expression"], fields["TimeZone"], Overrides(args=(json.dumps(shown),)))
 
 
 def _pair_by_times(removed: Mapping[Subject, Plan], added: Mapping[Subject, Plan]) -> dict[Subject, Subject]:
-    """The rule of the releases before event level 6."""
+    """Pair each added schedule with a removed one that has the same times, as releases before event level 6 do."""
     pairs, left = {}, list(removed)
     for each, plan in added.items():
         if (old := next((old for old in left if timing(removed[old]) == timing(plan)), None)) is not None:
@@ -202,7 +211,10 @@ def _pair_by_times(removed: Mapping[Subject, Plan], added: Mapping[Subject, Plan
 
 
 def _viewer(caller: Row) -> Rights:
-    """How the service redacts jobs for this caller. Refuses one for whom hidden jobs would look like new ones."""
+    """The rights by which the service redacts jobs for this caller.
+
+    Raises `CommandError` if the caller cannot see all jobs, since the hidden ones would look like new ones.
+    """
     if not caller["Internal"] or caller.get("Jobs"):
         advice = "set SLIMJOBS_TOKEN to a token with the role admin or read for all jobs, or use --against"
         raise CommandError(ExitCode.USAGE, f"the service does not show all jobs to this caller; {advice}")

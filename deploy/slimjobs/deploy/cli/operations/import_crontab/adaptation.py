@@ -19,7 +19,10 @@ _OVERLAPPING_SLOTS: Final = 10
 
 
 def adapted_variables(defaults: CronDefaults) -> tuple[Assignment, ...]:
-    """What other versions of cron provide. The folders come last, so a command finds the same programs as before."""
+    """The `PATH` and `USER` that other versions of cron provide.
+
+    The additional folders come last in `PATH`, so a command finds the same programs as before.
+    """
     return (
         Assignment("PATH", f"{CRON_PATH}:{_USUAL_FOLDERS}", change=f"the usual folders follow cron's {CRON_PATH}"),
         Assignment("USER", defaults.user, change="added, as some versions of cron set it"),
@@ -47,7 +50,10 @@ def why_no_pipefail(shell: str, script: Script, defaults: CronDefaults) -> str |
 
 
 def _why_no_bash(script: Script, defaults: CronDefaults) -> str | None:
-    """A line that works with dash, which is Debian's sh, must do the same with bash."""
+    """The reason not to run this line with bash, if there is one.
+
+    The line works with dash, which is Debian's sh, and must behave the same with bash.
+    """
     if defaults.bash is None:
         return "bash is not installed"
     for each in script.with_substitutions():
@@ -103,7 +109,10 @@ def _final_silencers(script: Script) -> list[Redirection]:
 
 
 def _with_overlap_rule(job: ImportedJob, script: Script) -> ImportedJob:
-    """A line for every minute is often a dispatcher, such as Laravel's. It would miss tasks if a run were skipped."""
+    """Forbid overlapping runs, or give the job several slots if it runs every minute without a lock.
+
+    Such a line is often a dispatcher, such as Laravel's, which would miss tasks if a run were skipped.
+    """
     if len(parse_cron(job.schedule).minutes.values) == 60 and find_lock(script) is Lock.NONE:
         change = f"{_OVERLAPPING_SLOTS} slots, since a command for every minute may rely on overlapping"
         return job._replace(slots=_OVERLAPPING_SLOTS, changes=(*job.changes, change))

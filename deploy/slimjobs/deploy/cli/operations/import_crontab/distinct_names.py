@@ -26,7 +26,7 @@ _FILLERS: Final = frozenset(
 
 
 def with_distinct_names(jobs: Sequence[ImportedJob]) -> dict[str, ImportedJob]:
-    """The jobs by name, in their order. A number remains only where nothing else differs."""
+    """The jobs by their new names, in order. A name ends in a number only if no word tells its job from another."""
     programs = [program_name(job.script) for job in jobs]
     names = list(programs)
     terms = [[*_terms(job.script, program), _frequency(job)] for job, program in zip(jobs, programs, strict=True)]

@@ -16,13 +16,13 @@ _GREP: Final = r"(bz|xz|z)?[ef]?grep"
 _CONDITIONS: Final = re.compile(
     rf"\[\[?|test|mountpoint|which|on_ac_power|{_GREP}|rg|pgrep|pkill|killall|pidof|lsof|fuser|diff|cmp"
 )
-"""They answer a question with their exit code, so 1 is no failure."""
+"""Programs that answer a question with their exit code, so that 1 is no failure."""
 
 _STOPS_EARLY: Final = re.compile(r"(head|yes)( |$)|sed .*[ ;0-9/{]q([ ;}]|$)|[gm]?awk .*\bexit\b|dd .*\bcount=")
-"""They close a pipe before its end, or write until it is closed. The writer then dies of SIGPIPE."""
+"""Programs that close a pipe before its end, or write until it is closed. The writer then dies of SIGPIPE."""
 
 _LISTS_FILES: Final = frozenset({"ls", "find", "du"})
-"""They fail if a file is missing or unreadable. Whoever discards their errors expects that."""
+"""Programs that fail if a file is missing or unreadable. A line that discards their errors expects that."""
 
 _BEFORE_PROGRAM: Final = re.compile(
     r"[!{]|if|elif|then|else|while|until|do|exec|command|env|sudo|nice|ionice|time|timeout|stdbuf|xargs|busybox"
@@ -68,14 +68,18 @@ def pipefail_obstacle(script: Script) -> str | None:
 
 
 def final_condition(script: Script) -> str | None:
-    """A test whose exit code becomes the line's if it is false: `[` in `[ -s file ] && ./load`."""
+    """The name of a test that makes the whole line fail when it is false, such as `[` in `[ -s file ] && ./load`."""
     substitutions = {id(each) for outer in script.with_inner_scripts() for each in outer.substitutions}
     scripts = (each for each in script.with_inner_scripts() if id(each) not in substitutions)
     return next((name for each in scripts for name in _final_conditions(each)), None)
 
 
 def _final_conditions(script: Script) -> Iterator[str]:
-    """Goes backwards. `hidden` is the least depth at which something later, such as `|| true`, replaces the code."""
+    """The tests whose exit code can become that of the script, from the last to the first.
+
+    Something later, such as `|| true`, can replace a command's exit code. While that is so, `hidden` is the least depth
+    of nesting at which it happens.
+    """
     hidden: int | None = None
     has_successor = False
     for command in reversed(script.commands):
@@ -95,7 +99,10 @@ def _final_conditions(script: Script) -> Iterator[str]:
 
 
 def _in_pipes(script: Script) -> Iterator[Command]:
-    """The commands on either side of a pipe, and all in groups and loops, which may be a side as a whole."""
+    """The commands that may be part of a pipe.
+
+    Those in groups and loops all count, since a whole group or loop may be one side of a pipe.
+    """
     follows_pipe = False
     for command in script.commands if script.has_pipe else ():
         if follows_pipe or command.is_piped or command.depth or command.words[:1] == ["do"]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 _WITH_INPUT: Final = ("/bin/sh", "-c", 'printf %s "$0" | "$@"')
-"""A job has no key for its input. This pipes its first argument to the command that follows."""
+"""A wrapper that pipes its first argument to the command that follows. A job has no setting for its stdin."""
 
 
 class Assignment(NamedTuple):

@@ -71,13 +71,13 @@ class Script:
         return any(each.is_piped for each in self.commands)
 
     def with_substitutions(self) -> Iterator[Script]:
-        """All that the line's own shell runs, and that its options therefore apply to."""
+        """This script and all its substitutions. The line's own shell runs these, so its options apply to them."""
         yield self
         for each in self.substitutions:
             yield from each.with_substitutions()
 
     def with_inner_scripts(self) -> Iterator[Script]:
-        """The same, and what it passes to other shells, as in `sh -c '...'`."""
+        """Like `with_substitutions`, and also the scripts that are passed to other shells, as in `sh -c '...'`."""
         for script in self.with_substitutions():
             yield script
             for command in script.commands:

@@ -51,6 +51,10 @@ def parse_entry(line: str, *, has_user: bool) -> Entry:
 
 
 def _stdin(text: str) -> str:
-    """Unlike in the command, a backslash escapes only `%` here. Trailing ones do not make cron end the last line."""
+    """The input that cron makes of the text after a command's first `%`. Each further `%` is a line break.
+
+    Unlike in the command, a backslash escapes only `%` here. Cron adds a missing final line break, unless the last line
+    has only backslashes.
+    """
     text = re.sub(r"(?<!\\)%", "\n", text).replace("\\%", "%")
     return text if text.rstrip("\\")[-1:] in ("", "\n") else f"{text}\n"

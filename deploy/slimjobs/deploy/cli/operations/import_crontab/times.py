@@ -54,7 +54,11 @@ def _item(item: CronItem) -> str:
 
 
 def _days(written: CronExpression, day: str, weekday: str) -> tuple[str, str]:
-    """For cron, both day fields must match if one begins with `*`. For a schedule, `*/2` counts as a restriction."""
+    """The day and weekday fields of a schedule that is due on the same days as the crontab's line.
+
+    Cron needs both fields to match if one begins with `*`, as `*/2` does. A schedule counts `*/2` as a restriction, and
+    is due if either of two restricted fields matches.
+    """
     _, _, written_day, _, written_weekday = written.text.split()
     days, weekdays = written.days.values, written.weekdays.values
     every_day, every_weekday = len(days) == 31, len(weekdays) == 7

@@ -44,13 +44,17 @@ def problems_of(plan: Plan) -> Iterator[str]:
         yield f"{weakness}, but only root may change the package and its Python; {_REINSTALL}"
     yield from _port_problems(plan)
     yield from _access_problems(plan)
-    # Whoever forgets --user still has the lines in their own crontab.
+    # The caller of sudo is checked too. If they forgot --user, the lines are still in their own crontab.
     users = dict.fromkeys(each for each in (plan.user, os.environ.get("SUDO_USER")) if each and find_account(each))
     yield from crontab_problems(plan.configuration, users, plan.layout)
 
 
 def missing_programs(plan: Plan) -> Iterator[str]:
-    """Only warnings, since a program may be installed later. `try` finds it in the caller's PATH, which is longer."""
+    """Warnings for jobs whose program is not in the services' PATH.
+
+    They are no errors, since the program may be installed later. `slimjobs try` does not show this mistake, because it
+    searches the caller's PATH, which is longer.
+    """
     path = search_path(plan.package.program)
     has_processes = plan.settings.orchestrator is OrchestratorKind.PROCESS
     for name, job in plan.configuration.definitions.items() if has_processes else ():
@@ -121,7 +125,7 @@ def _denials(plan: Plan, needs: list[_Need], errors: list[str], *, has_account: 
 
 
 def _needs(plan: Plan) -> Iterator[_Need]:
-    """Relative paths start at the services' working directory."""
+    """The paths that the user of the jobs needs. Relative ones start at the services' working directory."""
     state, configuration = plan.layout.state, plan.configuration
     yield _Need("program", plan.package.program, "the program of the services")
     for name, job in configuration.definitions.items():

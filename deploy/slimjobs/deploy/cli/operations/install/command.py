@@ -107,7 +107,10 @@ def _apply(plan: Plan) -> None:
 
 
 def _report(plan: Plan, *, is_runner_outdated: bool) -> None:
-    """The test message comes last. The crontab is switched off by now, so jobs must run even if alerts do not work."""
+    """Print the summary, and then send the test message to new webhooks for alerts.
+
+    The test comes last. The user has switched the crontab off by now, so jobs must run even if alerts do not work.
+    """
     for line in summary_lines(plan):
         click.echo(line)
     _print_open_points(plan)

@@ -16,11 +16,14 @@ from slimjobs.projections.runs.effective import effective
 
 _TIMES: Final = r"\s*(?:@\w+|[0-9*]\S*(?:\s+\S+){4})\s+"
 _COMMAND: Final = r"(?P<command>(?:\\.|[^\\%])*)"
-"""It ends at an unescaped `%`, where the command's input begins."""
+"""The command of a line. It ends at an unescaped `%`, where the command's input begins."""
 _BEFORE_COMMENT: Final = r"""(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^'"\\])*?(?=\s#)"""
 _SILENCER: Final = r"""(?:(?<!\S)[12]|&)?>[>&|]?\s*(?:["']?/dev/null["']?|(?<=&)\s*[12])"""
 _DISCARDED_OUTPUT: Final = rf"(?:{_SILENCER}\s*)*(?:(?<!\\);)?\s*$"
-"""`import crontab --adapt` removes it, so it does not make two commands differ."""
+"""Redirections to /dev/null at the end of a command.
+
+They are ignored when commands are compared, since `import crontab --adapt` removes them.
+"""
 
 
 def crontab_problems(configuration: Configuration, users: Collection[str], layout: Layout) -> Iterator[str]:
@@ -37,7 +40,10 @@ def crontab_problems(configuration: Configuration, users: Collection[str], layou
 
 
 def duplicates(configuration: Configuration, crontab: str, user: str | None = None) -> Iterator[tuple[int, str]]:
-    """The number of each such line, and its job. With `user`, the lines have a column for that."""
+    """The number of each line that runs the command of a scheduled job, and that job.
+
+    Give `user` for a system crontab, whose lines name a user. Only that user's lines count then.
+    """
     jobs = {form: job for job, command in _scheduled_commands(configuration) for form in _forms_of_job(command)}
     pattern = _TIMES + ("" if user is None else rf"{re.escape(user)}\s+") + _COMMAND
     for number, line in enumerate(crontab.split("\n"), 1):

@@ -36,7 +36,11 @@ def refuse_weak_places(layout: Layout) -> None:
 
 
 def installed_user(layout: Layout) -> str | None:
-    """The user of our units; None if there are none. Raises `CommandError` if there are others of their names."""
+    """The user in the units that `install` wrote; None if there are none.
+
+    Raises `CommandError` if units of these names are masked or were written by somebody else, or if a drop-in overrides
+    their user or command.
+    """
     user = None
     for path in (folder / name for folder in layout.unit_folders for name in (NODE, RUNNER)):
         if os.path.realpath(path) == os.devnull:
@@ -53,7 +57,11 @@ def installed_user(layout: Layout) -> str | None:
 
 
 def refuse_foreign_data(layout: Layout, variables: Mapping[str, str]) -> None:
-    """Data is ours if the settings name its directory. An installation writes them before a node first starts."""
+    """Raise `CommandError` if the state folder has data that no installation has created.
+
+    An installation writes the data directory into the settings before a node first starts. So the data is ours if the
+    settings name a directory.
+    """
     is_named = any(name.casefold() == "slimdata__directory" and value for name, value in variables.items())
     if not is_named and layout.state.is_dir() and any(not name.startswith(".") for name in _names(layout.state)):
         raise CommandError(

@@ -48,7 +48,7 @@ def read_configuration_files(path: Path, distrusted: int | None) -> dict[str, by
 
 
 def parse_configuration(path: Path, files: Mapping[str, bytes]) -> Configuration:
-    """Prints advice, and raises `CommandError` with all problems. They name the files at `path`."""
+    """Parse the files that were read from `path`. Prints advice, and raises `CommandError` with all problems."""
     is_folder = os.path.isdir(path)
     texts = [
         ConfigurationText(content, display_name(path / name if is_folder else path), is_yaml_name(name))
@@ -58,7 +58,7 @@ def parse_configuration(path: Path, files: Mapping[str, bytes]) -> Configuration
 
 
 def read_alert_url(path: Path, distrusted: int | None) -> str:
-    """Raises `CommandError`, whose message does not quote the URL."""
+    """Read the URL from its file. Raises `CommandError`, whose message does not quote the URL."""
     if ":/" in str(path) and not os.path.lexists(path):
         raise CommandError(ExitCode.USAGE, "--alert-url-file takes the name of a file that has the URL, not the URL")
     url = read_file(path, distrusted, MAX_FILE_BYTES).decode(errors="replace").strip()

@@ -28,7 +28,7 @@ from slimjobs.deploy.streams import printable
 ADMINISTRATOR: Final = "admin"
 
 _PLAIN_WORD: Final = r"[A-Za-z0-9_/][A-Za-z0-9_./@+-]*"
-"""What means nothing but itself in a unit."""
+"""A word that needs no quotes or escapes in a systemd unit."""
 
 
 class Request(NamedTuple):
@@ -157,7 +157,10 @@ def _account_steps(layout: Layout, *, is_missing: bool) -> Iterator[Step]:
 
 
 def _token_steps(layout: Layout, old: str) -> Iterator[Step]:
-    """An existing file is written again, since it may belong to a former user."""
+    """The steps that write the file of tokens, with a new token for the administrator if it has none.
+
+    An existing file is written again, since a former user of the services may still own it.
+    """
     line = "" if re.search(rf"(?m)^{ADMINISTRATOR}:", old) else f"{ADMINISTRATOR}:{{}}\n"
     return _extended(layout.tokens, old, line.format(secrets.token_hex(32)), 0o640, line.format("(a random token)"))
 
@@ -198,7 +201,10 @@ def _alerts_text(name: str, kind: WebhookFormat, layout: Layout) -> str:
 
 
 def _service_steps(layout: Layout, texts: Mapping[str, str]) -> Iterator[Step]:
-    """Unchanged units keep their time, which tells whether the runner is outdated. A running runner is left alone."""
+    """The steps that write the units, start the runner and restart the node. A running runner is not restarted.
+
+    An unchanged unit is not written again, since its modification time tells whether the runner is outdated.
+    """
     files = {layout.needrestart: units.NEEDRESTART, **{layout.units / name: text for name, text in texts.items()}}
     for path, text in files.items():
         if _text_of(path, None) != text:

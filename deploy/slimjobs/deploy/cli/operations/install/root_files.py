@@ -73,7 +73,7 @@ def tree_weakness(roots: Iterable[Path]) -> str | None:
 
 
 def walk(roots: Iterable[Path]) -> Iterator[tuple[Path, os.stat_result | None]]:
-    """Everything in these folders, through links too. The roots and the links have no status."""
+    """Each path in these folders with its `stat`, following links. The `stat` is None for the roots and for links."""
     pending: list[tuple[Path, os.stat_result | None]] = [(root, None) for root in roots]
     seen = set()
     while pending:

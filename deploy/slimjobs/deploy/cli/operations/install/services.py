@@ -42,7 +42,7 @@ def node_listens_on(port: int) -> bool:
 
 
 def is_running(unit: str) -> bool:
-    """False also while systemd waits to restart it."""
+    """Whether the unit is running. It is not while systemd waits to restart it."""
     return _property(unit, "SubState") == "running"
 
 
@@ -77,7 +77,10 @@ def _is_ready(settings: Settings) -> bool:
 
 
 def _has_connection(socket: Path) -> bool:
-    """A node is ready without its runner too. The runner accepts connections only once it can start jobs."""
+    """Whether the runner has accepted a connection at its socket, which it does only once it can start jobs.
+
+    The node's readiness does not show this, since a node is ready without its runner too.
+    """
     return any(row[5] == _CONNECTED and row[7:] == [str(socket)] for row in _socket_table("unix") if len(row) > 7)
 
 

@@ -27,7 +27,10 @@ _ENTRY: Final = re.compile(
 
 
 def variables_in(text: str, layout: Layout) -> dict[str, str]:
-    """Raises `CommandError` for a line that systemd would ignore, such as one with `export`."""
+    """The variables that the text sets.
+
+    Raises `CommandError` for a line that systemd would ignore, such as one with `export`.
+    """
     variables, at = {}, 0
     while at < len(text):
         if (entry := _ENTRY.match(text, at)) is None:

@@ -24,7 +24,10 @@ def search_path(program: Path) -> str:
 
 
 def unit_texts(layout: Layout, program: Path, user: str, grace_seconds: float) -> dict[str, str]:
-    """Each unit by its name. The runner's address is a flag, so that no setting moves the jobs into the node."""
+    """The text of each unit, by its name.
+
+    The runner's address is given as a flag, so that no change of the settings can make the node run the jobs itself.
+    """
 
     def text(name: str, description: str, relation: str, arguments: str, final_codes: str) -> str:
         return f"""\

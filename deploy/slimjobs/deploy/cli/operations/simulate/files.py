@@ -18,7 +18,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
 _SETTINGS: Final = ("slimfaas__jobdefaulttimezone", "slimfaas__orchestrator", "slimfaas__maxqueued")
-"""How the names begin of the settings that are taken from a container. Others may be invalid outside its pod."""
+"""Prefixes of the settings to copy from a container. Other settings may be invalid outside its pod."""
 
 
 class SimulatedFiles(NamedTuple):

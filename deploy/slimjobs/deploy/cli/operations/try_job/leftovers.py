@@ -14,7 +14,7 @@ DATA_FOLDER: Final = "data"
 
 
 def remove_leftovers(directory: Path, orchestrator: OrchestratorKind) -> None:
-    """Call it once the node has stopped, and outside of trio."""
+    """Remove the node's containers and directory. Call it once the node has stopped, and outside of trio."""
     if orchestrator is OrchestratorKind.DOCKER:
         _remove_containers(directory / DATA_FOLDER / "runner")
     shutil.rmtree(directory, ignore_errors=True)

@@ -81,7 +81,7 @@ async def _serve(trial: Trial, directory: Path) -> None:
 
 
 def _settings(directory: Path, token: str, orchestrator: OrchestratorKind) -> Settings:
-    """Write the token's file, and return settings that owe nothing to the environment."""
+    """Write the token's file, and return the node's settings. They ignore the environment's variables."""
     try:
         (tokens := directory / "tokens").touch(0o600)
         tokens.write_text(f"try:{token}\n")
@@ -106,7 +106,7 @@ def _settings(directory: Path, token: str, orchestrator: OrchestratorKind) -> Se
 
 
 async def _check_engine() -> None:
-    """A node would wait for the engine for ever."""
+    """Raise `CommandError` if the container engine does not respond. A node would wait for it for ever."""
     from slimjobs.core.orchestrators.containers.engine import Engine, EngineError, socket_path
 
     try:

@@ -12,11 +12,17 @@ STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Abandoned(BaseException):
-    """Stop waiting for the node or the job. Not a `KeyboardInterrupt`, after which a wait says that the run goes on."""
+    """Raised by a signal to stop waiting for the node or the job.
+
+    It is no `KeyboardInterrupt`, since a wait would then tell the user that the run goes on.
+    """
 
 
 class StopSignals:
-    """`received` is the first signal. While `cancel` is set, that signal calls it; otherwise it raises `Abandoned`."""
+    """Handles the stop signals, and remembers the first one in `received`.
+
+    The first signal calls `cancel`, or raises `Abandoned` if `cancel` is not set. A later ctrl-C raises `Abandoned`.
+    """
 
     def __init__(self) -> None:
         self.received: int | None = None

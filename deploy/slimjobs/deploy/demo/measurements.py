@@ -39,7 +39,7 @@ def summarize(durations: Sequence[float], seconds: float) -> Measurement:
 
 # Writes like the log does, and never to the same offset twice: the second time would be cheaper.
 def fdatasyncs(directory: Path) -> Iterator[float]:
-    """The duration in seconds of one fdatasync after the other, each after a small write into a preallocated file."""
+    """Yield the durations in seconds of repeated fdatasyncs, each after a small write into a preallocated file."""
     with tempfile.TemporaryFile(dir=directory) as stream:
         file = stream.fileno()
         os.posix_fallocate(file, 0, FILE_BYTES)

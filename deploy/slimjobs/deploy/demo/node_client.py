@@ -45,7 +45,7 @@ async def read_output(url: str, path: str) -> str:
 async def _with_retries(call: Callable[[Unpack[Args]], Result], *arguments: *Args) -> Result:
     """Retry a call while the nodes are unreachable or unavailable, or if the connection breaks.
 
-    Raises `Client`'s other errors at once, and these after `TIMEOUT_SECONDS`.
+    After `TIMEOUT_SECONDS`, the last such error is raised. Any other error of `Client` is raised at once.
     """
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while True:

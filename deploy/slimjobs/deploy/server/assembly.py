@@ -240,8 +240,8 @@ def _stateful_set_peers(pod: OwnPod | None, settings: Settings, api: Api | None)
     return StatefulSetPeers(pod, settings, api)
 
 
-# A rolling update replaces the pods from the last to the first. So all later ones run when this one starts, and the
-# update waits until it has really rejoined.
+# During a rolling update this is false, so the update waits until the node has really rejoined. Pods are replaced from
+# the last to the first, so all later ones are running when this one starts.
 def _awaits_pods(opened: OpenedNode, stateful_set: StatefulSetPeers | None, pods: Authenticator) -> bool:
     """Whether the cluster cannot serve before Kubernetes creates more pods, which it does once this one is ready."""
     return stateful_set is not None and opened.machine.needs_more_nodes and stateful_set.holds_back_pods(pods)

@@ -16,7 +16,7 @@ from slimjobs.core.machine.cluster.messages import UndecodedRequest
 from slimjobs.core.node.memory.budget import MemoryBudget
 
 _NEVER_REFUSED: Final = {kind.__struct_config__.tag for kind in (EndRuns, Configure)}
-"""Operators need these to end a shortage. They pass even if their reservation does not fit."""
+"""The commands that operators need to end a shortage of memory. They pass even if their reservation does not fit."""
 
 _TAG: Final = UndecodedRequest.__struct_config__.tag
 _decode_envelope: Final = msgspec.msgpack.Decoder(UndecodedRequest).decode

@@ -49,7 +49,7 @@ def memory_budget(settings: Settings) -> MemoryBudget:
 
 
 async def release_free_memory() -> None:
-    """Runs until cancelled. Start it when the node's modules are imported."""
+    """Trim the heap every `TRIM_SECONDS`, until cancelled. Start it once the node's modules are imported."""
     gc.collect()
     gc.freeze()  # later collections skip the modules, and take a few milliseconds
     if not hasattr(_libc, "malloc_trim"):

@@ -28,7 +28,7 @@ def with_installation(settings: Settings, environment: Environment, pod: OwnPod 
     name = pod.stateful_set.name if pod is not None else _stateful_set_of_peers(settings, environment)
     if settings.installation or not name:
         return settings
-    # StatefulSets of the same name in several namespaces may run their jobs in one.
+    # StatefulSets of the same name in several namespaces may all run their jobs in the same namespace.
     if environment.namespace not in (None, settings.namespace):
         name = f"{name}_{environment.namespace}"
     if len(name) > _LABEL_LENGTH:

@@ -15,8 +15,10 @@ from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
 
 VOLUME_BYTES_PER_KEY: Final = 512
-"""A small volume allows one idempotency key for so many bytes, since keys cannot be removed to free space. The keys in
-two snapshots then take a quarter of the volume."""
+"""On a small volume, the limit of idempotency keys is one for this many bytes of the volume.
+
+Keys cannot be removed to free space. At this limit, the keys in two snapshots take a quarter of the volume.
+"""
 
 
 def storage_options(settings: Settings) -> StorageOptions:

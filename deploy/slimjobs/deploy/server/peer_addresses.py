@@ -32,7 +32,10 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
 class PeerAddressCheck:
-    """`setting` is SlimData__CheckPeerAddresses; if it is unset, `cluster_default` decides."""
+    """Checks the source addresses of peers, if the check is on.
+
+    `setting` is SlimData__CheckPeerAddresses. If it is unset, `cluster_default` decides.
+    """
 
     def __init__(self, setting: bool | None, cluster_default: Callable[[], bool], pods: Authenticator | None) -> None:
         self._setting, self._cluster_default, self._pods = setting, cluster_default, pods

@@ -60,7 +60,7 @@ async def stop_on_signal(
     stop: trio.Event, started: trio.Event, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
     """Set `stop` at the first SIGTERM or SIGINT. End at once at the second, or if `started` is not set yet."""
-    # The receiver restores this when it closes, so that a later ctrl-C ends the process like a later SIGTERM.
+    # The receiver restores this default handler when it closes. A later ctrl-C then ends the process, as SIGTERM does.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         task_status.started()

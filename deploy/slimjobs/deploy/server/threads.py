@@ -35,7 +35,7 @@ def waiting_for_threads() -> Iterator[None]:
 
 
 class _Threads:
-    """After a refusal, admits only as many calls at a time as were running then."""
+    """Runs calls in threads. Once the system has refused a thread, only as many run at a time as were running then."""
 
     def __init__(self) -> None:
         self._available = trio.CapacityLimiter(math.inf)
@@ -82,7 +82,10 @@ class _Threads:
 
 
 class _BothLimiters:
-    """A limiter for `run_sync`, which releases it when the thread is free again, even if the call was abandoned."""
+    """Joins the caller's limiter and the shared one into one limiter for `run_sync`.
+
+    `run_sync` releases its limiter when the thread is free again, even if the call was abandoned.
+    """
 
     def __init__(self, callers: trio.CapacityLimiter, shared: trio.CapacityLimiter) -> None:
         self._callers, self._shared = callers, shared

@@ -30,13 +30,16 @@ class _Related(NamedTuple):
 
     cycle_ms: int
     started_cycle_ms: int
-    """The cycle of those of which a run has started."""
+    """The common cycle of those schedules that have started a run."""
     last_started: Mapping[Capacity, int]
-    """When the newest run that has started in each capacity was due."""
+    """For each capacity, the due time of the newest run that has started in it."""
 
 
 class Backlogs:
-    """`loads` are those of the schedules that were due in the period. Each job's runs are oldest first."""
+    """Finds the queues that grow in one simulated period.
+
+    `loads` are those of the schedules that were due in the period. Each job's runs must be oldest first.
+    """
 
     def __init__(self, runs_by_job: Mapping[str, Sequence[RunTimes]], loads: Sequence[Load], period: range) -> None:
         self._runs_by_job, self._loads = runs_by_job, loads
@@ -56,9 +59,11 @@ class Backlogs:
         self._growing |= {each for each in self._runs if self._grows(each) or self._starves(each)}
 
     def trials(self) -> Iterator[frozenset[ScheduleId]]:
-        """The schedules of each trial that may show growth. Pass its result to `learn_from` before the next.
+        """Yield the schedules for each trial that may show growth.
 
-        Schedules with work that may be discarded stay out too: they could bring more of it without the others.
+        Pass the result of each trial to `learn_from` before taking the next. Besides the rare schedules, a trial leaves
+        out those whose work may be discarded. Without the other schedules, less of that work might be discarded, and
+        the trial would overstate the load.
         """
         every = frozenset(load.schedule for load in self._loads)
         uncertain = {load.schedule for load in self._loads if load.may_be_discarded}
@@ -75,7 +80,7 @@ class Backlogs:
         self._growing |= {each for each in trial._runs if trial._grows(each) and self._is_far_behind(each)}
 
     def findings(self) -> Iterator[Finding]:
-        """One for each job. It names the keys, unless all runs of the job are affected."""
+        """One finding for each job whose queue grows. It names the keys, unless all runs of the job are affected."""
         for job, growing in groupby(sorted(self._growing), key=lambda each: each.job):
             keys = [each.key for each in growing]
             runs = [run for run in self._runs_by_job.get(job, ()) if run.key in keys]
@@ -105,7 +110,10 @@ class Backlogs:
             )
 
     def _most_delayed(self, capacity: Capacity) -> JobKey:
-        """Urgent runs may pass an overloaded capacity without delay, so the finding is about those that wait most."""
+        """The job and key whose runs wait longest for an overloaded capacity.
+
+        The finding is about these, since urgent runs may get through the capacity without delay.
+        """
 
         def delay(load: Load) -> tuple[int, float]:
             return max(map(self._wait_ms, self._runs[load.runs]), default=0), float(load.slots)
@@ -121,9 +129,10 @@ class Backlogs:
         return self._waits_rise(runs, bounds) and self._queued_since(runs) <= bounds[2]
 
     def _delay_grows(self, job_key: JobKey) -> bool:
-        """Whether each run waited longer than the one a cycle earlier, until one waited for a day and for a cycle.
+        """Whether each run waited longer than the run one cycle before it, and the waits became long.
 
-        This finds slow growth sooner: a daily group of 25 hours has an empty queue on each of its first 24 days.
+        Long means that some run waited for at least a day and at least a cycle. This finds slow growth sooner than
+        `_queue_grows`: a daily group of 25 hours has an empty queue on each of its first 24 days.
         """
         runs, cycle_ms, since = self._runs[job_key], self._cycle_ms(job_key), self._quarters(job_key)[0]
         per_cycle = round(sum(run.due_at > since for run in runs) * cycle_ms / (self._end - since))
@@ -133,12 +142,12 @@ class Backlogs:
         return all(earlier < later for earlier, later in zip(waits, waits[per_cycle:], strict=False))
 
     def _is_far_behind(self, job_key: JobKey) -> bool:
-        """Whether a run has waited for a day, and still did in the second half of the period."""
+        """Whether some run waited for at least a day, and was still waiting in the second half of the period."""
         runs, middle = self._runs.get(job_key, ()), (self._start + self._end) // 2
         return any(self._wait_ms(run) >= max(DAY_MS, middle - run.due_at) for run in runs)
 
     def _starves(self, job_key: JobKey) -> bool:
-        """Whether the job has never started, and newer runs still overtook it after several of their cycles."""
+        """Whether no run of the job has started, although runs that were due several cycles later did in its pool."""
         runs, pool = self._runs[job_key], self._pools.get(job_key)
         if not runs or pool is None or any(run.left_queue_at for run in self._runs_by_job[job_key.job]):
             return False
@@ -169,7 +178,10 @@ class Backlogs:
         return is_late and (self._waits_rise(runs, bounds[1:]) or self._queued_since(runs) < bounds[-2])
 
     def _cycle_ms(self, job_key: JobKey) -> int:
-        """A job that only receives occasional notifications has no load, and may be affected by any schedule."""
+        """The common cycle of the schedules that can affect these runs.
+
+        A job that only receives occasional notifications has no load, so all schedules count for it.
+        """
         return self._related.get(job_key, self._all).cycle_ms
 
     def _quarters(self, job_key: JobKey) -> Sequence[int]:
@@ -199,7 +211,7 @@ class Backlogs:
 
 
 def _connected_loads(loads: Sequence[Load]) -> Collection[list[Load]]:
-    """Divides the loads, so that those which share a capacity or follow from each other are together."""
+    """Group the loads. Those that share a capacity, or of which one is upstream of the other, are in one group."""
     connected: dict[Capacity, set[Capacity]] = {}
     for load in loads:
         sets = [connected.setdefault(each, {each}) for each in (load.capacity, *load.upstream)]

@@ -40,7 +40,7 @@ class VirtualDirectory(DirectoryOnDisk):
         return (now_ns - self._written_ns.get(self._stat(name).st_ino, now_ns)) / SECOND
 
     def sync(self, file: int) -> None:
-        """Nothing has to outlast the process."""
+        """Do nothing, since no file has to outlast the process."""
 
     def sync_names(self) -> None:
         """See `sync`."""

@@ -48,7 +48,7 @@ class SimulationEngine:
         self._configuration = configuration
 
     def set_behaviour(self, job: str, behaviour: Behaviour) -> None:
-        """A group's behaviour applies to those of its jobs that have none of their own."""
+        """Set a job's behaviour. That of a group applies to those of its jobs that have none of their own."""
         name = known_job(self._configuration, job)
         self._jobs_with_behaviour.add(name)
         for each in {name} | (set(group_members(self._configuration, name)) - self._jobs_with_behaviour):

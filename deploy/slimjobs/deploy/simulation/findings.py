@@ -30,7 +30,7 @@ class FindingKind(enum.StrEnum):
 
 
 class Finding(msgspec.Struct, rename="pascal"):
-    """`first_at` (Unix ms) and `detail` are those of its first occurrence."""
+    """Something that went wrong `count` times for a job. `first_at` (Unix ms) and `detail` describe the first time."""
 
     kind: FindingKind
     job: str
@@ -60,7 +60,7 @@ class RunTimes(NamedTuple):
 
 
 class Findings:
-    """Give it every record of the period, and then the runs of each job."""
+    """Collects findings. Call `read_record` for every record of the period, and then `read_runs` for each job."""
 
     def __init__(self) -> None:
         self.rejections: set[str] = set()  # why the orchestrator cannot run some jobs
@@ -89,7 +89,7 @@ class Findings:
                 self.rejections.add(event.detail)
 
     def read_runs(self, job: str, runs: Sequence[RunTimes]) -> None:
-        """`runs` are oldest first."""
+        """Add the findings in a job's runs, which must be oldest first."""
         by_schedule = defaultdict[str, list[RunTimes]](list)
         for run in runs:
             if run.reason in _MISSED_DEADLINES and run.finished_at is not None:
@@ -107,7 +107,10 @@ class Findings:
                 self.add(Finding(FindingKind.REPLACED_RUN, job, 1, run.finished_at, detail), run.key)
 
     def _read_deletions(self, job: str, runs: Sequence[RunTimes]) -> None:
-        """Replacing some of a schedule's runs is intended. Only `Replace` deletes runs in a forecast."""
+        """Add a finding if `Replace` has deleted more than half of a schedule's ended runs.
+
+        Replacing some of them is intended. Nothing else deletes runs in a forecast.
+        """
         ended = [run.finished_at for run in runs if run.finished_at]
         deleted = [run.finished_at for run in runs if run.finished_at and run.status is HistoryStatus.DELETED]
         if deleted:

@@ -55,7 +55,10 @@ RunsByJob = Mapping[str, Sequence[RunTimes]]
 
 
 class Scenario(NamedTuple):
-    """What to simulate. `period` has every millisecond from its start to its end, and `steps` divides timelines."""
+    """The input of a forecast.
+
+    `period` is the range of its Unix milliseconds, and `steps` is the number of marks in each timeline.
+    """
 
     configuration: Configuration
     cron_jobs: tuple[FoundDefinition, ...]
@@ -195,14 +198,17 @@ def _due_schedules(state: State, period: range) -> list[Schedule]:
 
 
 def _check_cron_jobs(state: State, cron_jobs: Sequence[FoundDefinition]) -> None:
-    """Some errors depend on the configuration, such as an undeclared pool."""
+    """Raise `SimulationError` if the node has refused a CronJob.
+
+    Some errors depend on the configuration and show only now, such as an undeclared pool.
+    """
     for name in (each.name for each in cron_jobs if each.name not in state.current):
         raise SimulationError(f"the CronJob {name!r} was refused: {'; '.join(state.refused.get(name, ()))}")
 
 
 @contextmanager
 def _temporary_directory() -> Iterator[Path]:
-    """Also removed at SIGTERM, with which a pipeline cancels a step."""
+    """A temporary directory that is also removed at SIGTERM, with which a pipeline cancels a step."""
 
     def end(number: int, _: object) -> None:
         shutil.rmtree(directory, ignore_errors=True)

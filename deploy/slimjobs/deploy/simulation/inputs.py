@@ -44,6 +44,6 @@ def simulated_settings(given: Mapping[str, str]) -> Settings:
 
 
 def named_orchestrator(given: Mapping[str, str], settings: Settings) -> OrchestratorKind | None:
-    """The orchestrator, unless it is only the default. Without one, every job can run."""
+    """The orchestrator if the given settings name one. Otherwise None, which lets every job run."""
     is_named = any(key.casefold() == _ORCHESTRATOR and value.strip() for key, value in given.items())
     return settings.orchestrator if is_named else None

@@ -31,7 +31,7 @@ _CALENDAR_DAYS: Final = 10_227
 
 
 class JobKey(NamedTuple):
-    """The runs of a job that have one concurrency key, or with an empty `key` none."""
+    """Identifies the runs of a job that have one concurrency key. An empty `key` stands for the runs without a key."""
 
     job: str
     key: str
@@ -56,7 +56,7 @@ class Load(NamedTuple):
     capacity: Capacity
     slots: Fraction
     upstream: frozenset[Capacity]
-    """What limits this work before it gets here: narrower capacities, and those of its parents and its group."""
+    """The capacities that this work passes first: narrower ones, and those of its parents and its group."""
     cycle_ms: int
     """After this time, the schedule repeats."""
     schedule: ScheduleId
@@ -65,7 +65,10 @@ class Load(NamedTuple):
 
 
 class _Cost(NamedTuple):
-    """The mean time for which each try of a run holds its slot. `fails` is None if that depends on what is drawn."""
+    """How long each try of a run holds its slot on average, how many tries it takes, and whether the run fails.
+
+    `fails` is None if that depends on the random duration, which may or may not exceed the deadline.
+    """
 
     duration_ms: Fraction
     tries: int
@@ -73,9 +76,10 @@ class _Cost(NamedTuple):
 
 
 class LoadModel:
-    """Each behaviour must have one exit code. The jobs in `discarding`, and all that they start, count as no work.
+    """Computes the loads of schedules from the behaviours of their jobs. Each behaviour must have one exit code.
 
-    `receivers` has the job of each webhook that has one.
+    The jobs in `discarding`, and all that they start, count as no work. `receivers` maps each webhook that starts a job
+    to that job.
     """
 
     def __init__(
@@ -130,7 +134,7 @@ class LoadModel:
         return self._state.versions[self._state.current[self._queue_name(job)]].definition
 
     def _capacities(self, runs: JobKey, definition: Definition) -> Iterator[Capacity]:
-        """From the narrowest to the widest."""
+        """The capacities in which these runs take a slot, from the narrowest to the widest."""
         if runs.key and definition.number_parallel_per_key:
             yield Capacity("key", self._queue_name(runs.job), definition.number_parallel_per_key, runs.key)
         yield Capacity("job", self._queue_name(runs.job), definition.number_parallel_job)

@@ -61,11 +61,14 @@ class Behaviour(msgspec.Struct, frozen=True):
     output: bytes = b""
     result: bytes = b""
     function: int | None = None
-    """The number of a test's function that gives each attempt its own behaviour instead."""
+    """The number of a test's function. If set, that function gives each attempt its behaviour, in place of this one."""
 
 
 class FunctionCall(msgspec.Struct, frozen=True):
-    """The child sends this on a socket of its own, and gets a `Behaviour`."""
+    """Asks the parent to call a test's function for an attempt.
+
+    The child sends it on a separate socket, and gets a `Behaviour` back.
+    """
 
     function: int
     attempt: Attempt

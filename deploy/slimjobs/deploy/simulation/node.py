@@ -144,7 +144,10 @@ class VirtualNode(MachineService):
         return Reply(reply.index, OutcomeUnknown(runs))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
-        """See `NodeService`. The waits for one change of a run last until the horizon in all, and are refused then."""
+        """See `NodeService`. A query that waits for a run to change moves the virtual time.
+
+        All waits for the same status of a run add up. Once they reach the horizon, the query is refused.
+        """
         if not (isinstance(query, ShowRun) and query.wait_seconds):
             return await super().query(query, stale)
         status, began_ms, horizon_ms = (

@@ -52,9 +52,9 @@ class _Object:
 
 
 class VirtualRunner:
-    """`attempts` are all that have started, in order. `on_change` gets every change of an object.
+    """Carries out effects in virtual time. It rejects the jobs that the runner of `orchestrator` cannot run.
 
-    It rejects the jobs that the runner of `orchestrator` cannot run.
+    `attempts` has all attempts that have started, in order. `on_change` gets every change of an object.
     """
 
     def __init__(

@@ -58,7 +58,7 @@ def _respond(result: messages.CallResult) -> None:
 
 
 def _call_function(functions: socket.socket, call: messages.FunctionCall) -> messages.Behaviour:
-    """Blocks the whole process, so that nothing happens while the test's function runs."""
+    """Have the parent call a test's function. This blocks the whole process, so that nothing happens meanwhile."""
     functions.setblocking(True)
     with suppress(ConnectionError), functions.makefile("rb") as responses:
         functions.sendall(msgspec.json.encode(call) + b"\n")

@@ -48,7 +48,10 @@ def longest_waits(
 
 
 def _longest_wait(usage: _WholeUsage, runs: Sequence[RunTimes], end: int) -> LongestWait | None:
-    """As in `JobFigures`, a run that is still queued counts, and one that ended in its queue does not."""
+    """The longest wait among these runs, and its main cause.
+
+    As in `JobFigures`, a run that is still queued counts, and one that ended in its queue does not.
+    """
     counted = (run for run in runs if run.started_at or not run.finished_at)
     run = max(counted, key=lambda run: (run.started_at or end) - run.due_at, default=None)
     if run is None or (run.started_at or end) <= run.due_at or (run_id := parse_run_id(run.id)) is None:
@@ -56,7 +59,7 @@ def _longest_wait(usage: _WholeUsage, runs: Sequence[RunTimes], end: int) -> Lon
     totals = Counter[tuple[WhyKind, str]]()
     for wait in usage.waits_of(run_id):
         totals[wait.kind, wait.detail] += max(0, (end if wait.until < 0 else wait.until) - max(wait.since, run.due_at))
-    # The runs ahead of it are only a symptom of what holds those back.
+    # Runs ahead in the queue are the cause only if there is no other, since something holds them back too.
     cause = max(+totals, key=lambda cause: (cause[0] is not WhyKind.AHEAD, totals[cause]), default=None)
     return None if cause is None else LongestWait(run.due_at, *cause)
 

@@ -54,14 +54,15 @@ from slimjobs.http.server.client_stream import CLIENT_STREAM
 PROBES: Final = frozenset({"/health", "/ready"})
 
 # While memory is short, `MINIMUM_CONNECTIONS` requests may be in progress. Probes, scrapes, cancellations and callers
-# with a role must get through whoever holds these, so each kind of request may have this many in any case.
+# with a role must get through even if others have taken all of these. So each kind of request is always allowed this
+# many.
 MINIMUM_REQUESTS: Final = 8
 
 # The dashboard's files have their own rate limit, so that a caller's API requests cannot keep the page from loading.
 FILES_PER_SECOND, FILES_BURST = 50, 500
 
-# The status does not become 401: the token may be meant for a gateway, and public jobs need none. A response with any
-# status may have this header (RFC 9110 §11.6.1).
+# The header for a refused token. The status does not become 401: the token may be meant for a gateway, and public jobs
+# need none. A response with any status may have this header (RFC 9110 §11.6.1).
 _TOKEN_REFUSED: Final = (b"www-authenticate", b'Bearer error="invalid_token"')
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
@@ -254,7 +255,10 @@ class Application:
 
 
 def _kind_of(method: str, context: RequestContext) -> _RequestKind:
-    """What a request is for, and the share of its reservation. External callers get no part of the other shares."""
+    """The kind of a request, and the share of memory from which it reserves.
+
+    External callers always use the external share, even for a cancellation.
+    """
     path, has_role = context.path, context.rights.has_role
     share = Share.ROLE if has_role else Share.EXTERNAL
     if method == "DELETE" or (path.startswith("/runs/") and path.endswith(("/cancel", "/delete"))):

@@ -56,12 +56,15 @@ _T = TypeVar("_T")
 
 
 class SimulationSettings(msgspec.Struct, frozen=True):
-    """A real second may be a month for a simulation. So no response is cached, and only the service ends a wait."""
+    """Settings of the API in a simulation, where a month may pass in a real second.
+
+    So no response is cached there, and no wait ends by the real clock: only the service ends it.
+    """
 
     has_timeouts: bool
-    """Whether the seconds of a wait count, in virtual time."""
+    """Whether a wait ends after the seconds that its request names, counted in virtual time."""
     secrets: Mapping[str, str]
-    """They replace the files and variables that hooks name."""
+    """Secrets for hooks, used in place of the files and variables that the hooks name."""
 
 
 class ApiSettings(msgspec.Struct, frozen=True):
@@ -237,9 +240,9 @@ class ApiContext:
     async def read_history_alone(
         self, context: RequestContext, query: Callable[[HistoryQueries], _T], *, stale: bool
     ) -> _T:
-        """As `read_history`, but the request's read index saves a round of heartbeats.
+        """Like `read_history`, but uses the request's read index if it has one, which saves a round of heartbeats.
 
-        So the result may be older than that of a query which the handler has made before.
+        The result may then be older than that of a query which the handler has made before.
         """
         return await self.service.history.read(query, viewer=context.rights, stale=stale, read_index=context.read_index)
 

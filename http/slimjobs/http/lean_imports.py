@@ -36,10 +36,11 @@ UNUSED_BY_SERVER: Final = (
     "werkzeug.test",
     "wsgiref.simple_server",
 )
-"""Imported for templates, WebSockets, sessions, plugins, files, and servers and clients that a node never uses: 9 MiB.
+"""Modules that the server's libraries import, but that a node does not need. Leaving them out saves 9 MiB.
 
-`code` is for Quart's shell, and `difflib` for the errors of `url_for`. HTTP/2 is loaded by its first connection.
-quart-trio replaces the parts of Quart that call `asyncio`.
+They serve templates, WebSockets, sessions, plugins, files, and other servers and clients. `code` is for Quart's shell,
+and `difflib` for the errors of `url_for`. HTTP/2 is loaded by its first connection. quart-trio replaces the parts of
+Quart that call `asyncio`.
 """
 
 _UNUSED_BY_STRUCTLOG: Final = frozenset({"rich", "greenlet"})
@@ -89,10 +90,11 @@ def _avoid_file_program() -> None:
 
 
 def import_web_framework() -> str:
-    """Import the libraries of the server with placeholders. Later imports get the real modules.
+    """Import the server's libraries, with placeholders for `UNUSED_BY_SERVER`. Later imports get the real modules.
 
-    If their versions need a hidden module, they are left to be imported normally, which takes more memory. The result
-    is then the error, for the caller to log once logging is configured. Otherwise it is empty.
+    If the installed version of a library needs a hidden module, the libraries are left to be imported normally, which
+    takes more memory. Returns the text of that error, for the caller to log once logging is configured. Without an
+    error, the result is empty.
     """
     _avoid_file_program()
     hidden = [name for name in UNUSED_BY_SERVER if name not in sys.modules]

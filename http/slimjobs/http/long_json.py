@@ -32,7 +32,10 @@ def json_array_response(items: Iterable[object], index: int) -> HttpResponse | S
 
 
 def long_json_response(value: object, index: int, headers: tuple[Header, ...] = ()) -> HttpResponse | StreamingResponse:
-    """A 200 for a read that holds a reservation. It is streamed only if it does not fit, and then has no `ETag`."""
+    """A 200 for a read that holds a reservation of memory.
+
+    If the reservation cannot grow to hold the whole body, the response is streamed, and has no `ETag`.
+    """
     chunks, encoded, size = _chunks(value), deque[bytes](), 0
     for chunk in chunks:
         encoded.append(chunk)
@@ -50,7 +53,7 @@ async def _stream(encoded: deque[bytes], rest: Iterator[bytes]) -> AsyncGenerato
 
 
 def _chunks(value: object) -> Iterator[bytes]:
-    """Only the last chunk can be shorter than `CHUNK_BYTES`."""
+    """The JSON of a value in chunks. Only the last one can be shorter than `CHUNK_BYTES`."""
     buffer = bytearray()
     for part in _parts(value):
         buffer += part

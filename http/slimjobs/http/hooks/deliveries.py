@@ -29,9 +29,10 @@ _GITHUB_PING: Final = frozenset({"/zen", "/hook_id"})
 async def authenticate(
     api: ApiContext, context: RequestContext, arguments: RouteArguments, hook: Hook, definition: Definition
 ) -> RequestContext | str:
-    """The context of a correctly signed request: it may trigger this job, whatever rights its caller had.
+    """Check a delivery's signature, and return a context that may trigger this job, whatever rights the caller had.
 
-    Raises BadRequest for any other, or returns the cause if its caller must not learn that the hook exists.
+    A request that is not correctly signed raises BadRequest. If its caller must not learn that the hook exists, the
+    cause is returned as a string instead.
     """
     if hook.signature is None:  # the caller keeps its own rights
         return context
@@ -75,7 +76,10 @@ async def read_delivery(
 def _key(
     context: RequestContext, arguments: RouteArguments, hook: Hook, values: payloads.Values, overrides: Overrides
 ) -> IdempotencyKey | None:
-    """The key of a signed delivery comes only from what was signed. Its scope has `HOOK_OWNER`, which no caller has."""
+    """The idempotency key of a delivery. That of a signed delivery is derived only from signed data.
+
+    Such a key is scoped to `HOOK_OWNER`, which no caller can be, so no caller's key can collide with it.
+    """
     path, request = f"/hooks/{arguments[JOB]}", arguments.request
     delivery: bytes | memoryview
     match hook.signature:

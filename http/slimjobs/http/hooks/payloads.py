@@ -17,13 +17,16 @@ from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.trigger_bodies import read_trigger
 
 _FORM_FIELD: Final = b"payload="
-"""GitHub's default is a form with only this field. `Content-Type` is no help: `curl -d` labels JSON as a form too."""
+"""How a form from GitHub begins. By default, GitHub sends its JSON as the only field of a form.
+
+`Content-Type` cannot tell a form from JSON, since `curl -d` labels JSON as a form too.
+"""
 
 _FORM_CHUNK_BYTES: Final = 4 << 10
 _ESCAPE_BYTES: Final = len(r"\u0041")  # the most that one byte of a string takes in JSON
 
 Values = Mapping[str, msgspec.Raw]
-"""By JSON Pointer."""
+"""Values from a body, by their JSON Pointers."""
 
 
 async def read_values(body: bytes, pointers: Collection[str]) -> Values:
@@ -36,7 +39,7 @@ async def read_values(body: bytes, pointers: Collection[str]) -> Values:
 
 
 async def _decode_form(body: bytes) -> bytearray:
-    """In chunks, since `unquote_to_bytes` makes an object for each escape."""
+    """Decode the form's only field. This works in chunks, since `unquote_to_bytes` makes an object for each escape."""
     decoded, start = bytearray(), len(_FORM_FIELD)
     while start < len(body):
         end = start + _FORM_CHUNK_BYTES
@@ -49,7 +52,10 @@ async def _decode_form(body: bytes) -> bytearray:
 
 
 def exclusion(hook: Hook, headers: Mapping[bytes, bytes], values: Values) -> str:
-    """Why `When` excludes this request; empty if it does not. Only administrators may see the wanted values."""
+    """Why `When` excludes this request; empty if it does not.
+
+    The text does not name the wanted values, since only administrators may see them.
+    """
     for condition in hook.when_headers:
         if (event := headers.get(condition.pointer.lower().encode())) is None:
             return f"The request has no header {condition.pointer}, so it does not match the hook's 'When'."

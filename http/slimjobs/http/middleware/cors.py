@@ -13,7 +13,10 @@ from slimjobs.http.responses import Header
 def apply_cors(
     origins: tuple[str, ...], caller: Caller, method: str, headers: Mapping[bytes, bytes]
 ) -> tuple[Caller, list[Header]]:
-    """The caller, no longer restricted if its page is of an allowed origin, and the headers for its response."""
+    """Return the caller and the CORS headers for its response.
+
+    An external caller whose page is of an allowed origin no longer counts as `cross_origin`.
+    """
     # Only responses to external callers are shared, and `Vary` keeps a browser's cache from mixing them up with others.
     added: list[Header] = [(b"vary", b"Origin")]
     origin = headers.get(b"origin")

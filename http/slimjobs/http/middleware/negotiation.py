@@ -40,7 +40,10 @@ def accepts_explicitly(accept: bytes | None, media: bytes) -> bool:
 
 
 def preferred(accept: bytes | None, media: Sequence[str]) -> str:
-    """The type with the greatest weight in `Accept`; of equal ones, one that it names, and then the first."""
+    """The type with the greatest weight in `Accept`.
+
+    If weights are equal, a type that `Accept` names explicitly wins, and after that the first in `media`.
+    """
     weights = _weights(accept or b"")
     return max(media, key=lambda each: (_weight(each, weights), each in weights))
 

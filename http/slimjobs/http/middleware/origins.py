@@ -27,8 +27,10 @@ OPEN_TO_OTHER_ORIGINS: Final = frozenset(
         ("DELETE", "/job-schedules/{name}/{id}"),
     }
 )
-"""Release 0.1.0 lets other origins use these as external callers, for example through a gateway that adds CORS headers.
-All other routes that change something refuse them."""
+"""The writing routes that pages of other origins may use, as external callers. All others refuse such pages.
+
+Release 0.1.0 allows this, for example through a gateway that adds CORS headers.
+"""
 
 
 def is_cross_origin(headers: Mapping[bytes, bytes], scheme: str) -> bool:

@@ -100,7 +100,7 @@ class HiddenProxyDetector:
         self._seen = trio.Event()
 
     def inspect(self, http_version: str, headers: Headers) -> None:
-        """Look at a request that is trusted only because loopback is by default."""
+        """Check a request for the signs of such a proxy. Call it if only the default trust in loopback applies."""
         if http_version == "1.0" and headers.get(b"connection", b"").lower() == b"close":
             self._seen.set()
 

@@ -1,4 +1,4 @@
-"""Log messages that name the caller of what the event log lacks: reads, exports, backups, and deletions of output."""
+"""Log messages that say who has read output, an export or a backup, or deleted output. The event log lacks these."""
 
 from __future__ import annotations
 
@@ -29,12 +29,18 @@ class LoggedRead(enum.StrEnum):
     OUTPUT_DELETION = "stored output"
 
     def is_in(self, response: HttpResponse | StreamingResponse) -> bool:
-        """Whether this response has it. An export is always a stream; its route also serves single pages."""
+        """Whether this response counts as such a read.
+
+        An export is always a stream, so a single page from the same route does not count.
+        """
         return isinstance(response, StreamingResponse) or (response.status == 200 and self is not LoggedRead.EXPORT)
 
 
 class ReadLog:
-    """Only external callers are rate-limited. A caller with a role must not be able to hide a read in a flood."""
+    """Writes the log messages about reads.
+
+    Only those about external callers are rate-limited: a caller with a role must not be able to hide a read in a flood.
+    """
 
     def __init__(self) -> None:
         self._external_rate = RateLimiter(EXTERNAL_PER_SECOND, EXTERNAL_BURST)

@@ -274,7 +274,7 @@ class TrustPolicy:
         return address is not None and _within(address, self._proxies)
 
     def _is_safe_host(self, name: str) -> bool:
-        """Whether a name can lead here only because this service's operators arranged it."""
+        """Whether this host name is safe from DNS rebinding: only the service's operators can make it lead here."""
         return name in self._names or _is_unregistrable(name)
 
     def _classify_by_network(self, text: str) -> Caller:

@@ -32,7 +32,7 @@ ENTRY_BYTES: Final = 2048
 """What a cached response takes besides its body and its request's text."""
 
 COMMAND_SECONDS: Final = 1.0
-"""For so long after a command, more are expected."""
+"""For this long after a command, more commands are expected, so reads pause after each large response."""
 
 BUSY: Final = "This node has too many reads to serve this one in time. Try again, or ask another node."
 
@@ -41,7 +41,10 @@ Build = Callable[[int | None], Awaitable[HttpResponse | StreamingResponse]]
 
 
 class Read(NamedTuple):
-    """All that a response depends on, besides the state. `rights` are the caller's, and `request` is text."""
+    """Identifies equal requests: all that a response depends on, besides the state.
+
+    `rights` are those of the caller, and `request` is the request as text.
+    """
 
     route: str
     has_role: bool
@@ -65,7 +68,10 @@ class _Built(NamedTuple):
     read_index: float
 
     def serves(self, arrived: _Moment, index: float) -> bool:
-        """Whether a request that arrived at this time may take it. `index` is its read index; infinite without one."""
+        """Whether a request that arrived at this time may take this response.
+
+        `index` is the request's read index, or infinite if it has none.
+        """
         if arrived.time < self.began.time and self.read_index >= index:
             return True
         is_recent = arrived.time < self.ended + MAX_AGE_SECONDS and arrived.revision <= self.began.revision
@@ -73,7 +79,7 @@ class _Built(NamedTuple):
 
 
 class _EqualRequests:
-    """The equal requests in progress. One at a time builds a response, unless the last one serves it."""
+    """The equal requests in progress. Only one at a time builds a response; the others take it if it `serves` them."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -138,7 +144,8 @@ class SharedReads:
         """The response of an equal request, or else that of `build`. `has_left` says whether the client has closed."""
         arrived, index = self._now(), math.inf
         turns, cached = self._turns[read.route, read.has_role, read.stale], self._cache.get(read)
-        # The index also comes before any wait here, so that waiting for a leader does not count as overload.
+        # The read index is also fetched before waiting for a turn or for an equal request, so that the time spent
+        # waiting for a leader does not count as overload.
         if read in self._in_progress or turns.must_wait or (cached and cached.serves(arrived, self._service.settled)):
             confirmed = self._service.settled if read.stale else await self._service.read_index()
             if isinstance(confirmed, Refusal):

@@ -14,7 +14,10 @@ WAIT_SECONDS: Final = 2.0
 """How long a read waits for its turn before it is refused."""
 
 LARGE_BYTES: Final = 64 * 1024
-"""A smaller response causes no pause. Its time is mostly spent waiting for the cluster or the disk."""
+"""Only responses of at least this size cause a pause.
+
+A smaller one spends most of its time waiting for the cluster or the disk.
+"""
 
 PAUSE_FACTOR: Final = 3
 MAX_PAUSE_SECONDS: Final = 1.0
@@ -49,7 +52,7 @@ class Turns:
                 self._slots.release()
 
     def pause_after(self, size: int, seconds: float) -> None:
-        """Leave the processor to other work, since a response of this size has just taken this long."""
+        """Delay the next turns after a response of `size` bytes took `seconds` to build, so that other work can run."""
         if size >= LARGE_BYTES:
             pause = min(PAUSE_FACTOR * seconds, MAX_PAUSE_SECONDS)
             self._paused_until = max(self._paused_until, trio.current_time()) + pause

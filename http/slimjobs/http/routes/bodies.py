@@ -55,7 +55,8 @@ class BodyValues(msgspec.Struct, frozen=True):
 class Body:
     """A JSON object in a request. `name` is the public name of its schema.
 
-    `inherited` are fields that it shares with another body. Its schema lists them first, and its errors last.
+    `inherited` are fields that it shares with another body. They come first in the schema, but their errors are
+    reported last.
     """
 
     def __init__(

@@ -103,7 +103,7 @@ group: Final = RouteGroup("events", right=Right.READ)
 
 
 class EventStreamer:
-    """A streamed response: events from `cursor` on, up to the `index` that the log had then, or `live` without end.
+    """Streams the events from `cursor` on: up to the log index `index`, or without end if `live` is set.
 
     `first` is the page at `cursor`, if it was read already.
     """

@@ -28,7 +28,10 @@ HOOK_REFUSED: Final = Forbidden(
     "The job has no hook that this request may use. A hook with a Signature needs a valid one, and any other needs the "
     "right to trigger the job."
 )
-"""The same for every cause, so that an external caller cannot tell which private jobs exist."""
+"""The refusal of a delivery.
+
+It is the same for every cause, so that an external caller cannot tell which private jobs exist.
+"""
 
 group: Final = declaration.RouteGroup("runs", right=Right.TRIGGER, ignores_query=True)
 

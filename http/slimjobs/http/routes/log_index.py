@@ -22,8 +22,11 @@ MAX_WAITING: Final = 64
 """How many internal callers may wait at once, and as many external ones. Others get their response at once."""
 
 CHECK_SECONDS: Final = 0.25
-"""All waiting requests look at the node at multiples of this. So their cost does not depend on how busy the node is,
-and their clients go on to read at the same index, where they share results."""
+"""Waiting requests all check the node's index at the same moments, which are this far apart.
+
+So their cost does not depend on how busy the node is. Their clients also go on to read at the same index, and can
+therefore share responses.
+"""
 
 ELECTION_SECONDS: Final = 2.0
 """How long a node that is not ready gets to reach a leader. An ordinary election is not worth reporting."""

@@ -140,7 +140,7 @@ async def _any_output(
         except OutputMissing as error:
             missing = error if isinstance(error, OutputUnavailable) else missing
     kept = (await api.read_history(context, lambda past: past.output(run.id, attempt), stale=True)).value
-    # While the output only cannot be reached, an earlier attempt must not stand in for the latest.
+    # If the wanted output may exist but cannot be reached, the kept end of an earlier attempt must not stand in for it.
     is_wanted = kept is not None and kept.attempt == (attempt or run.attempts)
     if kept is not None and not kept.error and (is_wanted or not isinstance(missing, OutputUnavailable)):
         has_succeeded = run.status is HistoryStatus.SUCCEEDED and kept.attempt == run.attempts
@@ -152,7 +152,10 @@ async def _any_output(
 
 
 def _may_have_stored(run: StoredRun, attempt: int | None, viewer: Rights) -> bool:
-    """Whether to ask the runner. It may not have heard of a deletion yet."""
+    """Whether the runner may have stored output of this attempt that the viewer may read.
+
+    It is not asked about a deleted run, since it may not have heard of the deletion yet.
+    """
     has_attempt_ended = 0 < (attempt or run.attempts) <= run.attempts - (run.ended_at < 0)
     is_deleted = any(isinstance(each.event, RunDeleted) for each in run.events)
     return viewer.covers(run.job) and bool(run.uid) and has_attempt_ended and not is_deleted
@@ -211,7 +214,10 @@ async def _beyond_history(
     not_found: HttpResponse,
     respond: Callable[[RunId, Sequence[StoredObject]], Awaitable[_Response]],
 ) -> HttpResponse | _Response:
-    """Respond for a run that only the runner still knows. Roles cannot be checked, so this is for administrators."""
+    """Respond for a run that the history no longer has, but whose output the runner still stores.
+
+    Only administrators get it, since a role cannot be checked without the run.
+    """
     run, storage = parse_run_id(arguments[parameters.RUN]), api.service.job_output
     if run is None or not (context.rights.is_admin and isinstance(storage, RunnerStorage)):
         return not_found

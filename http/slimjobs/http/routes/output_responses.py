@@ -140,14 +140,18 @@ def _as_json(part: OutputPart | None) -> bytes:
     return json_body(_PartJson(part.content, position, size, cause))
 
 
-# The server counts a chunk while it sends it. Nothing would count a part or a chunk that stayed in a variable here.
+# The server counts a chunk against its memory budget only while it sends it. So no part or chunk may stay in a variable
+# here during a wait.
 async def _chunks(
     item: OutputItem | None,
     rest: AsyncIterator[OutputItem],
     encode: Callable[[OutputPart | None], bytes],
     idle_seconds: float,
 ) -> AsyncGenerator[bytes, None]:
-    """The encoded parts from this item on, an empty one after each silence, and None for the end. Closes the source."""
+    """Yield the encoded parts of an output, beginning with `item`, and close the source at the end.
+
+    An empty part is encoded after each silence of `idle_seconds`, and None as the end of the output.
+    """
     empty = OutputPart(b"", None)
     try:
         while item is not None:

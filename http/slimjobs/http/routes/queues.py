@@ -32,7 +32,10 @@ def _note_error(note: str) -> str | None:
 
 
 def _read_limit(location: JsonLocation) -> int | None:
-    """Zero is invalid, but passed on: the decision's error names the range, and explains how to stop a queue."""
+    """Read the number of slots of a limit.
+
+    Zero is invalid, but is passed on: the decision's error names the range, and explains how to stop a queue.
+    """
     return 0 if location.value == "0" else IntegerReader(1)(location)
 
 

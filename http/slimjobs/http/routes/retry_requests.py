@@ -41,7 +41,10 @@ async def send_retry(
 async def replay_or_refuse(
     api: ApiContext, context: RequestContext, key: IdempotencyKey | None, refusal: errors.Refusal
 ) -> Reply:
-    """The refusal, unless a request with this key has succeeded. That request may be its very cause."""
+    """Return the result of an earlier request with this key if there is one, and otherwise the refusal.
+
+    The earlier request may be the very cause of the refusal, for example because the run now has a retry.
+    """
     if key is None:
         return Reply(Index(api.newest_index), refusal)
     problems = (errors.FieldError("", refusal.detail),)

@@ -266,7 +266,7 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
         done_items=not include_retried,
         repaired_groups=api.service.event_level < REPAIRED_LEVEL,
     )
-    # Without the switch, a key has the digest that release 0.2.0.dev0 gave it.
+    # `includeRetried` enters the digest only if it is set, so other keys keep their digest of release 0.2.0.dev0.
     content = (_for_digest(requested), INCLUDE_RETRIED.name) if include_retried else _for_digest(requested)
     key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, content)
     async with acquire_slot(api.long_batches[True], QUEUE_TIMEOUT_SECONDS) as acquired:
@@ -289,7 +289,10 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
 
 
 def _for_digest(where: views.RunFilter) -> views.RunFilter:
-    """The filter without the unused fields that release 0.2.0.dev0 lacks, so that its keys stay valid."""
+    """The filter as it enters the digest of an idempotency key.
+
+    Fields that release 0.2.0.dev0 lacks are left out if they are unused, so that its keys stay valid.
+    """
     names = where.__struct_fields__
     unused = (name for name in names[names.index("strict_from") + 1 :] if getattr(where, name) is None)
     return msgspec.structs.replace(where, **dict.fromkeys(unused, msgspec.UNSET))
@@ -441,7 +444,7 @@ def _required_filter(arguments: RouteArguments) -> views.RunFilter:
 
 
 def _narrowed(where: views.RunFilter, allowed: Collection[views.HistoryStatus]) -> views.RunFilter | None:
-    """The filter for those of its runs that have one of these statuses; None if it excludes them all."""
+    """The filter, restricted to the `allowed` statuses; None if it matches none of them."""
     statuses = tuple(status for status in where.statuses or allowed if status in allowed)
     return msgspec.structs.replace(where, statuses=statuses) if statuses else None
 
@@ -458,7 +461,10 @@ async def _find(
 
 
 def _explained(reply: Reply, context: RequestContext) -> Reply:
-    """The reply, with the reason why an administrator's retry is subject to the rules for external ones."""
+    """Add an explanation if an administrator's retry is forbidden.
+
+    That happens when a run's overrides may come from a caller with fewer rights, and are checked as that caller's.
+    """
     if not (context.rights.is_admin and isinstance(reply.value, errors.Forbidden)):
         return reply
     reason = "An external caller or a restricted role may have written the overrides, so they are checked as its own"

@@ -12,7 +12,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.http.context import ApiContext, RequestContext
 
 READ_SECONDS: Final = 3.0
-"""The history follows the log, so the result of a run that has just ended may not be there yet."""
+"""How long to wait for the history. It lags behind the log, and may lack the result of a run that just ended."""
 
 
 async def read_result(

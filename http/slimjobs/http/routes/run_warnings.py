@@ -15,7 +15,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.projections.runs.effective import effective
 
 MAX_WARNINGS: Final = 50
-"""Each run of a batch may have other warnings."""
+"""The most warnings in one response. A limit is needed, since each run of a batch may have different ones."""
 
 
 def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[str, Overrides]]) -> tuple[str, ...]:

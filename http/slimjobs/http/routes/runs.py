@@ -221,8 +221,9 @@ async def invalid_id(
 async def stop_run(api: ApiContext, context: RequestContext, command: CancelRun | DeleteRun) -> Reply:
     """Cancel or delete a run with its tries.
 
-    The leader derives the ids of tries from that of the cluster, which a recovery changes. So only the history leads
-    from an expired run of the former cluster to its try.
+    The leader derives the ids of a run's tries from the id of the cluster, which a recovery changes. So it cannot find
+    the try of an expired run from before a recovery. This looks that try up in the history, and sends the command
+    again.
     """
     reply = await api.command(command, context)
     if isinstance(reply.value, UnknownRun):

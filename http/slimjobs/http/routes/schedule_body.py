@@ -62,7 +62,10 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
 
 
 def _report_masked_variables(variables: JsonLocation) -> None:
-    """External callers see only the names of variables. Posted back like that, their values would become empty."""
+    """Report variables that have only a name, as external callers see them in a listed schedule.
+
+    If such a schedule were posted back, their values would become empty.
+    """
     for index, item in enumerate(variables.value if isinstance(variables.value, list) else ()):
         if isinstance(item, JsonMembers) and [key for key, _ in item] == ["name"]:
             message = "its value is hidden from external callers; add 'value' or 'valueFrom'"
@@ -70,7 +73,7 @@ def _report_masked_variables(variables: JsonLocation) -> None:
 
 
 def _report_masked_parameters(parameters: JsonLocation) -> None:
-    """A hidden value is listed as null. Posted back like that, it would become the default."""
+    """Report parameters that are null, as hidden values are listed. Posted back, they would become the default."""
     for _, member in parameters.members() if isinstance(parameters.value, JsonMembers) else ():
         if member.value is None:
             member.error("its value was hidden in the list; give it, or remove the parameter")

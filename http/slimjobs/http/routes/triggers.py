@@ -227,9 +227,10 @@ def takes_items(api: ApiContext, context: RequestContext, job: str) -> bool:
 async def _send_single(
     api: ApiContext, context: RequestContext, arguments: RouteArguments, send: Callable[[Trigger], Awaitable[Reply]]
 ) -> tuple[Reply, RunId, tuple[str, ...]] | HttpResponse:
-    """Read and send one trigger. Returns the reply, the new id and the warnings, but no items: the caller may wait.
+    """Read and send one trigger. Returns the reply, the new id and the warnings.
 
-    A large group is handled like a large batch.
+    The items are not returned, so that they take no memory while the caller waits for the run. A large group is handled
+    like a large batch.
     """
     job = arguments[JOB]
 

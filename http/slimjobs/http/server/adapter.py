@@ -139,7 +139,8 @@ class AsgiRequest(TaskGroup, ABC):
             self.is_responding = True
         elif event["type"] == "http.response.body":
             body, responses = event["body"], self._context.responses
-            # The chunks of a stream go on until the socket's buffer is full, so shorter ones get stuck too.
+            # Shorter chunks of a stream count too. They keep coming until the socket's buffer is full, and then one of
+            # them is stuck.
             is_counted = len(body) > (SHORT_BYTES if event["more_body"] else WRITE_BYTES)
             for start in range(0, len(body) or 1, WRITE_BYTES):
                 if is_counted:
@@ -211,7 +212,7 @@ class _Http1Protocol(H11Protocol):
         self.error_status = status_code
 
     async def _check_protocol(self, event: h11.Request) -> None:
-        """`StrictParser` lets no request through that could switch protocols."""
+        """Do nothing, since `StrictParser` lets no request through that could switch protocols."""
 
     async def _maybe_recycle(self) -> None:
         await self._close_stream()

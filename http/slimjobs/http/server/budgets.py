@@ -64,9 +64,10 @@ class BodyBudget:
         self._slice_begun.set()
 
     def take(self, body: BufferedBody, size: int) -> None:
-        """Charge an upload for more bytes. Until they fit, abort uploads of the host that holds most.
+        """Charge an upload for `size` more bytes. While they do not fit, abort uploads of the host that holds the most.
 
-        Of these, the one that has been silent for longest goes first. The last candidate is this upload itself.
+        Of that host's uploads, the one that has been silent for longest goes first. The last candidate is this upload
+        itself.
         """
         self._uploads.pop(body, None)
         self._uploads[body] = None
@@ -204,8 +205,9 @@ class ResponseBudget:
 
     A body that is sent to several clients counts once.
 
-    Above `size`, the client that has read nothing for longest is aborted if it has stalled; above twice `size`, in any
-    case, and so while memory is short. `on_abort` is called each time, with the name of the limit.
+    When `taken` exceeds `size`, the client that has read nothing for longest is aborted if it has stalled. Above twice
+    `size`, or while memory is short, it is aborted even if it has not stalled. `on_abort` is called each time, with the
+    name of the limit.
     """
 
     def __init__(self, size: int, on_abort: Callable[[str], None], memory: MemoryBudget | None = None) -> None:

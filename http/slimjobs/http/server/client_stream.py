@@ -149,7 +149,8 @@ class ClientStream:
         """Wait until an HTTP/1 client has gone.
 
         A client that only closed its sending side looks the same, so it gets time for its response. Pipelined requests
-        are kept. Once no further request is accepted they are dropped, since the end of the input may be behind them.
+        that arrive meanwhile are kept. Once the connection accepts no further request, they are dropped, since the end
+        of the input can only be seen by reading past them.
         """
         while True:
             if len(self.buffer) >= READ_BYTES:

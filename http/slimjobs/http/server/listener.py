@@ -191,7 +191,7 @@ class Server:
     # Clients that send nothing, send half a request, or wait for a slow response must not shut out others, such as
     # health probes: behind a NAT, those may have the same address.
     def _admit(self, host: str) -> str:
-        """The limit that refuses a new connection from this host. Empty if none does, or another one was evicted."""
+        """The limit that refuses a new connection from this host; empty if there is room, or an eviction made room."""
         cutoff, own = trio.current_time() - EVICTION_GRACE_SECONDS, self._by_host.get(host, 0)
         if own >= self._limits.per_address:
             # Recently active ones stay, or the clients behind one proxy would keep cutting off each other.

@@ -134,7 +134,7 @@ class DiskGauge:
     # Writable bytes -------------------------------------------------------------------------------------------------
 
     def accepts(self, size: int, events: int, *, new_work: bool) -> bool:
-        """Whether a record may be written now. If it lacks writable bytes or space, that becomes a demand."""
+        """Whether a record may be written now. If not, the writable bytes or space that it needs become a `Demand`."""
         if new_work and (needed := 2 * _growth(size, events)) > self.slack:
             self.space_demand.add(needed)
             return False

@@ -112,7 +112,7 @@ class WebhooksLoaded(msgspec.Struct, frozen=True):
     faults: dict[str, int] = {}
     """The `OutputLines` of each webhook with `Faults`."""
     earlier_failures: tuple[AttentionEntry, ...] | None = ()
-    """The failed runs by the history, since the state lacks those from before event level 6. None: not read yet."""
+    """The failed runs that only the history knows, since they ended before event level 6. None until they are read."""
 
 
 class TokensLoaded(msgspec.Struct, frozen=True):

@@ -38,7 +38,10 @@ MAX_SHARED_RECORD_BYTES = 64 << 10
 """The greatest size of a record that decisions share."""
 
 MAX_BACKLOG_BYTES = 128 << 10
-"""Callers reserve memory for their runs. Tries, follow-ups and schedules have no caller, so they wait beyond this."""
+"""Tries, follow-ups and schedules pause while more than this many of their bytes are uncommitted.
+
+They have no caller that would reserve memory for their runs.
+"""
 
 ENQUEUE_EVENTS = frozenset[type[Event]]({RunEnqueued, KeyUsed})
 """These events only add a run to a queue, so their commit needs no further work."""
@@ -87,7 +90,10 @@ class Journal:
         self._payload = b""
         self._uncommitted: deque[Applied] = deque()
         self._backlogs: dict[str, tuple[Index, int]] = {}
-        """For each cause of new work: the index of its last record, and its bytes since all of it was committed."""
+        """For each cause of new work: the index of its last record, and the size of its backlog in bytes.
+
+        The size returns to zero only when that last record is committed.
+        """
         self._is_loading = False
         self.applied_index = raft.applied
         self._last_index_at_start = raft.last_index
@@ -98,7 +104,10 @@ class Journal:
         self.observed: set[str] = set()
         self.is_admission_due = False
         self.configuration_due_ms = 0
-        """After this leader has raised the level: until when it expects the keys that the lower one left out."""
+        """Until when (Unix ms) this leader expects the configuration again, after it has raised the event level.
+
+        The definitions in the state may still lack keys that the lower level could not store.
+        """
         self.entries_since_checkpoint = 0
         self.bytes_since_checkpoint = 0
         self._restart_timed_checkpoints()
@@ -144,7 +153,7 @@ class Journal:
     # After a snapshot of another node, the disk restarts its log. Until it has, it still contains the old one.
     @property
     def settled(self) -> Index:
-        """Up to here the log is committed, in the state, and on this node's disk; 0 while that is unknown."""
+        """The last index that is committed, applied to the state, and on this node's disk; 0 while that is unknown."""
         if self._is_loading or self.disk.is_restarting:
             return Index(0)
         return min(self.applied_index, self._raft.log.persisted)
@@ -250,7 +259,7 @@ class Journal:
         return not self.is_admission_due
 
     def _admit(self, size: int) -> tuple[Event, ...]:
-        """Apply as many admissions as the disk takes besides a record of this size."""
+        """Admit as many runs as the disk has space for, in addition to a record of this size."""
         if self.is_admission_due:
             self.state.changed_queues.add(EVERY_QUEUE)
         at_most = max(self.disk.spare_bytes - size - footprint(0, 1), 0) // ADMISSION_BYTES

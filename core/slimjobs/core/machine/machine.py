@@ -40,10 +40,11 @@ _DISK_STALLED: Final = "the disk accepts no writes: it is full or does not respo
 ROUTINE_INPUTS: Final = frozenset[type](
     (CommandRequest, QueryRequest, ForwardedRequest, ForwardedResponse, MemoryMeasured, DeliveryRefused)
 ).union((Append, AppendResponse, CommitNotice, Persisted, FreeSpace))
-"""These arrive thousands of times a second. A call with no other input and no due tick is *routine*.
+"""The inputs that arrive thousands of times a second. A call with no other input and no due tick is *routine*.
 
 A routine call skips timers, deadlines and membership, which would take most of its time. It requests a wake-up at the
-next tick, so that work is at most a tick late. Any other call is a *full pass*."""
+next tick, so that work is at most a tick late. Any other call is a *full pass*.
+"""
 
 
 class Machine:
@@ -190,7 +191,7 @@ class Machine:
 
     @property
     def settled(self) -> Index:
-        """Up to here the log can be delivered from this node's disk: all of it is committed, and in `state`."""
+        """The last index that can be served from this node's disk. Everything up to it is committed and in `state`."""
         return self._journal.settled
 
     @property
@@ -280,7 +281,7 @@ class Machine:
 
     @property
     def space_demand(self) -> SpaceDemand:
-        """What the log needs of the space that the history store takes."""
+        """The disk space that the log asks the history store to give up."""
         return self._parts.compaction.space_demand
 
     @property

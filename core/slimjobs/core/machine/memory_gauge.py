@@ -38,7 +38,7 @@ MINIMUM: Final = {
 """The `Limits` that apply while memory is short."""
 
 SHORT_INPUT_BYTES: Final = 1024
-"""Overrides of this size add little to an active run, so they need no part of the minimum once it has started."""
+"""While memory is short, a trigger with larger overrides is also charged for the input of active runs."""
 
 MINIMUM_FINISHED_BYTES: Final = 128 << 10
 MINIMUM_VIEW_BYTES: Final = 1 << 20
@@ -90,8 +90,8 @@ class MemoryGauge:
         """Store a measurement."""
         self._measured, self._view_bytes = measured, 0
 
-    # Two things need memory without a request that could be refused, so it is set aside: the outcomes that schedules
-    # remember, and firing, starting or requeueing the largest input.
+    # Some work has no request that could be refused, so its memory is set aside. It is needed for the outcomes that
+    # schedules remember, and to fire, start or requeue the run with the largest input.
     @property
     def free(self) -> int | None:
         """The bytes by which the state may grow on this node; None without a budget."""
@@ -115,9 +115,9 @@ class MemoryGauge:
         return self._measured is not None and self._measured.free < TIGHT_BYTES
 
     def _short_nodes(self, needed: int = 0, held: HeldTrigger | None = None) -> list[str]:
-        """The members that have fewer free bytes. A follower knows only its own.
+        """The names of the members with fewer than `needed` free bytes. A follower knows only about itself.
 
-        A member that holds the trigger needs one decoded copy less, since its measurement includes that already.
+        A member that has decoded the `held` trigger needs one copy less, since its measurement already includes it.
         """
         rest, sender = (max(needed - held.decoded_bytes, 0), held.sender) if held and needed else (needed, None)
         others = [
@@ -139,7 +139,7 @@ class MemoryGauge:
 
     # A run leaves the queue when it starts. So in a job with many slots, large runs could pass the minimum one by one.
     def _minimum_for(self, decision: Decision) -> Limits:
-        """The minimum limits. For long overrides, those of the active runs count as if they were still queued."""
+        """The limits while memory is short. If the decision has long overrides, active runs' input counts as queued."""
         if all(
             len(encode(each.overrides)) <= SHORT_INPUT_BYTES for each in decision.events if type(each) is RunEnqueued
         ):

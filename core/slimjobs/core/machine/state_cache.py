@@ -14,7 +14,10 @@ _T = TypeVar("_T")
 
 
 def state_key(state: State) -> object:
-    """Differs after every record. Runs that join the leader's open record count once that is sealed."""
+    """A cache key that changes with every record.
+
+    Runs that join the leader's open record change it only once that record is sealed.
+    """
     return state.index, state.chain
 
 

@@ -5,6 +5,6 @@
     faults reported (state) ---+
 
 What was reported is in the log, so a new leader repeats nothing. `reporter` decides when to look, and how long a fault
-of the service must be there or be gone. `problems` removes users' input from problems. Every member does that, and
-reports them to the leader. A node without such a webhook imports only `reporter`.
+of the service must last, or be gone, before that is reported. With `problems`, every member removes users' input from
+its problems before it sends them to the leader. A node without such a webhook imports only `reporter`.
 """

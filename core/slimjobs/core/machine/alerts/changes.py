@@ -5,9 +5,9 @@
 A job's fault does not begin again while it is `ended`, so a job that flaps causes one pair of messages an hour. Its
 failures are counted meanwhile. A fault of the service does begin again at once, and `reporter` then delays its end.
 
-Only `REMEMBERED` faults of each kind have a row, and an open fault takes the place of an ended one. Of the others only
-the number is known, so a rise of that number is taken for beginnings, and a fall for ends. A beginning and an end can
-cancel out, so the reminder comes every hour while these have news.
+The state has a row for at most `REMEMBERED` faults of each kind, and an open fault takes the row of an ended one.
+Further faults are only counted: a higher count means that some began, and a lower one that some ended. A beginning and
+an end can cancel out, so the reminder comes every hour while one of these faults is newer than the last report.
 """
 
 from __future__ import annotations
@@ -62,9 +62,10 @@ class _Unknown:
 
 
 class Changes:
-    """The difference at one time. `may_end` gets None for a fault without a row.
+    """The difference between the present faults and the reported ones.
 
-    Times are compared in both directions, since another leader's clock may have been far ahead.
+    `may_end` tells whether a fault that is gone may be reported as ended. It gets None for faults without a row.
+    Elapsed times are absolute differences, since another leader's clock may have been far ahead.
     """
 
     def __init__(
@@ -76,7 +77,7 @@ class Changes:
     ) -> None:
         self.began, self.ended, self.ongoing = Part(), Part(), Part()
         self.held_back = 0
-        """The faults of jobs that have returned within the hour. They are not named yet."""
+        """The number of faults of jobs that have returned within an hour of their end. Messages only count them."""
         self.next_ms: int | None = None
         """When the result may next change by time alone."""
         self._reported = reported
@@ -153,7 +154,7 @@ class Changes:
                     self.ongoing.named.append(row)
 
     def _count_unknown(self, kind: str, unknown: _Unknown) -> int:
-        """Returns how many of them have ended."""
+        """Sort the faults of a kind that have no row into new and ongoing ones. Returns how many have ended."""
         before = self._others.pop(kind, 0)
         going_on = min(before, unknown.present) if self._may_end(None) else before
         new, latest = max(unknown.due - before, 0), unknown.latest()
@@ -194,7 +195,10 @@ class Changes:
         return count
 
     def is_worth_a_record(self) -> bool:
-        """Faults without a row cannot be held back one by one, so together they cause one message an hour."""
+        """Whether the changes should be recorded and sent now.
+
+        Faults without a row cannot be held back one by one, so together they cause at most one message an hour.
+        """
         if self._changed or self.is_reminder or (self._reported.others and not self._others):
             return True
         return bool(self.began or self.ended) and self._has_passed(self._reported.written_at, HOUR_MS)

@@ -22,7 +22,7 @@ _OF_ONE_RUN: Final = AttentionKind.RUN_FAILED, AttentionKind.RUN_STUCK, Attentio
 
 
 def awaits_summary(state: State, webhook: str) -> bool:
-    """Whether a webhook is new, or has missed a message and does not fail now."""
+    """Whether a webhook needs the list of ongoing faults: it is new, or has missed a message and works again."""
     queue = state.notifications.queues.get(webhook)
     is_failing = queue is not None and bool(queue.error)
     return webhook not in state.faults.webhooks or (webhook in state.faults.uninformed and not is_failing)
@@ -31,7 +31,10 @@ def awaits_summary(state: State, webhook: str) -> bool:
 def messages(
     state: State, changes: Changes, webhooks: Mapping[str, int], leader: str, now_ms: int
 ) -> Iterator[FaultMessageQueued]:
-    """`webhooks` has the `OutputLines` of each. Those that get the same message share one event."""
+    """The messages for the webhooks. Webhooks that get the same message share one event.
+
+    `webhooks` maps each name to its `OutputLines`.
+    """
     names: dict[FaultMessageQueued, list[str]] = defaultdict(list)
     for name, output_lines in sorted(webhooks.items()):
         is_own, is_new = partial(_is_own_failure, name, leader), name not in state.faults.webhooks
@@ -48,14 +51,20 @@ def messages(
 
 
 def _is_own_failure(webhook: str, leader: str, fault: Sighting | ReportedFault) -> bool:
-    """A follower's problem with the webhook does not count. It is sent, since alerts would stop after a failover."""
+    """Whether the fault is about this webhook itself, and is therefore left out of its messages.
+
+    A setup problem that only followers have is still sent, since it would stop the alerts after a failover.
+    """
     if fault.key == fault_key(AttentionKind.PROBLEM, "", setup_subject(webhook)):
         return leader in (fault if isinstance(fault, ReportedFault) else fault.describe()).nodes
     return fault.key == fault_key(AttentionKind.PROBLEM, "", delivery_subject(webhook))
 
 
 def _listed(state: State, part: Part, is_own: Callable[[Sighting | ReportedFault], bool]) -> FaultList:
-    """The latest of each kind. The kinds take turns, so that a thousand skipped schedules do not hide one failure."""
+    """The latest faults of each kind, for one list in a message.
+
+    The kinds take turns, so that a thousand skipped schedules do not hide one failure.
+    """
     named, places = [each for each in part.named if not is_own(each)], Counter[str]()
     named.sort(key=lambda each: -each.at if isinstance(each, Sighting) else 0)
 
@@ -90,7 +99,10 @@ def _fault(state: State, fault: Sighting | ReportedFault) -> Fault:
 
 
 def _last_success(state: State, job: str) -> int:
-    """Unix ms, or -1. A fault can end without a success: by a dismissal, the retention or the job's removal."""
+    """When the job last succeeded (Unix ms), or -1.
+
+    The end of a fault does not prove a success: a dismissal, the retention or the job's removal also ends it.
+    """
     version = state.definition_for(job)
     is_removed = job not in state.current and job not in state.schedules.by_job
     return -1 if version is None or is_removed else state.health.of(version.name).last_success

@@ -14,7 +14,7 @@ from slimjobs.core.machine.problems.stalled_work import MORE_OVERDUE
 
 MAX_PROBLEMS: Final = 100
 MAX_TEXT_LENGTH: Final = 600
-"""These two bound a member's report. The problems of the whole service come first."""
+"""`MAX_PROBLEMS` and this limit the size of a member's report. Problems of the whole service are kept first."""
 
 REMEDY: Final = "run 'slimjobs status' as an administrator"
 
@@ -29,7 +29,7 @@ _FIXED_TEXTS: Final[dict[str, str]] = {
     ProblemKind.BACKUPS: "The backup of the schedules cannot be written or restored in full",
     ProblemKind.UNKNOWN_AUTHOR: "Schedules without a recorded author fire with overrides that may be unsafe",
 }
-"""The texts of these problems can quote a file, an argument or a variable."""
+"""Replacements for the texts of problems that can quote a file, an argument or a variable."""
 
 _NAMED_BY_CALLERS: Final = ProblemKind.SCHEDULE_INVALID, ProblemKind.DEPENDENCY
 _OF_STRANGERS: Final = "Schedules that external callers have added cannot fire, or wait for a dependency"
@@ -39,12 +39,15 @@ _NUMBER: Final = re.compile(r"(?<![\w'-])\d[\d:.TZ+-]*")
 
 
 def delivery_subject(webhook: str) -> str:
-    """Failing, being behind and having missed a message follow each other, so they are one fault."""
+    """The subject of all problems with a webhook's deliveries.
+
+    A webhook that fails also falls behind and misses messages, so the three count as one fault.
+    """
     return f"delivery {webhook}"
 
 
 def setup_subject(webhook: str) -> str:
-    """What single nodes find wrong with a webhook, such as a missing file."""
+    """The subject of the problems that a node has with a webhook's configuration, such as a missing file."""
     return f"webhook {webhook}"
 
 
@@ -53,7 +56,10 @@ def dependency_subject(name: str) -> str:
 
 
 def sendable(problems: Iterable[AttentionEntry]) -> tuple[AttentionEntry, ...]:
-    """One entry for each fault among these. Its `job` and `subject` identify it, also on another node."""
+    """Convert problems into entries for webhooks, one for each fault.
+
+    An entry's `job` and `subject` identify the fault, and are the same on every node.
+    """
     entries: dict[tuple[str, str], AttentionEntry] = {}
     for problem in problems:
         is_overdue = problem.kind == AttentionKind.JOB_OVERDUE or problem.subject == MORE_OVERDUE
@@ -76,7 +82,8 @@ def merged_problems(by_node: Mapping[str, Iterable[AttentionEntry]]) -> Iterator
 
 def _identify(problem: AttentionEntry) -> tuple[str, str, str]:
     """The job, the subject and the text to send."""
-    if problem.kind in _NAMED_BY_CALLERS and not problem.is_fault:  # or each new name would cause a message
+    # These share one subject. Otherwise each name that an external caller invents would cause a message.
+    if problem.kind in _NAMED_BY_CALLERS and not problem.is_fault:
         return "", "external schedules", _OF_STRANGERS
     if (fixed := _FIXED_TEXTS.get(problem.kind)) is not None:
         return problem.job, problem.kind, fixed
@@ -86,5 +93,5 @@ def _identify(problem: AttentionEntry) -> tuple[str, str, str]:
         return "", (delivery_subject if problem.subject else setup_subject)(webhook[1]), text
     if isinstance(problem.kind, ProblemKind):
         return "", " ".join(filter(None, (problem.kind, problem.subject or problem.job))), text
-    # Any other problem says what it is about before its first colon, and only the numbers in that change.
+    # Any other problem is identified by its text up to the first colon, without the numbers, which may change.
     return "", problem.subject or _NUMBER.sub("N", text.partition(": ")[0])[:120], text

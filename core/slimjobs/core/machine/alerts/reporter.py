@@ -1,7 +1,8 @@
 """Decides when the leader looks for faults, and records what has changed.
 
-A *condition* is a fault that often passes by itself, or that only one node knows. It counts once it has lasted a
-minute, and has ended once it has been gone for a minute. This leader measures both, so a new one starts again.
+A *condition* is a fault that often passes by itself, or that only one node knows. It is reported once it has lasted a
+minute, and its end once it has been gone for a minute. Only the leader measures these times, so they restart after an
+election.
 """
 
 from __future__ import annotations
@@ -26,8 +27,10 @@ if TYPE_CHECKING:
 
 LOOK_MS: Final = 10_000
 IDLE_LOOK_MS: Final = 900_000
-"""Reading all work takes long, so that is done this often unless something has changed or is due. Only late work
-needs it. In virtual time, the leader does not even wake up in between."""
+"""The interval between full comparisons while nothing changes and nothing is due, since each reads all work.
+
+Only late work can appear in such a period. In virtual time, the leader does not even wake up in between.
+"""
 
 MESSAGE_INTERVAL_MS: Final = 60_000
 CONDITION_MS: Final = 60_000
@@ -45,11 +48,11 @@ _FROM_THE_LOG: Final = frozenset(
         AttentionKind.POOL_PAUSED,
     }
 )
-"""All other kinds are conditions."""
+"""The kinds of fault that follow from the log. All other kinds are conditions."""
 
 
 class FaultReporter:
-    """Its own times are ms of the monotonic clock."""
+    """Looks for faults at intervals, and records the changes. Its fields hold ms of the monotonic clock."""
 
     def __init__(
         self,
@@ -78,12 +81,15 @@ class FaultReporter:
 
     @property
     def _webhooks(self) -> WebhooksLoaded | None:
-        """None unless faults are sent."""
+        """This node's webhooks. None unless one has `Faults` and the event level allows such messages."""
         loaded = self._problems.webhooks
         return loaded if loaded is not None and loaded.faults and self._journal.state.level >= FAULTS_LEVEL else None
 
     def next_wake_ns(self, now: Now) -> int | None:
-        """It is never in the past, since a leader that may not write does not call `run`."""
+        """When `run` is next due; None if no faults are sent.
+
+        The time is never in the past, since a leader that may not write does not call `run`.
+        """
         return None if self._webhooks is None else max(self._next_ms, _monotonic_ms(now) + 10) * 1_000_000
 
     def run(self, schedule_due_ms: int | None, now: Now) -> None:
@@ -103,7 +109,10 @@ class FaultReporter:
         self._next_ms = max(now_ms + LOOK_MS, 0 if self._settings.wakes_when_idle else self._compare_ms)
 
     def _switch(self, now: Now) -> None:
-        """Record the first webhook, from which on failures are counted, or forget all when the last is removed."""
+        """Record that the first webhook with `Faults` was added, or that the last was removed.
+
+        The state counts failures only from the first record on. The second makes it forget all reported faults.
+        """
         reported, loaded = self._journal.state.faults, self._problems.webhooks
         if loaded is None or bool(loaded.faults) == bool(reported.webhooks) or self._journal.state.level < FAULTS_LEVEL:
             return
@@ -154,7 +163,10 @@ class FaultReporter:
         return [each._replace(due_at=due_at.get(key)) for key, each in present.items()]
 
     def _may_end(self, fault: ReportedFault | None, now: Now) -> bool:
-        """A new leader ends nothing in its first minute. It has yet to hear from members and the orchestrator."""
+        """Whether a fault that is gone may be reported as ended.
+
+        A new leader ends none in its first minute, since it has yet to hear from members and the orchestrator.
+        """
         now_ms = _monotonic_ms(now)
         if fault is None or fault.kind in _FROM_THE_LOG:
             return now_ms - self._elected_ms >= CONDITION_MS

@@ -35,7 +35,7 @@ RESTRICTION_MS: Final = 3_600_000
 """An operator's pause or limit is sent when it has lasted this long."""
 
 _HELD_UP: Final = "the orchestrator holds it up"
-"""It replaces the orchestrator's own message, which may quote a variable."""
+"""The text in place of the orchestrator's own message, which may quote a variable."""
 
 
 class Sighting(NamedTuple):
@@ -45,10 +45,13 @@ class Sighting(NamedTuple):
     kind: str
     job: str
     at: int
-    """Of many faults, a message names the latest."""
+    """Orders the faults. If there are too many for a message, it names the latest."""
     describe: Callable[[], AttentionEntry]
     due_at: int | None = 0
-    """From when it is sent; None if that is unknown. Until then it only keeps a reported fault from ending."""
+    """When the fault may first be reported; None if that is unknown.
+
+    Until then, the sighting only keeps an already reported fault from ending.
+    """
     schedule: ScheduleId | None = None
 
     def is_due(self, now_ms: int) -> bool:
@@ -60,14 +63,17 @@ def fault_key(kind: str, job: str = "", subject: str = "") -> str:
 
 
 def sighting_of(entry: AttentionEntry, due_at: int | None = 0) -> Sighting:
-    """A job has one fault of each kind, whichever of its runs the entry names."""
+    """The sighting for an entry. Its key omits the run, so a job has at most one fault of each kind."""
     subject = entry.subject if entry.kind == AttentionKind.PROBLEM or not entry.job else ""
     key = fault_key(entry.kind, entry.job, subject)
     return Sighting(key, entry.kind, entry.job, entry.at or 0, lambda: entry, due_at)
 
 
 def _not_ended(row: ReportedFault) -> Sighting:
-    """It follows the sighting with the same key, if there is one, and is then ignored."""
+    """A sighting that only keeps a reported fault from ending.
+
+    It is ignored if a real sighting has the same key, so it must be yielded after that one.
+    """
     entry = AttentionEntry(row.kind, AttentionSeverity.NOTICE, row.text, "", row.job)
     return Sighting(row.key, row.kind, row.job, 0, lambda: entry, None)
 
@@ -87,13 +93,16 @@ class WorkFaults:
         self._of_jobs = [each for job in self._jobs for each in job_entries(state, job, ADMINISTRATOR, self._remedies)]
 
     def conditions(self) -> Iterator[AttentionEntry]:
-        """Those that often pass within a minute. `find` leaves them out."""
+        """The faults that often pass within a minute: images that cannot be pulled. `find` leaves them out."""
         return (each for each in self._of_jobs if each.kind == AttentionKind.IMAGE_NOT_PULLED)
 
     def find(
         self, holdups: Holdups, findings: Iterable[AttentionEntry], from_history: Iterable[AttentionEntry] | None
     ) -> Iterator[Sighting]:
-        """`from_history`: the failures from before event level 6; None while they are unknown."""
+        """The faults of jobs, schedules and pools, except `conditions`.
+
+        `from_history` has the failures from before event level 6, and is None while they are unknown.
+        """
         yield from self._restrictions()
         yield from (sighting_of(each) for each in self._of_jobs if each.kind == AttentionKind.JOB_OVERDUE)
         yield from self._failures(from_history)
@@ -127,18 +136,21 @@ class WorkFaults:
         yield from self._failures_from_history(from_history)
 
     def _latest_failures(self) -> Iterator[tuple[str, Outcome]]:
-        """By definition."""
+        """The name of each definition that has a failure within the retention period, with that failure."""
         for job in self._jobs:
             if (failure := self._state.work.of(job).failure) is not None and failure.at >= self._kept_since:
                 yield job, failure
 
     def _is_final(self, outcome: Outcome) -> bool:
-        """A try counts as the last one once its successor has left without an outcome, as by a cancellation."""
+        """Whether no further try of a failed run is queued or active, for example because that try was cancelled."""
         following = outcome.requeued_as
         return following is None or not (following in self._state.queued or following in self._state.active)
 
     def _due_at(self, job: str, outcome: Outcome) -> int | None:
-        """None if the failure is a try that is requeued, or is sent under the name of its schedule's job."""
+        """0 if the failure is to be reported now, otherwise None.
+
+        It is not reported while a further try follows, or if it is reported under the name of its schedule's job.
+        """
         failures = self._state.faults.failures.get(job)
         if failures is not None and failures.unreported:  # another run has failed for good
             return 0
@@ -158,7 +170,8 @@ class WorkFaults:
             key = keys.get(schedule.schedule) or fault_key(kind, schedule.job, schedule_id_text(schedule.schedule))
             describe = partial(skip_entry, state, schedule, skip, self._remedies)
             yield Sighting(key, kind, schedule.job, skip.instant, describe, schedule=schedule.schedule)
-        # The list hides a skip while a run that would settle it is under way. That run may still fail or hang.
+        # `GET /attention` hides a skip while a run that would settle it is under way. The alert must not end yet, since
+        # that run may still fail or hang.
         for row in (each for each in state.faults.by_key.values() if each.ended_at is None):
             owed = None if row.schedule is None else state.owed.by_id.get(row.schedule)
             if row.schedule and owed and owed.has(*MISSED) and not state.schedules.by_id[row.schedule].is_paused:
@@ -173,7 +186,8 @@ class WorkFaults:
             yield Sighting(fault_key(kind, job), kind, job, each.since, partial(work.entry, each))
         reported = (each for each in state.faults.by_key.values() if each.kind == kind and each.ended_at is None)
         if hidden := [each for each in reported if each.job not in late]:
-            # The list hides late work that a restart, a pause or another fault explains. That work is still not done.
+            # `GET /attention` hides late work that a restart, a pause or another fault explains. The alert must not end
+            # while that work is still not done.
             without_outages = Lateness(state, Holdups(holdups.reasons), self._now_ms)
             still_late = {each.job for each in without_outages.find() if each.is_fault}
             for row in hidden:

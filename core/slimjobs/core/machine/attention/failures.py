@@ -24,7 +24,10 @@ def failure_entry(job: str, run: str, ended_at: int) -> AttentionEntry:
 
 
 class Failures:
-    """What one caller learns of them. `kept_since`: the history has the runs that ended since then (Unix ms)."""
+    """Builds the entries of failures and warnings that one caller may see.
+
+    `kept_since`: the history has the runs that ended since then (Unix ms).
+    """
 
     def __init__(self, state: State, viewer: Rights, kept_since: int) -> None:
         self._state = state
@@ -70,7 +73,7 @@ class Failures:
         return self.of_schedule(schedule, failure) if is_visible else None
 
     def of_schedule(self, schedule: Schedule, failure: Unmet) -> AttentionEntry:
-        """The entry of a time that has failed."""
+        """The entry of a schedule whose run for an instant has failed."""
         return AttentionEntry(
             AttentionKind.RUN_FAILED,
             AttentionSeverity.FAULT,

@@ -24,7 +24,7 @@ from slimjobs.eventlog.raft import Raft, Role
 
 MAX_PER_KIND: Final = 20
 MAX_TEXT_LENGTH: Final = 1000
-"""These two bound a member's report."""
+"""`MAX_PER_KIND` and this limit the size of a member's report."""
 
 MAX_STUCK_JOBS: Final = 200
 
@@ -108,7 +108,10 @@ class Findings:
         ]
 
     def has_heard_from(self, nodes: Collection[str], now: Now) -> bool:
-        """Whether one of these nodes reports to this leader, or none of them is expected to."""
+        """Whether the leader reaches one of the nodes that reported a fault, and so can tell that it is gone.
+
+        Also True if `nodes` is empty, or if one of them is no longer expected.
+        """
         return not nodes or not self._members.unreachable(now).issuperset(nodes)
 
     def _received(self, now: Now) -> dict[str, ReceivedReport]:

@@ -17,7 +17,7 @@ MAX_REASON_LENGTH: Final = 500
 
 
 class HoldupTracker:
-    """Every node tracks when the service had a leader, since any may become the next."""
+    """Tracks outages and the reasons why runs are held up. It runs on every node, since any may become the leader."""
 
     def __init__(self, raft: Raft, journal: Journal, supervisor: Supervisor) -> None:
         self._raft = raft
@@ -31,15 +31,19 @@ class HoldupTracker:
         self._served_at = now_ms
 
     def on_elected(self, now_ms: int) -> None:
-        """Note the time without a leader. The log does not record outages, so a gap in it is taken for one.
+        """Note the outage before this election. The log records no outages, so a gap between records counts as one.
 
-        A recent gap counts too. A second restart would otherwise end the time to catch up after the first.
+        A recent gap in the log is noted too. Otherwise a second restart would cancel the time that work gets to catch
+        up after the first.
         """
         state = self._journal.state
         self._outages = state.last_quiet, (max(self._served_at, state.at), now_ms)
 
     def holdups(self, now_ms: int) -> Holdups | None:
-        """None unless this node leads. The reasons are those of the oldest run of each job that has one."""
+        """The recent outages, and for each job the oldest run that is held up, with the reason.
+
+        None unless this node leads.
+        """
         state = self._journal.state
         if self._raft.role is not Role.LEADER or state.level < WORK_LEVEL:
             return None

@@ -32,7 +32,10 @@ _CAUSES: Final = {
 
 
 class LateWork:
-    """What one caller learns of it. `kept_since`: the history has the runs that ended since then (Unix ms)."""
+    """Builds the entries of late work that one caller may see.
+
+    `kept_since`: the history has the runs that ended since then (Unix ms).
+    """
 
     def __init__(self, state: State, holdups: Holdups, viewer: Rights, now_ms: int, kept_since: int) -> None:
         self._state = state
@@ -56,7 +59,7 @@ class LateWork:
         return worst.values()
 
     def entries(self, others: Iterable[AttentionEntry]) -> Iterator[AttentionEntry]:
-        """One for each of the first jobs of each severity, and the number of the others."""
+        """An entry for each of the first `MAX_LISTED` late jobs of each severity, and one that counts the rest."""
         found = sorted(self.by_job(others), key=lambda late: late.job)
         for severity in AttentionSeverity:
             same = [each for each in found if each.is_fault == (severity is AttentionSeverity.FAULT)]
@@ -101,7 +104,7 @@ class LateWork:
         return AttentionEntry(AttentionKind.WORK_LATE, severity, text, remedy, late.job, subject, late.since)
 
     def _chain(self, run: RunId | None) -> Iterator[RunId]:
-        """The run, and each that holds up the one before, as far as the caller may see them."""
+        """The run, the run that blocks it, the one that blocks that, and so on, as far as the caller may see them."""
         seen: set[RunId] = set()
         while run is not None and run not in seen:
             seen.add(run)
@@ -137,7 +140,7 @@ class LateWork:
         return text
 
     def _remedy(self, late: Late, run: RunId) -> str:
-        """The remedy while `run` holds the work up. Nothing can be made up for before that has ended."""
+        """The advice for work that `run` holds up. It suggests no make-up, since that run must end first."""
         active, name = self._state.active.get(run), f"{self._state.job_of(run)}/{run_id_text(run)}"
         if active is None or active.status is not RunStatus.RUNNING or run in self._state.groups:
             return f"slimjobs show {name}"

@@ -79,7 +79,10 @@ class Lateness:
         self._by_hand = cache(lambda job: {owed.by_hand for each, owed in owing(state, job) if not each.is_paused})
 
     def find(self) -> Iterator[Late]:
-        """All late work; a job can have several. Below its event level, the state cannot tell it from slow work."""
+        """All late work, possibly several items for one job.
+
+        Below `WORK_LEVEL` nothing is found, because the state cannot tell late work from slow work.
+        """
         state = self._state
         if state.level < WORK_LEVEL:
             return
@@ -95,16 +98,20 @@ class Lateness:
                 yield from self._judge(queue, Late(job, since, True, waiting, None), self._allowance_to_wait(queue))
 
     def _judge(self, queue: Queue, late: Late, allowance: int) -> Iterator[Late]:
-        """The work, if it has passed the first threshold. It stays a fault only if it has passed the second too."""
+        """Yield the work if it is older than `NOTICE_MS`. Unless it is also older than `FAULT_MS`, it is a notice.
+
+        A longer `allowance` replaces either threshold.
+        """
         if self._now_ms - late.since < max(NOTICE_MS, allowance):
             return
         queues, fault_at = self._pace.with_items(queue), late.since + max(FAULT_MS, allowance)
         pauses = self._last_pause_of_schedule(late), *(self._state.work.of(each.name).last_pause for each in queues)
-        # A slow job needs longer to work off a backlog. A program that runs already has none.
+        # A slow job needs longer to work off a backlog. A run that is already active has no backlog.
         has_backlog = late.schedule is not None or late.run not in self._state.active or late.run in self._state.groups
         catch_up_ms = max(NOTICE_MS, *(self._pace.usual_ms(each) if has_backlog else 0 for each in queues))
         for began, ended in sorted(filter(None, (*pauses, *self._outages))):
-            if began < fault_at and late.since < ended <= self._now_ms:  # a fault from before it goes on
+            # A pause or an outage gives time to catch up, unless the work was a fault before it began.
+            if began < fault_at and late.since < ended <= self._now_ms:
                 fault_at = max(fault_at, ended + catch_up_ms)
         yield late._replace(is_fault=late.is_fault and self._now_ms >= fault_at)
 
@@ -161,7 +168,7 @@ class Lateness:
         return max(allowance, self._pace.allowance_after_wait(queue, late.since, waited_until))
 
     def _may_restart_worker(self, queue: Queue, schedule: Schedule, latest: Unmet) -> bool:
-        """Whether the schedule may only keep a permanent worker alive, so that no time is meant to succeed."""
+        """Whether the schedule's only purpose may be to restart a permanent worker, whose runs never succeed."""
         is_replaced = latest.cause is Cause.INTERRUPTED and schedule.plan.concurrency is ConcurrencyPolicy.REPLACE
         is_overlap = is_replaced or latest.cause is Cause.OVERLAP
         return is_overlap and not self._pace.has_succeeded(queue) and schedule.job not in self._held_up
@@ -192,13 +199,16 @@ class Lateness:
         return not (is_scheduled and self._pace.has_succeeded(self._state.queue_of(run.definition)))
 
     def _is_working(self, run: Run) -> bool:
-        """Whether its program runs, or is about to be restarted. After the program's end, a sidecar may keep it."""
+        """Whether the run's program is running, or is about to be restarted.
+
+        A run that only a sidecar keeps active after the program's end is not working.
+        """
         if run.status is RunStatus.RUNNING and run.job not in self._held_up:
             return True
         return run.attempt > 0 and self._now_ms - run.events[-1].at < FAULT_MS
 
     def _holds_up_others(self, queue: Queue, run: Run) -> bool:
-        """Whether a run waits for a slot that only this run, or one that is as old, can free."""
+        """Whether other runs wait for this run's queue, pool or key, whose slots have all been held for too long."""
         key, state = run.overrides.concurrency_key, self._state
         blocked_since = [self._blocked_since(queue), *map(self._blocked_since, queue.pools)]
         if key is not None and queue.keys.blocked(queue.lanes, only_key=key):
@@ -207,7 +217,7 @@ class Lateness:
         return any(since is not None and since <= limit for since in blocked_since)
 
     def _find_blocked_since(self, slots: Queue | str) -> int | None:
-        """The last admission to a full queue or pool for which runs wait; None if it is not full, or none waits."""
+        """When the newest holder of a full queue or pool was admitted; None if it is not full, or no run waits."""
         state = self._state
         if isinstance(slots, Queue):
             is_awaited = slots.free <= 0 and bool(self._first_waiting(slots))
@@ -232,7 +242,7 @@ class Lateness:
         numbers, queued = queued_numbers(state.queued[run]), unpack_queued(state.queued[run])
         if queued.is_delayed:
             return self._now_ms
-        # Runs that end while its dependency is missing are not ahead of it.
+        # While a dependency is missing, other runs that end bring this one no closer to its start.
         missing = not_ready(state, state.depends_on(numbers.definition, queued.overrides), state.dependencies)
         changes = (state.dependencies[name].since if name in state.dependencies else 0 for name in missing)
         progress_at = min([self._progress_at(state.queue_of(numbers.definition)), *changes])
@@ -240,7 +250,10 @@ class Lateness:
 
 
 def _is_exempt(schedule: Schedule) -> bool:
-    """Nobody wants the work of a paused schedule, and an external caller could make its own late at will."""
+    """Whether a schedule is left out of the search for late work.
+
+    Nobody wants the work of a paused schedule, and an external caller could make its own schedule late at will.
+    """
     return schedule.is_paused or schedule.author is Author.EXTERNAL
 
 

@@ -17,17 +17,20 @@ DURATION_FACTOR: Final = 3
 
 class _PoolPace(NamedTuple):
     ended_at: int
-    """The last outcome of any of its jobs."""
+    """When a run of any of the pool's jobs last succeeded or failed."""
     admitted_at: int
-    """The last admission among the runs that hold its slots."""
+    """When the newest of the runs that hold the pool's slots was admitted."""
     allowance: int
-    """The longest of the jobs that hold its slots."""
+    """The longest `Pace.allowance` among the jobs that hold the pool's slots."""
     long_runs: list[tuple[int, int]]
-    """For each job whose runs are slow, its last outcome and its `usual_ms`."""
+    """For each slow job in the pool, the time of its last outcome and its `usual_ms`."""
 
 
 class Pace:
-    """Answers for one state, which must not change meanwhile. Times are Unix ms, and lengths are ms."""
+    """Computes the allowed durations and the last progress of jobs. The state must not change while it is in use.
+
+    Times are Unix ms, and durations are ms.
+    """
 
     def __init__(self, state: State, slow_ms: int) -> None:
         self._state = state
@@ -55,12 +58,12 @@ class Pace:
         """Three times the longest of the job's last successes; 0 if it has none."""
         if durations := self._state.work.of(queue.name).durations:
             return DURATION_FACTOR * max(durations)
-        # Its successes were before the upgrade, and only the metrics have kept their durations.
+        # The job last succeeded before the upgrade to `WORK_LEVEL`, so use the mean duration from the metrics.
         ran, is_own = queue.counters.ran, queue.name in self._state.counters.by_name
         return DURATION_FACTOR * ran.total // max(sum(ran.counts), 1) if is_own and self.has_succeeded(queue) else 0
 
     def allowance(self, queue: Queue) -> int:
-        """How long a run may take by what the job and its items have shown or declared."""
+        """How long a run may take: the longest `usual_ms` or declared time limit of the job and its items' jobs."""
         return max(max(self.usual_ms(each), _declared_ms(self._definition(each))) for each in self.with_items(queue))
 
     def allowance_to_wait(self, queue: Queue) -> int:
@@ -82,12 +85,16 @@ class Pace:
         return max(map(self._own_progress_at, self.with_items(queue)))
 
     def _own_progress_at(self, queue: Queue) -> int:
-        """The least progress among the full slots that the queue waits for: its own, and those of its pools."""
+        """When the queue last moved. If it waits for several full sets of slots, the longest stall counts.
+
+        These sets are the job's own slots and those of each of its pools.
+        """
         pools = {pool: self._of_pool(pool) for pool in queue.pools if pool in self._state.pools.slots}
         full = [(each.ended_at, each.admitted_at) for pool, each in pools.items() if is_pool_full(self._state, pool)]
         if queue.free <= 0:
             full.append((self._ended_at(queue), self._admitted_at(queue)))
-        # The holders of these slots may have waited for another pool. Its runs were ahead until they were admitted.
+        # The runs that hold these slots may have waited for another pool. Until their admission, outcomes in that pool
+        # count as progress too.
         in_pools = max((each.ended_at for each in pools.values()), default=0)
         progress = (max(ended_at, min(in_pools, admitted_at)) for ended_at, admitted_at in full)
         return min(progress, default=self._ended_at(queue))

@@ -16,7 +16,7 @@ from slimjobs.projections.views import PoolStatus, Restriction, RunStatus
 
 
 def job_entries(state: State, job: str, viewer: Rights, remedies: Remedies) -> Iterator[AttentionEntry]:
-    """Whether a definition cannot pull its image, is overdue, paused or limited."""
+    """The entries for a definition that cannot pull its image, or is overdue, paused or limited."""
     fault = partial(AttentionEntry, severity=AttentionSeverity.FAULT, job=job)
     if run := next(_runs_without_image(state, job, viewer), ""):
         text = "its image cannot be pulled"
@@ -33,7 +33,7 @@ def job_entries(state: State, job: str, viewer: Rights, remedies: Remedies) -> I
 
 
 def pool_entries(pools: Iterable[PoolStatus], viewer: Rights) -> Iterator[AttentionEntry]:
-    """The paused ones of these pools."""
+    """An entry for each of these pools that is paused."""
     for pool in pools:
         if pool.pause is not None:
             yield AttentionEntry(

@@ -68,7 +68,7 @@ def schedule_entries(state: State, jobs: Iterable[str], remedies: Remedies) -> I
 
 
 def lost_pauses(state: State, jobs: Iterable[str], now_ms: int) -> Iterator[AttentionEntry]:
-    """The jobs in which schedules that run were declared in place of a paused one, and none could take its pause."""
+    """A notice for each job whose paused schedule was replaced by new ones, none of which took over the pause."""
     for job in jobs:
         version = state.definition_for(job)
         at = None if version is None else state.work.of(version.name).pause_lost_at

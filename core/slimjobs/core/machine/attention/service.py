@@ -17,11 +17,17 @@ from slimjobs.projections.state import State
 _ASK_ADMINISTRATOR: Final = "ask an administrator to run 'slimjobs status'"
 
 _ONLY_FOR_ADMINISTRATORS: Final = (AttentionKind.PROBLEM, AttentionKind.HARMLESS_PROBLEM, AttentionKind.JOB_OVERDUE)
-"""Problems that stop no work or are another node's, and those for which a role gets the job's own entry."""
+"""The kinds that roles do not see: problems that stop no work or belong to another node, and overdue jobs.
+
+For an overdue job, a role gets the job's own entry instead.
+"""
 
 
 class _RoleText(NamedTuple):
-    """What a role reads in place of a problem's text. `{name}` is its subject, which needs the right `read`."""
+    """The text that a role gets for a problem.
+
+    `{name}` stands for the problem's subject, and is filled in only for a role with the right `read`.
+    """
 
     text: str
     right: Right = Right.SEE
@@ -54,7 +60,7 @@ _ROLE_TEXTS: Final[dict[str, _RoleText]] = {
 def service_entries(
     ctx: ReadContext, findings: Iterable[AttentionEntry], viewer: Rights, node: str
 ) -> list[AttentionEntry]:
-    """`node` is the name of this node."""
+    """The problems and findings that the viewer may see. `node` is the name of this node."""
     state = ctx.state
     if viewer.is_admin:
         return _for_administrator(state, ctx.problems(state), findings, node)
@@ -72,8 +78,10 @@ def _for_administrator(
     for entry in (each for each in findings if each.text not in own_texts):
         if entry.kind != AttentionKind.PROBLEM:
             others.append(entry if len(state.members) > 1 else replace(entry, nodes=()))
-        elif node not in entry.nodes:  # its own problems are newer than its report
-            others.append(replace(entry, severity=AttentionSeverity.NOTICE))  # no release fails for another node's
+        # This node's own problems are already listed, and are newer than its report.
+        elif node not in entry.nodes:
+            # Another node's problem is only a notice, since no release lets `status` fail because of one.
+            others.append(replace(entry, severity=AttentionSeverity.NOTICE))
     return [*own, *dict.fromkeys(others)]
 
 
@@ -93,7 +101,10 @@ def _for_others(state: State, entry: AttentionEntry, viewer: Rights) -> Attentio
 
 
 def _may_see(state: State, entry: AttentionEntry, viewer: Rights) -> bool:
-    """An entry is seen with the run or job that it concerns. Without one it concerns every job, and so every role."""
+    """Whether the viewer may see the run or job that the entry is about.
+
+    An entry without a job concerns every job, so every role may see it.
+    """
     if not entry.job:
         return viewer.has_role and (entry.is_fault or entry.kind in _ROLE_TEXTS)
     if entry.kind == AttentionKind.RUN_STUCK:

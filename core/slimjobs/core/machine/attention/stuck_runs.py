@@ -83,7 +83,8 @@ class StuckRuns:
         if seconds is None:
             return
         starts = [each.at for each in active.events if type(each.event) is AttemptStarted]
-        # Kubernetes restarts the deadline when a suspended Job is resumed. So only a running attempt is proof.
+        # Kubernetes restarts the deadline when a suspended Job is resumed. So there, only an attempt that has run for
+        # the whole time proves that the deadline has passed.
         if starts and (self._has_runner or not active.attempt_ended):
             yield starts[0 if self._has_runner else -1] + 1000 * seconds, "is past its deadline"
 

@@ -17,7 +17,10 @@ FAULT_NS: Final = 60 * NOTICE_NS
 
 
 class UnreachableMembers:
-    """Since when this node has not reached each member. Followers count too, so a new leader does not start at zero."""
+    """Tracks since when each member has been unreachable.
+
+    Followers track this too, so a new leader does not start counting at zero.
+    """
 
     def __init__(self, members: Members) -> None:
         self._members = members

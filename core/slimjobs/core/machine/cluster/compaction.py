@@ -55,7 +55,7 @@ URGENT_SHOWN_MS: Final = 1000
 
 QUORUM_FULL_NS: Final = 5 * SECOND_NS
 SMALL_STATE_BYTES: Final = 1 << 20
-"""A state of this size fits every supported volume, so it is not what fills the disks of other nodes."""
+"""A state of up to this size fits every supported volume, so it cannot be the cause of another node's full disk."""
 
 REFUSAL_DEMANDED_NS: Final = 5 * SECOND_NS
 REFUSAL_REPORTED_NS: Final = 60 * SECOND_NS
@@ -65,7 +65,11 @@ REMEDY: Final = "Let queued runs end or delete them, or enlarge the volume or Sl
 
 
 class SpaceDemand(NamedTuple):
-    """`free_bytes`: the free space with which the log could go on; 0 while it can. `is_tight`: it is saving space."""
+    """The log's request to the history store for disk space.
+
+    `free_bytes` is the free space that the log needs to go on, or 0 if it has enough. `is_tight` is true while the node
+    is saving space.
+    """
 
     free_bytes: int = 0
     is_tight: bool = False
@@ -163,7 +167,7 @@ class Compaction:
         return disk.slack < space.margin + self._demanded_bytes(space) or disk.available < space.stored + space.margin
 
     def _demanded_bytes(self, space: VolumeUsage) -> int:
-        """The space that new work waits for, unless it would not even fit into an empty directory."""
+        """The bytes that new work waits for; 0 if it would not even fit into an empty directory."""
         size = self._disk.space_demand.size
         return size if _could_fit(size, space) else 0
 
@@ -256,7 +260,7 @@ class Compaction:
         return is_short or is_blocked or is_for_others
 
     def _is_quorum_stuck(self, now: Now) -> bool:
-        """Whether only the disks of others have kept this leader from accepting work, despite their own compaction."""
+        """Whether other members' full disks have blocked new work for `QUORUM_FULL_NS`, despite their compaction."""
         since_ns = self._quorum_full_since_ns
         return since_ns is not None and now.monotonic_ns - since_ns >= QUORUM_FULL_NS
 

@@ -179,7 +179,8 @@ class Members:
         differ = f"the clocks of '{hello.name}' and '{self._settings.name}' differ by more than {limit_seconds:g} s"
         return f"{differ}; no cluster is founded until they agree"
 
-    # A node may be renamed, unless its old name is still in use. It might be a copy then, and one id would vote twice.
+    # A node may be renamed, unless it is still present under its old name. One of the two might then be a copy of the
+    # other's directory, and one id would vote twice.
     def _is_present(self, node: NodeId, name: str) -> bool:
         """Whether that node, under this name, is this one or is connected."""
         return any((each.node, each.name) == (node, name) for each in (self.hello, *self._connected.values()))
@@ -319,8 +320,8 @@ class Members:
         supports_level = self._reports.received[node].report.level >= self._journal.state.level
         return supports_level and 0 < progress.match >= self._raft.last_index - CAUGHT_UP_ENTRIES
 
-    # Scaling up does not save a pod that was scaled away just before. If it got a vote, its end could cost the quorum.
-    # So it must connect anew, or still report when it would have ended.
+    # A pod that was scaled away still terminates if the StatefulSet is scaled up again at once. As a voter, it could
+    # cost the quorum. So it gets a vote only if it reconnects, or still reports after `TERMINATION_NS`.
     def _may_be_terminating(self, node: NodeId) -> bool:
         until_ns = self._terminating_until_ns.get(self.name_of(node))
         return until_ns is not None and self._reports.received[node].at_ns < until_ns

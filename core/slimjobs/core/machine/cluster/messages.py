@@ -126,11 +126,11 @@ class MemberReport(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=Fals
     drop_reason: DropReason | None = None
     history: HistoryCondition = HistoryCondition.UNKNOWN
     runner: str = ""
-    """The id of its runner; empty if that is unknown."""
+    """The id of the member's runner; empty if that is unknown."""
     findings: tuple[AttentionEntry, ...] | None = None
-    """What needs attention on it. Most reports have None, which keeps the last ones."""
+    """The entries that need attention on the member. Most reports have None, and the leader keeps the previous ones."""
     problems: tuple[AttentionEntry, ...] = ()
-    """All its problems, in the form for webhooks with `Faults`. They are sent together with `findings`."""
+    """All of the member's problems, in the form for webhooks with `Faults`. They are sent together with `findings`."""
 
 
 @added(2)

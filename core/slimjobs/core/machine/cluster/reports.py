@@ -28,15 +28,18 @@ REPORT_ELECTIONS: Final = 3
 
 
 class ReceivedReport(msgspec.Struct, frozen=True):
-    """A report, when it arrived (monotonic), and its sender's clock as of the start of our monotonic clock."""
+    """A member's report with its time of arrival (monotonic).
+
+    `clock_ms` is what the sender's clock would have shown when this node's monotonic clock was zero.
+    """
 
     report: MemberReport
     at_ns: int
     clock_ms: int
     findings: tuple[AttentionEntry, ...]
-    """Those of the last report in which they were not None."""
+    """The findings of the member's last report that had them. Most reports leave them out."""
     problems: tuple[AttentionEntry, ...]
-    """Those of the same report."""
+    """The problems from the same report as `findings`."""
 
     @property
     def checkpoint(self) -> CheckpointHash:
@@ -105,7 +108,10 @@ class MemberReports:
         find: Callable[[Now], tuple[tuple[AttentionEntry, ...], tuple[AttentionEntry, ...]]],
         now: Now,
     ) -> None:
-        """Report to the leader: to a new one at once, then at the rate of heartbeats. `level`: the one it accepts."""
+        """Report to the leader: to a new one at once, then at the rate of heartbeats.
+
+        `level` is the highest event level that this node accepts.
+        """
         self.own, self.now_ns = checkpoint, now.monotonic_ns
         self.free_memory = {
             node: received.report.free_memory
@@ -167,7 +173,7 @@ class MemberReports:
         agree = max(offsets) - min(offsets) <= self._limit_ms
         return agree or leader_for_ns >= self._settings.election_milliseconds * 1_000_000
 
-    # The median of all clocks, including this one: of three, a single wrong one never decides.
+    # The median includes this node's clock. With three voters, a single wrong clock is never the median.
     @property
     def clock_skew_ms(self) -> int:
         """How far the median of all voters' clocks is ahead of this node's."""
@@ -229,5 +235,5 @@ class MemberReports:
 
 
 def _clock_origin_ms(wall_ms: int, now: Now) -> int:
-    """What a clock that shows `wall_ms` now showed when the monotonic clock started."""
+    """Convert a wall clock's present reading into its reading at the time when the monotonic clock was zero."""
     return wall_ms - now.monotonic_ns // 1_000_000

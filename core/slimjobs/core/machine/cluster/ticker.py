@@ -44,7 +44,8 @@ class Ticker:
         """The time of the tick at which Raft has something to do; None if it waits for none."""
         if not self._needs_ticks:
             return None
-        # Sleep no longer than one call can catch up on. A follower is woken by heartbeats that often anyway.
+        # One call passes only a limited number of ticks, so sleep for at most a heartbeat interval. Heartbeats wake a
+        # follower that often anyway.
         ticks = min(self._raft.ticks_until_due, ELECTION_TICKS.heartbeat_ticks)
         return self.next_ns + (ticks - 1) * self.tick_ns
 

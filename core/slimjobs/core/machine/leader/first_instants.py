@@ -29,7 +29,8 @@ class FirstInstants:
     def prepare(self, state: State, command: Configure, wall_ms: int) -> bool:
         """Find some of the instants that the command needs. True if none is left."""
         at = max(state.at, wall_ms)
-        if at < self._at or state.level != self._level:  # there may be earlier instants now
+        # If the time went back or the level changed, a schedule may have an earlier instant than the cached one.
+        if at < self._at or state.level != self._level:
             self.found.clear()
         self._at, self._level = at, state.level
         continued = {

@@ -1,6 +1,7 @@
 """Records the end of a run together with its next try or its follow-ups, within the limits of memory and disk.
 
-Both are new work, which a full disk refuses. The end of a run is not, so it is then recorded with them dropped.
+Tries and follow-ups are new work, which a full disk refuses. The run's end is then still recorded, and they are
+recorded as dropped.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ class FollowUpRecorder:
         return journal.record(final + dropped, cause, now.wall_ms)
 
     def _may_wait_for_disk(self, run: RunId, now: Now) -> bool:
-        """Whether writes or a compaction may still free the space, as for a trigger."""
+        """Whether to keep waiting for space, as a trigger does: pending writes or a compaction may still free some."""
         disk, active = self._journal.disk, self._journal.state.active
         self._waiting_since_ns = {each: since for each, since in self._waiting_since_ns.items() if each in active}
         waited_ns = now.monotonic_ns - self._waiting_since_ns.setdefault(run, now.monotonic_ns)

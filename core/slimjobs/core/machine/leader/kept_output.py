@@ -78,8 +78,8 @@ class OutputRecorder:
             if request.max_bytes:
                 self._reads.add(request, now.monotonic_ns)
                 return
-            # Mark it as done, so that a later version of the definition does not read it. A mark for every success
-            # would cost memory.
+            # Mark the attempt as done, so that it is not read under a later version of the definition. Successes get no
+            # mark, to save memory.
             if has_failed:
                 self._reads.finish(run, attempt)
 
@@ -101,7 +101,8 @@ class OutputRecorder:
         if max_bytes := max(_kept_bytes(version, has_failed) for has_failed in (True, False)):
             self._followed.start(job, max_bytes)
 
-    # A stop is known before its deletion, which gives the stream more time to open.
+    # Our own stop of a run is known before its pod is deleted. Following it that early gives the stream more time to
+    # open.
     def _job_that_loses_output(self, run: RunId) -> ObservedJob | None:
         """The run's object, if its last attempt still runs in a pod that is being deleted, or is about to be."""
         cached = self._supervisor.cache.get(run)
@@ -187,7 +188,10 @@ def _readable_attempts(job: ObservedJob, after: int, is_stopped: bool) -> Iterat
 
 
 def _read_for(state: State, job: ObservedJob, attempt: int, has_failed: bool) -> ReadOutput | None:
-    """The read of an attempt's output. None at event level 1, for a deleted run, and before its end is recorded."""
+    """The request to read an attempt's output.
+
+    None at event level 1, for a deleted run, and until the attempt's end is recorded.
+    """
     if state.level == FIRST_LEVEL:
         return None
     if (run := state.active_or_finished(job.run)) is not None:

@@ -229,7 +229,7 @@ class Leader:
             self._change_membership()
         self._transfer.start()
 
-    # This comes before any run ends, so that a late success cannot hide its lapse.
+    # Lapses are recorded before any run ends, so that a late success cannot hide that its job was overdue.
     def _record_lapses(self, now: Now) -> None:
         """Record the jobs that have become overdue, and those that have recovered."""
         state = self._journal.state
@@ -239,7 +239,8 @@ class Leader:
 
     def _serve_requests(self, now: Now) -> None:
         """Record the ends of delays and holds and the changes of dependencies and CronJobs, then serve the requests."""
-        if self._journal.state.delaying:  # first, or runs that are behind the due ones would take the free slots
+        # Delays end first. Otherwise runs that are further back in the queue would take the free slots.
+        if self._journal.state.delaying:
             due = end_delays(self._journal.state, now.wall_ms)
             self._journal.record(due, causes.TIME, now.wall_ms)
         if self._journal.state.pool_holds:

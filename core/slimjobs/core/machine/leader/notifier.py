@@ -204,9 +204,9 @@ class Notifier:
             self._forget(decided)
 
     def _append_delivery(self, events: tuple[Event, ...], job: str, now: Now) -> bool:
-        """Record a receiver's run. It may be the alert about a full disk, so it may use the headroom.
+        """Record the run of a receiving job. It may be the alert about a full disk, so it may use the headroom.
 
-        That needs an empty queue: runs that pile up would take the space for snapshots.
+        It may do so only while the job's queue is empty, since runs that pile up would take the space for snapshots.
         """
         journal = self._journal
         if journal.append(events, causes.NOTIFICATIONS, now.wall_ms, new_work=True) is not None:
@@ -231,7 +231,10 @@ class Notifier:
         receiver.is_share_full = bool(queue.pending) and is_share_full(self._journal.state, job, self._limits)
 
     def _expires_at_ms(self, queue: WebhookQueue, packed: bytes) -> int | None:
-        """None while the notification waits for a share, or while this leader knows nothing of its webhook yet."""
+        """When a pending notification is given up (Unix ms).
+
+        None while its receiving job's share of the queue is full, or while this leader knows nothing of its webhook.
+        """
         receiver = self._receivers.get(queue.name) or _Receiver()
         if receiver.is_share_full or (self._problems.webhooks is None and receiver.failures is None):
             return None
@@ -266,7 +269,7 @@ class Notifier:
                 if queue.windows[definition] + SKIP_WINDOW_MS <= now.wall_ms:
                     yield NotificationReleased(queue.name, definition)
 
-    # The longest queue loses its oldest, so each webhook can always have an equal share of the limit.
+    # The longest queue loses its oldest notification, so each webhook can always use an equal share of the limit.
     def _overflow(self, _: Now) -> Iterator[Event]:
         queues = self._journal.state.notifications.queues
         lengths = {name: _weight(queue.pending.values()) for name, queue in queues.items()}
@@ -298,7 +301,7 @@ class Notifier:
             return
         behind = self._messages_behind(queue, receiver)
         untried = (key for key in queue.pending if key not in receiver.retries and key not in behind)
-        # Later ones wait too, or a recovery would overtake its failure.
+        # Notifications behind one that awaits its output wait too. Otherwise a recovery would overtake its failure.
         complete = takewhile(lambda key: not self._awaits_output(queue.pending[key], now), untried)
         due = (key for key, (_, at_ns) in receiver.retries.items() if at_ns <= now.monotonic_ns)
         idle = (key for key in chain(complete, due) if key not in receiver.in_flight and key in queue.pending)

@@ -166,7 +166,10 @@ class RunReconciler:
         return self._supervisor.has_capacity and self._confirmed_orphan() is not None
 
     def _holds_result(self, run: RunId) -> bool:
-        """Whether the run's object has a result. That takes memory until the TTL is set, which must then not wait."""
+        """Whether the run's object has a result.
+
+        A result takes memory until the TTL is set, so setting that is urgent.
+        """
         job = self._supervisor.cache.get(run).job
         return job is not None and job.result is not None
 
@@ -245,7 +248,11 @@ def lookup_in(journal: Journal, settings: MachineSettings) -> RunLookup:
 
 
 def _days_to_store(journal: Journal, job: str, definition: Definition) -> int:
-    """A run's definition may be from an event level that left `StoreOutputDays` out, so the job's present 0 counts."""
+    """For how many days a run's output is stored.
+
+    The run's definition may come from an event level that left `StoreOutputDays` out. The result is then 0 if the job's
+    present definition says 0, or while the leader still waits for the configuration at the new level.
+    """
     state = journal.state
     if definition.store_output_days is None:
         present = state.definition_for(job)

@@ -141,7 +141,8 @@ class Scheduler:
             state, settings = self._journal.state, self._settings
             if (forbidden := firing.forbid_fallback(state, schedule)) is not None:
                 return forbidden
-            # No schedule from the API gets the reserved tenth. `decide_trigger` deducts it for an external trigger.
+            # Schedules from the API may not use the reserved tenth of the limits. For those of external callers,
+            # `decide_trigger` deducts it.
             limits = limits.of(may_use_reserve=schedule.source is not Source.API) if trigger.rights.is_admin else limits
             return decide_trigger(state, trigger, limits, settings.image_required, now.wall_ms, records_refusal=True)
 

@@ -162,9 +162,9 @@ class ServiceTracker:
     # A service is scaled up only after the commit, or a leader that fails in between would leave it running for ever.
     # At event level 1 only this leader knows what it woke.
     def _record_woken(self, awaited_anew: Collection[str], now: Now) -> bool:
-        """Record which services this cluster woke. Returns whether those that it will wake are committed.
+        """Record which services this cluster has woken or is about to wake. Returns whether that record is committed.
 
-        Those that are `awaited_anew` are recorded again, so that the next leader knows when their time began.
+        Services in `awaited_anew` are recorded again, so that the next leader knows when the wait for them began.
         """
         state, woken = self._journal.state, self._autoscaler.woken
         if state.level > FIRST_LEVEL:

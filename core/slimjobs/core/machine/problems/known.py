@@ -62,7 +62,8 @@ class KnownProblems:
         self._unknown_authors = UnknownAuthors()
         self._time_zones = StateCache(lambda state: state.schedules.time_zones())
         self._webhooks_in_use = StateCache(webhooks_in_use)
-        self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()  # what the leader cannot record at event level 1
+        # At event level 1 the leader cannot record other clusters' Jobs, so it keeps them here.
+        self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()
         self._is_log_ahead = False
         self.webhooks: WebhooksLoaded | None = None
 
@@ -85,7 +86,7 @@ class KnownProblems:
         return self._is_log_ahead and not was_ahead
 
     def observe(self, state: State) -> None:
-        """Note which dependencies runs wait for, so that the wait counts although nobody asks for the problems."""
+        """Note which dependencies runs wait for, so that each wait is timed even if nobody asks for the problems."""
         self._stalled.observe(state, self.wall_ms)
 
     def describe(self, state: State) -> tuple[AttentionEntry, ...]:
@@ -104,7 +105,7 @@ class KnownProblems:
 
     @property
     def awaited_dependencies(self) -> Collection[str]:
-        """Those that due runs wait for, also if that is no problem yet."""
+        """The dependencies that due runs wait for, even if the wait is still too short to be a problem."""
         return self._stalled.awaited
 
     def of_node(self, state: State) -> Iterator[str]:
@@ -181,7 +182,8 @@ class KnownProblems:
                 yield problem(f"{resource} cannot be read {cause}", _UNREADABLE.get(resource, AttentionKind.PROBLEM))
 
 
-# The state does not tell a CronJob's errors from its warnings, so each one that needs action may stop its work.
+# The state does not distinguish a CronJob's errors from its warnings. So every problem that needs action is treated as
+# one that may stop the job's work.
 def _cron_job_problem(name: str, stored: str) -> AttentionEntry:
     kind = AttentionKind.HARMLESS_PROBLEM if is_marked_harmless(stored) else ProblemKind.CRON_JOB
     return problem(f"CronJob '{name}': {stored}", kind, job=name)

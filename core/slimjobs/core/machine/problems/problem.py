@@ -55,19 +55,25 @@ class ProblemKind(StrEnum):
 def problem(
     text: str, kind: str = AttentionKind.PROBLEM, *, job: str = "", subject: str = "", by_stranger: bool = False
 ) -> AttentionEntry:
-    """`by_stranger`: an external caller's own schedule may be the cause, so a role gets only a notice."""
+    """The entry of a problem.
+
+    With `by_stranger`, an external caller's own schedule may be the cause, so a role gets only a notice.
+    """
     severity = AttentionSeverity.NOTICE if by_stranger else AttentionSeverity.FAULT
     return AttentionEntry(kind, severity, text, "", job, subject)
 
 
 def problem_of_jobs(text: str, kind: ProblemKind, jobs: Mapping[str, bool], subject: str = "") -> list[AttentionEntry]:
-    """`jobs` has `by_stranger` for each job whose work is stopped. Without any, only administrators see the problem."""
+    """One entry of a problem for each job whose work it stops. Without any job, only administrators see it.
+
+    `jobs` maps each name to its `by_stranger` (see `problem`).
+    """
     entries = [problem(text, kind, job=job, subject=subject, by_stranger=jobs[job]) for job in jobs]
     return entries or [problem(text, subject=subject)]
 
 
 def capped(entries: Iterable[AttentionEntry], summary: str) -> Iterator[AttentionEntry]:
-    """The first problems, and the others as one, such as "3 more queues are full"."""
+    """The first `LISTED_PER_KIND` problems, and one summary of the rest, such as "3 more queues are full"."""
     problems = (list(same) for _, same in groupby(entries, lambda each: each.text))
     for same in islice(problems, LISTED_PER_KIND):
         yield from same
@@ -76,7 +82,8 @@ def capped(entries: Iterable[AttentionEntry], summary: str) -> Iterator[Attentio
         count += 1
         for each in same:
             first_of_job.setdefault((each.kind, each.job, each.severity), each)
-    for each in first_of_job.values():  # a role must learn of its job, also if that is not among the first
+    # Each remaining job gets the summary, so that a role still learns that its job is affected.
+    for each in first_of_job.values():
         yield replace(each, text=f"{count} more {summary}", subject=each.subject or summary)
 
 

@@ -24,7 +24,8 @@ MAX_WAITING = 10_000
 MAX_RUNS_PER_BATCH = 2_000
 """After so many triggered runs (some 10 ms of work) a call ends. A single longer batch is still decided at once."""
 
-# Not `QueueFull`: an earlier copy may have been applied, and the follower knows whether it has sent one.
+# This is not a `QueueFull`, because an earlier copy of the request may have been applied. The follower knows whether it
+# sent one, and then turns `Unavailable` into `OutcomeUnknown`.
 _SHORT_OF_MEMORY = Unavailable(
     f"the leader is short of memory for this request; split it, or try again later. {REMEDY}",
     kind=UnavailableKind.MEMORY,

@@ -101,7 +101,7 @@ class CommandExecutor:
         self._retries.reset(self._journal.state.index)
 
     def prepare(self, command: Command, now: Now) -> bool:
-        """Do a part of the work that would make a command's decision too long. True if it can be executed now."""
+        """Do one slice of a command's slow preparation, to keep each call short. True once it can be executed."""
         return type(command) is not Configure or self._first_instants.prepare(self._journal.state, command, now.wall_ms)
 
     def execute(self, request: PendingRequest, message: CommandRequest, now: Now) -> bool:
@@ -146,7 +146,8 @@ class CommandExecutor:
         def decide_within(limits: Limits) -> Decision | Refusal:
             return decide(command, DecisionContext(state, limits, now.wall_ms, self._leader))
 
-        # It had the memory before it waited for the disk. A new measurement would count its first decision against it.
+        # The command passed the memory check before it waited for the disk. A second check would count the memory of
+        # its first decision against it.
         if token == self._waiting_for_disk:
             return decide_within(self._limits)
         held = HeldTrigger(command, self._outbox.sender_of(token)) if type(command) is Trigger else None
@@ -202,7 +203,7 @@ class CommandExecutor:
             done = self._journal.is_committed(wait.index, wait.term)
             self._end_deletion_wait(token, wait, Deleted(promised=False) if done else OutcomeUnknown((run,)))
 
-    # The state may be ahead of the commit, and an item that it has ended may still be released. So wait for the commit.
+    # An item that has ended only in an uncommitted record may still be released to run. So wait for the commit.
     def _is_stopped(self, run: RunId) -> bool:
         """Whether the orchestrator has accepted to stop a run's object, or those of all items of a group."""
         if run not in self._supervisor.desired.groups:

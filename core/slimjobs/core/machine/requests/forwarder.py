@@ -214,7 +214,7 @@ class Forwarder:
         if in_flight is None:
             return
         value, request = message.value, in_flight.request
-        # The leader calls a selection outdated only after it has found that no earlier copy was applied.
+        # An outdated selection is a definite refusal: the leader reports it only if no earlier copy was applied.
         if isinstance(value, Unavailable) and not is_selection_outdated(value):
             value = unless_applied(request, value)
         elif isinstance(value, NotPossible) and request.was_forwarded:

@@ -117,7 +117,10 @@ class Holdups(msgspec.Struct, frozen=True, array_like=True):
 @added(5)
 @added(6, "holdups", optional=True)
 class ShowAttention(CarriesRights, Query, frozen=True, tag="ShowAttention"):
-    """What needs attention. It brings the entries that the state lacks, which are filtered like the others."""
+    """Asks what needs attention.
+
+    The query carries the entries that do not follow from the state. They are filtered for the caller like the others.
+    """
 
     failures: tuple[AttentionEntry, ...]
     """From the history."""

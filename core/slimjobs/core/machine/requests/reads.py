@@ -49,7 +49,7 @@ class ReadContext(msgspec.Struct, frozen=True):
     now_ms: int
     """Estimates count from this time, or from the log's time if it is 0."""
     max_rows: int | None = None
-    """The queued runs for which a status has memory."""
+    """The most queued runs that a status may list with the memory that is free."""
 
 
 def list_runs(query: queries.ListRuns, ctx: ReadContext) -> RunPage | Refusal:
@@ -160,7 +160,7 @@ def visible_pools(state: State, caller: Rights, *, with_holders: bool) -> tuple[
     shown = tuple(each for each in pools if each.jobs or caller.is_admin)
     if caller.sees_all_jobs:
         return shown
-    # A hold does not tell which job it is from.
+    # A hold does not record its job, so a role that sees only some jobs gets no holds.
     return tuple(
         msgspec.structs.replace(each, occupied=sum(map(may_read, pool_holders(state, each.name))), holds=None)
         for each in shown

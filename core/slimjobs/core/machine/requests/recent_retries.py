@@ -1,9 +1,10 @@
-"""Keeps two requests from retrying the same work because each read the history before the other's retry.
+"""Prevents two concurrent requests from retrying the same work.
 
-A retry of a group or of many runs selects from the history of its node, and names the log index that this reflected.
-The leader remembers the retries that it has accepted. It refuses the request if some of its work was retried after that
-index, and the node selects again. It also refuses if it cannot tell, because the index lies before its election or
-before the retries that it still remembers. So none of this needs to be stored.
+A retry of a group or of many runs selects them from its node's history, which may not have the other request's retry
+yet. So it names the log index that the history had reached. The leader remembers the retries that it has accepted. It
+refuses the request if some of its work was retried after that index, and the node selects again. It also refuses if it
+cannot tell, because the index lies before its election or before the retries that it still remembers. So none of this
+needs to be stored.
 
 A trigger with a `ReplaceQueued` key is remembered too, since it may supersede the selected runs of that key.
 """
@@ -57,7 +58,10 @@ class RecentRetries:
 
 
 def _repeated_runs(trigger: Trigger) -> Iterator[RunId]:
-    """Two retries of one piece of work have one of these in common: at least its first run."""
+    """The ids that identify the work which a trigger retries.
+
+    Two retries of the same piece of work share at least one of them: that of its first run.
+    """
     for requested in trigger.runs:
         if requested.retry_of is not None:
             yield requested.retry_of
@@ -79,5 +83,8 @@ def _repeated_keys(trigger: Trigger) -> Iterator[bytes]:
 
 
 def _key_digest(job: str, key: str | None, owner: str) -> bytes:
-    """As long as a run's id. External triggers get another digest, since they supersede only external runs."""
+    """A digest of a job and a concurrency key, with the length of a run id.
+
+    External triggers get a different digest, since they supersede only external runs.
+    """
     return blake2b(f"{job} {owner == EXTERNAL_OWNER} {key}".encode(), digest_size=RUN_ID_BYTES).digest()

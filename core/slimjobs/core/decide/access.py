@@ -1,7 +1,7 @@
 """Decides which jobs and runs a caller may use. `slimjobs.eventlog.events.roles` describes the kinds of caller.
 
-An external caller has every right to a public job here. What it may not do even then is refused by the route or by the
-decision. A role does not depend on a job's visibility.
+These checks give an external caller every right to a public job. Actions that it may never take are refused by the
+route or by the decision. A role does not depend on a job's visibility.
 """
 
 from __future__ import annotations
@@ -94,7 +94,10 @@ def missing_right_for(grant: Grant, right: Right, jobs: str) -> Forbidden:
 
 
 def known_names(state: State, caller: Rights) -> Collection[str]:
-    """The definitions that an error may suggest to this caller. Patterns are not expanded: every trigger asks."""
+    """The definitions that an error may suggest to this caller.
+
+    Of a role's job patterns, only exact names count. Expanding the others would slow down every trigger.
+    """
     if caller.grant is not None and caller.grant.jobs:
         return [name for name in caller.grant.jobs if name in state.current]
     return state.current if caller.has_role else ()

@@ -126,7 +126,7 @@ class Trigger(CarriesRights, Command, frozen=True, tag="Trigger"):
     selected_at: int | None = None
     grant: Grant | None = None
     first_runs: bytes = b""
-    """The concatenated ids with which the work that it repeats began, where these differ from `retry_of`."""
+    """The concatenated ids of the first runs of the retried work. Ids that are already a `retry_of` are left out."""
 
     def job_names(self) -> Iterable[str]:
         return (each.job for each in self.runs)
@@ -175,7 +175,7 @@ MAX_RUNS_TO_END: Final = 250
 
 @added(2, name="cancelling or deleting many runs")
 class EndRuns(Privileged, Command, frozen=True, tag="EndRuns"):
-    """Cancel these runs, or `delete` them. Those to which that does not apply are skipped.
+    """Cancel these runs, or `delete` them. Runs in a state that does not allow it are skipped.
 
     With `keep_slots`, runs that hold a slot are left alone, so no other is admitted.
     """
@@ -279,8 +279,8 @@ class RunSchedule(CarriesRights, Command, frozen=True, tag="RunSchedule"):
 class RestoreBackup(Privileged, Command, frozen=True, tag="RestoreBackup"):
     """Add those schedules of a backup that are not in force. `expected`: only if the log waits for exactly this backup.
 
-    An expected backup may come in parts. The log waits until one without `has_more`, and records the number of its
-    schedules plus `restored_before`.
+    An expected backup may come in parts. The log keeps waiting until a part comes without `has_more`. The recorded
+    total is the number of that part's schedules plus `restored_before`.
     """
 
     backup: Backup
@@ -350,9 +350,9 @@ class RunsAccepted(Result, frozen=True, tag="Accepted"):
     runs: tuple[RunId, ...]
     replayed: bool = False
     skipped: tuple[int, ...] = ()
-    """If it is replayed, what the key has remembered (see `KeyUsed`)."""
+    """For a replayed bulk retry, the counts of the runs that the first request left out (see `KeyUsed.skipped`)."""
     owed_instant: int | None = None
-    """For a run of a schedule by hand: the latest instant that it owes."""
+    """If a schedule was run by hand: the latest instant that the schedule still owes."""
     owed_run: RunId | None = None
     """The run of that instant, if a retry of it can settle the instant."""
 

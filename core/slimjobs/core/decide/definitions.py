@@ -174,7 +174,10 @@ def _refusals(state: State, discovered: Mapping[str, FoundDefinition]) -> Iterat
 
 
 def _plans(state: State, found: Mapping[str, FoundDefinition], time_zone: str) -> dict[str, list[Plan]]:
-    """The declared schedules. A broken CronJob keeps its last ones, except those that Kubernetes runs again."""
+    """The schedules that each CronJob declares.
+
+    A broken CronJob keeps its last schedules, except those that Kubernetes itself has begun to run again.
+    """
     plans: dict[str, list[Plan]] = {}
     for name, each in found.items():
         known = list(state.schedules.of(name))

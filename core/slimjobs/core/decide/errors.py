@@ -216,7 +216,10 @@ class Unavailable(msgspec.Struct, frozen=True, tag="NoLeader"):
 NOT_CONFIGURED: Final = Unavailable("no configuration is active yet", kind=UnavailableKind.NOT_READY)
 
 _SELECTION_OUTDATED_BELOW_LEVEL_5: Final = Unavailable("other requests are retrying the same runs")
-"""Without a kind, nodes recognise this refusal by its text, which is therefore part of the peer protocol."""
+"""The refusal `SELECTION_OUTDATED` for event levels that send no `kind`.
+
+Nodes recognise it by its text, which is therefore part of the peer protocol.
+"""
 
 SELECTION_OUTDATED: Final = Unavailable(_SELECTION_OUTDATED_BELOW_LEVEL_5.why, kind=UnavailableKind.SELECTION_OUTDATED)
 

@@ -20,13 +20,16 @@ from slimjobs.projections.queues.holds import min_hold_seconds
 from slimjobs.projections.state import State
 
 MAX_HOLD_ENDS: Final = 1000
-"""In one record. After an outage, all holds are due at once."""
+"""The most holds that one record ends. After an outage, all holds are due at once."""
 
 
 def decide_pools(
     state: State, command: Configure, defined: Collection[str], removed: Collection[str]
 ) -> Iterator[PoolChanged | PoolRetired]:
-    """The changes for a configuration that defines and removes these jobs."""
+    """The events that bring the pools in line with a configuration.
+
+    `defined` and `removed` are the jobs that the configuration defines and removes.
+    """
     holds = dict(command.min_hold_seconds)
     wanted = {pool: (slots, holds.get(pool, 0)) for pool, slots in command.pools}
     declared = {pool: (slots, min_hold_seconds(state, pool)) for pool, slots in state.declared_pools().items()}

@@ -52,9 +52,10 @@ def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event,
 
 
 def hold_back(state: State, calendar: Calendar, at: int) -> Iterator[Event]:
-    """The events that keep a cluster from repeating what the old one may have done after the backup with this state.
+    """The events that keep a restored cluster from repeating work that the old one may have done after the backup.
 
-    No restored run or follow-up of one starts until its queue is resumed. Instants up to the time `at` are skipped.
+    `state` is the backup's. Queues are paused, so no restored run or follow-up of one starts until its queue is
+    resumed. Instants up to the time `at` are skipped.
     """
     paused = _queues_to_pause(state)
     if paused and state.level < _PAUSE_LEVEL:
@@ -75,7 +76,10 @@ def _queues_to_pause(state: State) -> list[str]:
 
 
 def _follow_ups_of_groups(state: State) -> Iterator[str]:
-    """The jobs that open groups start if no further item runs: active items fail, and queued ones may be cancelled."""
+    """The follow-up jobs that open groups would start even if none of their items ran any more.
+
+    A group can end that way because a restore fails its active items, and its queued ones may be cancelled.
+    """
     for run, group in state.groups.items():
         if group.is_open:
             definition = state.versions[state.active[run].definition].definition

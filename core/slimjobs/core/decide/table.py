@@ -28,14 +28,17 @@ class LeaderContext(msgspec.Struct, frozen=True):
     first_instants: management.KnownInstants
     image_required: bool
     kept_since: Callable[[int], int]
-    """At a given time, the history has the runs that ended since then."""
+    """Returns, for a given time, how far back the history then keeps ended runs (both Unix ms)."""
     receivers: Callable[[], Collection[str]]
     """The jobs that receive notifications."""
     is_selection_outdated: Callable[[commands.Trigger], bool]
     limits_for_ended_runs: Callable[[], Limits]
     memory_refusal: Callable[[Decision], Refusal | None]
     decide_transfer: Callable[[str], Decision | Refusal]
-    """Also chooses the successor, which is harmless to repeat. Its response does not wait for the commit."""
+    """Decides a leadership transfer. Unlike other decisions it has a side effect: it chooses the successor.
+
+    That is harmless to repeat. The response does not wait for the commit.
+    """
     decide_removal: Callable[[str], Decision | Refusal]
 
 
@@ -91,8 +94,8 @@ def _unless_forged(
 
 def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) -> Decision | Refusal:
     def decide_run(run: commands.Trigger) -> Decision | Refusal:
-        # The run belongs to the schedule's author, whose runs another caller must not replace. And each past instant
-        # is work of its own.
+        # The run belongs to the schedule's author, so only an administrator may use it to replace queued runs. A
+        # make-up replaces none, since each past instant is work of its own.
         replaces = command.rights.is_admin and command.instant is None
         author = ctx.state.schedules.by_id[command.schedule].overrides_author
         return trigger.decide_trigger(

@@ -26,7 +26,8 @@ _DATE: Final = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
 
 def validate_trigger(command: commands.Trigger) -> str:
     runs = command.runs
-    if not runs and not command.problems and command.key is None:  # a bulk retry that matches nothing uses its key
+    # A bulk retry that matches nothing has no runs, but still records its idempotency key.
+    if not runs and not command.problems and command.key is None:
         return "a trigger without runs"
     for each in runs:
         if not are_valid_ids(each.job, each.run) or (each.retry_of is not None and len(each.retry_of) != RUN_ID_BYTES):

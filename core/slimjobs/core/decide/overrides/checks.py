@@ -47,7 +47,7 @@ _INTEGER_FIELDS: Final = tuple(
 )
 
 LEADER_VARIABLES: Final = (PARENT_VARIABLE, *NOTIFICATION_VARIABLES)
-"""The overrides of the runs that the leader starts by itself."""
+"""The variables that the leader sets on the runs that it starts by itself: follow-ups and receivers."""
 
 _ADDED_VARIABLES: Final = ("TRACEPARENT", "TRACESTATE", *LEADER_VARIABLES)
 
@@ -77,8 +77,9 @@ def check(
     """Every rule that these overrides break, each with a JSON pointer (RFC 6901) that begins with `pointer`.
 
     With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `is_trusted`: the
-    overrides were written by an administrator. `wall_ms`: the time from which a delay counts.
-    `has_owner`: by a caller that can reach private jobs. Those allow it only what they list.
+    overrides were written by an administrator. `wall_ms`: the time from which a delay counts. `has_owner`: they were
+    written by a caller that is no administrator but can reach private jobs. A private job allows such a caller only
+    what its `AllowedOverrides` lists.
     """
     if definition.group_of and (unused := tuple(_not_for_groups(overrides, pointer))):
         return Violations(unused)
@@ -140,7 +141,7 @@ def _forbidden_keys(
 
 
 def _not_for_groups(overrides: Overrides, pointer: str) -> Iterator[FieldError]:
-    """The overrides that a group would ignore. The variables that the service adds to a request are no error."""
+    """An error for each override that a group would ignore. Variables that the service itself adds are exempt."""
     chosen = tuple(each for each in overrides.environments or () if each.name not in _ADDED_VARIABLES)
     overrides = msgspec.structs.replace(overrides, environments=chosen)
     for field in OVERRIDE_FIELDS:
@@ -158,7 +159,7 @@ def _check_image(definition: Definition, requested: str, pointer: str, image_req
 
 
 def _check_resources(defined: Resources, requested: Resources, pointer: str) -> Iterator[FieldError]:
-    """Only resources of the definition, none above its ceiling, and once merged no request above its limit."""
+    """Errors for resources that the definition lacks, amounts above a ceiling, and merged requests above a limit."""
     ceilings = Resources({**defined.limits, **defined.requests}, {**defined.requests, **defined.limits})
     yield from _above_ceilings(requested.requests, ceilings.requests, f"{pointer}/Requests")
     yield from _above_ceilings(requested.limits, ceilings.limits, f"{pointer}/Limits")
@@ -184,7 +185,10 @@ def _is_unbounded(name: str, limit: str, ceiling: str) -> bool:
 
 
 def _above_limits(requested: Resources, merged: Resources, ceilings: Resources, pointer: str) -> Iterator[FieldError]:
-    """Requests above their limits. An amount above its ceiling is already reported, so the ceiling replaces it here."""
+    """An error for each request that is above its limit.
+
+    Amounts are first lowered to their ceilings, since exceeding a ceiling is reported separately.
+    """
     for name in {**requested.requests, **requested.limits}:
         if name not in ceilings.limits or name not in merged.requests or name not in merged.limits:
             continue

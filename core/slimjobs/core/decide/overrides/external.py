@@ -75,7 +75,10 @@ def external_violations(definition: Definition, overrides: Overrides, pointer: s
 
 
 def unlisted_violations(overrides: Overrides, pointer: str) -> Iterator[FieldError]:
-    """The same for a private job without `AllowedOverrides`. It allows none, since `Args` can be the whole command."""
+    """Like `external_violations`, for a private job without `AllowedOverrides`.
+
+    Such a job allows only its parameters, since `Args` can be the whole command.
+    """
     for each in external_violations(_ONLY_PARAMETERS, overrides, pointer):
         yield violations.no_overrides_listed(each.pointer, each.pointer.removeprefix(pointer).split("/")[1])
 
@@ -129,7 +132,8 @@ def _broken_rule(
             return VariableRule.UNSAFE
         if normalized(name) in CONTEXT_VARIABLES:
             return VariableRule.CONTEXT
-    # Kubernetes lets `env` win over `envFrom`, so a variable that the definition sets itself hides nothing more.
+    # Kubernetes lets `env` win over `envFrom`. If the definition sets this variable itself, any import of that name is
+    # hidden already.
     if not selected and name not in defined.literals and name not in HARMLESS:
         return VariableRule.HIDES_IMPORT if normalized(name).startswith(defined.import_prefixes) else None
     return None

@@ -26,7 +26,8 @@ def parameter_errors(definition: Definition, overrides: Overrides, pointer: str)
             yield FieldError(f"{pointer}/Parameters/{each.name}", f"the parameter '{each.name}' {error}")
     names = tuple(each.name for each in definition.parameters)
     for name in given:
-        # A suggestion compares a name with all known ones. A batch can have ten thousand, so it gets none.
+        # Finding a suggestion compares the name with all known ones. A batch can have ten thousand names, so only
+        # single triggers get one.
         hint = ("" if pointer else did_you_mean(name, names)) or _known(names)
         yield FieldError(f"{pointer}/Parameters/{name}", f"the job has no parameter '{printable(name)}'{hint}")
     if error := size_error(overrides.parameters or ()):

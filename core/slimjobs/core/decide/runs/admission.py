@@ -82,7 +82,7 @@ def _admissions(state: State, observed: Collection[str]) -> Iterator[RunAdmitted
 
 
 def _next_in_each_pool(state: State, observed: Collection[str]) -> set[str]:
-    """The queues among which the next run of all is found: one for each pool that has a free slot."""
+    """The queues from which the next admission can come: the first in line for each pool that has a free slot."""
     offers = state.offers
     readiness = dict.fromkeys(state.needed, True) | dict.fromkeys(not_ready(state, state.needed, observed), False)
     if any(offers.readiness.get(name, is_ready) != is_ready for name, is_ready in readiness.items()):

@@ -27,8 +27,10 @@ from slimjobs.projections.state import Run, State, queued_numbers
 CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
 
 MAX_BYTES_TO_END: Final = 256 * 1024
-"""A batch ends with the queued run that reaches this size. An ended run takes up to twice as much, and counts towards
-`Limits.finished_bytes` only from the next record on."""
+"""The bytes of queued runs that one bulk command ends. The batch stops after the run that reaches this size.
+
+An ended run takes up to twice as much, and counts towards `Limits.finished_bytes` only from the next record on.
+"""
 
 
 def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Decision | Refusal:

@@ -27,9 +27,10 @@ def _queue_of(state: State, run: RunId) -> Queue:
 def with_cancellation_evictions(
     state: State, cancelled: Sequence[tuple[str, RunFailed]], limits: Limits
 ) -> list[Event]:
-    """Cancellations, each given with the name of its queue, and the expiries that make room for them.
+    """The cancellations, followed by the expiries that make room for their runs in the lists of ended runs.
 
-    They may be more than a list holds, so some of their own runs may have to leave.
+    `cancelled` pairs each event with the name of its queue. If a list cannot hold all of the cancelled runs, some of
+    them expire at once.
     """
     ending: dict[str, list[RunId]] = {}
     for name, event in cancelled:

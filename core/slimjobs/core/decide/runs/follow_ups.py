@@ -32,7 +32,7 @@ from slimjobs.projections.state import Run, State
 MAX_DETAIL_LENGTH: Final = 300
 
 TriggerDecider = Callable[[Trigger, bool], Decision | Refusal]
-"""Decides a trigger by the rules for callers. With True, it may use the share that is reserved for internal ones."""
+"""Decides a trigger by the rules for callers. The flag lets it use the share reserved for internal callers."""
 
 
 class DueFollowUp(NamedTuple):

@@ -19,7 +19,7 @@ from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.projections.state import State, Version, caller_bytes
 
 MAX_ITEMS: Final = 10_000
-"""In all groups of one request together, since they are one record."""
+"""The most items of all groups in one request together, since they are written as one record."""
 
 MAX_INHERITED_BYTES: Final = 1 << 20
 """Each item gets a copy of what it inherits, so a short request could otherwise make a huge record."""

@@ -52,7 +52,7 @@ def events_for_observation(state: State, run: runs.RunId, observed: ObjectState)
 
 # No attempt is recorded after a deletion, but one may start before the orchestrator has stopped the object.
 def _may_have_started(state: State, deleted: DeletedRun, job: ObservedJob | None) -> bool:
-    """Whether a deleted run must leave a hold although the log has no start of it."""
+    """Whether a deleted run may have started unrecorded, and so must leave a hold in its pools."""
     if not deleted.holds_slot or deleted.started_at is not None or not has_min_hold(state, state.queues[deleted.queue]):
         return False
     return job is None or job.uid != deleted.uid or bool(job.attempts) or job.phase is Phase.SUCCEEDED
@@ -94,8 +94,8 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
         events.append(runs.ImageWaitEnded(run.run))
     for attempt in job.attempts:
         is_new = attempt.number > run.attempt
-        # A new leader recognises an attempt by its start time, in whole seconds. So it may take the next pod for an
-        # attempt that has ended, which is then running again.
+        # A new leader matches pods to attempts by their start time, in whole seconds. So it may mistake the next pod
+        # for an attempt that has ended. That attempt is then recorded as started again.
         if is_new or (attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None):
             events.append(runs.AttemptStarted(run.run, attempt.number, attempt.started_at_ms, attempt.image_digest))
         if attempt.ended_at_ms is not None and (is_new or (attempt.number == run.attempt and not run.attempt_ended)):

@@ -54,7 +54,7 @@ class DeliveryRefused(NamedTuple):
     """A failed delivery."""
 
     error: str
-    """It names no job, because everyone who sees the notifying run may read it in `NotificationGivenUp`."""
+    """The reason. It names no job, because everyone who sees the notifying run may read it in `NotificationGivenUp`."""
     affects_all: bool = True
     """False if the webhook would take the notifications of other jobs."""
 
@@ -79,7 +79,8 @@ def decide_delivery(
 
     def decide(limits: Limits) -> Decision | Refusal:
         limits = limits.of(may_use_reserve=not has_public_sender)
-        if not any(_queued_sizes(state, job)):  # a share always fits one notification with its items
+        # An empty share must take one notification with its items, however large, so the byte limit is raised.
+        if not any(_queued_sizes(state, job)):
             limits = replace(limits, queued_bytes=state.queued_bytes + 2 * MAX_INHERITED_BYTES)
         return decide_trigger(state, Trigger((request,), internal=True), limits, image_required, wall_ms)
 

@@ -74,15 +74,18 @@ def _may_replace(state: State, event: RunEnqueued) -> bool:
 
 
 def _queued_runs(state: State, definition: int, job: str, key: str) -> Iterator[RunEnqueued]:
-    """The runs that may be replaced, with only the key of their input. The rest can take 20 times its stored size."""
+    """The queued runs that may be replaced.
+
+    Their input is dropped except for the concurrency key, since it can take 20 times its stored size once decoded.
+    """
     for run in replaceable_runs(state.queue_of(definition), job, key):
         queued = unpack_queued(packed := state.queued[run])
         queued.overrides, queued.path = Overrides(concurrency_key=queued.overrides.concurrency_key), ""
         yield queued.enqueued(run, queued_numbers(packed).definition)
 
 
-# Only a run of the same owner passes on its bound. Otherwise an external caller could shorten an administrator's delay.
-# A try passes on none, since its series ended when its first run started.
+# A run inherits `debounce_until` only from a replaced run of the same owner. Otherwise an external caller could shorten
+# an administrator's delay. A try passes on nothing, since its series ended when its first run started.
 def _debounced(event: RunEnqueued, replaced: Sequence[RunEnqueued], wall_ms: int) -> RunEnqueued:
     not_before = event.overrides.not_before or 0
     until = next((each.debounce_until for each in replaced if each.owner == event.owner and not each.requeues), None)

@@ -29,7 +29,7 @@ class ItemsToRetry(msgspec.Struct):
 
     requests: list[ItemRequest] = []
     repaired: int = 0
-    """How many more there are, whose work a retry has done since."""
+    """The number of further failed items that need no retry, because an earlier retry has done their work."""
     first_runs: bytearray = bytearray()
     """See `Trigger.first_runs`."""
 

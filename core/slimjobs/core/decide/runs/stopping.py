@@ -22,18 +22,25 @@ from slimjobs.projections.state import State
 
 
 def run_to_stop(state: State, command: CancelRun | DeleteRun) -> RunId:
-    """The unfinished try of the command's run, or the one that its first delivery has ended. Otherwise that run."""
+    """The run that a cancellation or deletion should end.
+
+    That is the command's run, unless it has ended and one of its later tries is unfinished. A repeated command gets the
+    try that its first copy has ended.
+    """
     if _is_unfinished(state, command.run):
         return command.run
     last = _last_try(state, command.run, MAX_REQUEUES if command.repeated else _most_requeues(state))
     if command.repeated and was_ended(state, last, deleted=type(command) is DeleteRun):
-        # A run that is still in the lists shows that no delivery has deleted anything.
+        # If the command's run is still in the lists, no earlier copy of the deletion was applied.
         return command.run if type(command) is DeleteRun and command.run in state.finished else last
     return last if _is_unfinished(state, last) else command.run
 
 
 def keeping_owed(state: State, events: Iterable[Event]) -> tuple[Event, ...]:
-    """A cancellation or deletion that excuses no scheduled time: an external caller's, or that of `Replace`."""
+    """Mark these cancellations or deletions with `stays_owed`, so that the instants of their runs remain owed.
+
+    This applies when an external caller or the policy `Replace` ends a scheduled run.
+    """
 
     def is_scheduled(run: RunId) -> bool:
         ended = state.active_or_finished(run) if state.owed.by_id else None
@@ -60,13 +67,16 @@ def _is_unfinished(state: State, run: RunId) -> bool:
 
 
 def _most_requeues(state: State) -> int:
-    """How many tries may precede an unfinished one. This keeps the search for an unknown id short."""
+    """The highest `Requeue` count among the definitions that have runs. It bounds the search in `_last_try`."""
     policies = (version.definition.requeue for version in state.versions.values() if version.runs)
     return max((policy.times for policy in policies if policy is not None), default=0)
 
 
 def _last_try(state: State, run: RunId, most_requeues: int) -> RunId:
-    """The last try of a run that the state knows. Ids follow from each other, so earlier ones may have expired."""
+    """The last try of a run that the state knows.
+
+    Each try's id is derived from the previous one, so the search also passes tries that have expired.
+    """
     last = run
     for _ in range(most_requeues):
         listed = state.active_or_finished(run)

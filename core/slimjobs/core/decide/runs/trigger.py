@@ -41,7 +41,10 @@ REPEATED_WITHIN_MS = 15_000
 
 MAX_LANES = 100
 MAX_LANE_NAMES = 1000
-"""Limits per queue: each different `DependsOn` is checked whenever a run may start, and each name in it is observed."""
+"""`MAX_LANES` and this limit each queue's distinct `DependsOn` lists and the names in them.
+
+Each list is checked whenever a run may start, and each name is observed.
+"""
 
 
 def decide_trigger(
@@ -80,7 +83,7 @@ def decide_trigger(
     items, problems, all_runs = None, command.problems, resolved
     if any(each.items or each.is_repaired or version.definition.group_of for each, version in resolved):
         items = GroupItems(state, resolved, names, is_trusted=is_trusted)
-        # An invalid Name, or that of an item which is no object, is not also a missing one.
+        # If an item's Name is invalid, or the item is not an object, do not also report that its Name is missing.
         unreadable = {each.pointer + name for each in problems for name in ("", "/Name")}
         problems += tuple(each for each in items.problems if each.pointer not in unreadable)
         all_runs = [*resolved, *items]
@@ -188,14 +191,20 @@ def validate_runs(
 
 
 def _is_trusted(requested: RunRequest, is_trusted: bool) -> bool:
-    """Whether an administrator chose the overrides. A role that repeats a declared schedule's run chooses nothing."""
+    """Whether an administrator chose the run's overrides.
+
+    That also holds when a role repeats the run of a declared schedule, since the role supplies no input.
+    """
     if requested.owner:
         return requested.declared and requested.owner != EXTERNAL_OWNER
     return is_trusted and not requested.untrusted
 
 
 def _definition_to_check(requested: RunRequest, definition: Definition) -> Definition:
-    """A follow-up inherits its parameters whatever its `AllowedOverrides` are, and so does its retry."""
+    """The definition to check the overrides against. For the retry of a follow-up, it also allows `Parameters`.
+
+    A follow-up inherits its parameters regardless of `AllowedOverrides`, so its retry must be able to repeat them.
+    """
     if requested.retry_of is None or (allowed := definition.allowed_overrides) is None or "Parameters" in allowed:
         return definition
     is_follow_up = any(each.name == PARENT_VARIABLE for each in requested.overrides.environments or ())
@@ -205,7 +214,7 @@ def _definition_to_check(requested: RunRequest, definition: Definition) -> Defin
 
 
 def _chosen_overrides(requested: RunRequest) -> Overrides:
-    """The overrides to check. A retry also repeats the variables that the leader has set."""
+    """The overrides to check. A retry repeats the variables that the leader had set, and these are left out."""
     if not requested.owner or requested.retry_of is None or not requested.overrides.environments:
         return requested.overrides
     chosen = tuple(
@@ -240,9 +249,10 @@ def over_limits(
     wall_ms: int,
     leaving: Sequence[RunId] = (),
 ) -> errors.Refusal | None:
-    """The refusal if the queues or the idempotency keys have no room for these runs, in place of `leaving`.
+    """The refusal if the queues or the idempotency keys have no room for these runs; None if they fit.
 
-    It has only those names and totals that the caller of `command` may see.
+    The queued runs in `leaving` are being replaced, so their room counts as free. The refusal has only those names and
+    totals that the caller of `command` may see.
     """
     if (
         command.key is not None
@@ -297,12 +307,15 @@ def over_limits(
 
 
 def shown_total(caller: Rights, total: int, otherwise: str = "Too many") -> str:
-    """A total over all jobs for an error, or the words that take its place."""
+    """A total over all jobs, for an error message. A caller that may not see all jobs gets `otherwise` instead."""
     return str(total) if caller.sees_all_jobs else otherwise
 
 
 def _is_hidden_item(state: State, command: Trigger, queue: str) -> bool:
-    """Whether only items need this queue, and the caller may not learn their job. A role covers its items' jobs."""
+    """Whether an error must not name this queue, because an external caller reaches it only through a group's items.
+
+    Nothing is hidden from a role, whose patterns must cover the jobs of the items.
+    """
     requested = (state.definition_for(each.job) for each in command.runs)
     return not command.rights.has_role and not any(each and each.name == queue for each in requested)
 

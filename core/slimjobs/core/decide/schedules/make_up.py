@@ -81,7 +81,10 @@ def _has_no_other_remedy(state: State, schedule: Schedule, instant: int, kept_si
 def with_owed_instant(
     state: State, command: RunSchedule, decision: Decision | Refusal, kept_since: int
 ) -> Decision | Refusal:
-    """Adds to the result of a run without an instant the latest one that needs a make-up or a retry."""
+    """For a schedule that is run by hand without an instant, add its latest owed instant to the result.
+
+    That instant still needs a make-up or a retry.
+    """
     unmet = state.owed.latest_unmet(command.schedule)
     if unmet is None or not command.rights.has_role or not (isinstance(decision, Decision) and decision.events):
         return decision

@@ -197,7 +197,10 @@ def _removal(schedule: Schedule, calendar: Calendar, at: int, successor: Schedul
 def trigger_of(
     state: State, command: commands.RunSchedule, wall_ms: int
 ) -> commands.Trigger | Decision | errors.Refusal:
-    """The trigger that runs a schedule now; or the earlier result of this command, if the schedule is gone since."""
+    """The trigger that runs a schedule now.
+
+    If the schedule no longer exists but this command was applied before, its earlier result is returned instead.
+    """
     found = _find_schedule(state, command.job, command.schedule, command.rights)
     if not isinstance(found, Schedule | errors.UnknownSchedule):
         return found
@@ -284,8 +287,9 @@ def _predecessors(
     return {new_id: old_id for plans in by_job.values() for new_id, old_id in pair_schedules(*plans).items()}
 
 
-# Rolling out new arguments at noon must not lose the run that is due at noon, resume a paused schedule, or hide a
-# missed run. `missed_at` must be one of its own instants, or it could not be made up for.
+# An edited schedule takes over the progress of the old one. Rolling out new arguments at noon must not lose the run
+# that is due at noon, resume a paused schedule, or hide a missed run. `missed_at` must be an instant of the new
+# schedule, or it could not be made up for.
 def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
     tracks_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
     has_same_times = timing(previous.plan) == timing(added.plan)

@@ -1,4 +1,7 @@
-"""Finds the edits among the declared schedules of one job. An id follows from the plan, so an edit changes it."""
+"""Finds the edits among the declared schedules of one job.
+
+A schedule's id is derived from its plan, so an edit looks like one removal and one addition.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +23,10 @@ def timing(plan: Plan) -> tuple[str, str]:
 
 
 def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> dict[_New, _Old]:
-    """For each added schedule that continues a removed one, that one.
+    """Map each added schedule that is an edit of a removed one to that removed schedule.
 
-    The closest likeness decides: the same times and input, then the same input, then the same times. At last a single
-    removed schedule is paired with a single added one. Schedules with the same times are paired even if there are
+    Schedules are matched by the same times and input, then by the same input, then by the same times. If one removed
+    and one added schedule remain, they are paired too. Schedules with the same times are paired even if there are
     several, so that the run which is due next is not lost.
     """
     pairs: dict[_New, _Old] = {}

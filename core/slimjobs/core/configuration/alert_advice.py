@@ -23,7 +23,10 @@ _USE_FAULTS: Final = "set 'Faults: true' on a webhook with a URL"
 
 
 def alert_advice(configuration: Configuration) -> Iterator[str]:
-    """All advice. A webhook with `Faults` reports failed jobs and waiting receivers, so only deadlines remain."""
+    """All advice for a configuration.
+
+    A webhook with `Faults` already reports failed jobs and waiting receivers. With one, only deadlines get advice.
+    """
     if not any(each.faults for each in http_webhooks(configuration.webhooks).values()):
         yield from _held_receivers(configuration)
         yield from _notify_in_default(configuration)
@@ -59,7 +62,10 @@ def _has_program(job: Definition) -> bool:
 
 
 def _notify_in_default(configuration: Configuration) -> Iterator[str]:
-    """Receivers need no `Notify`, which could form a cycle. Nor do the items of a group that has one."""
+    """Point out the jobs without `Notify` if Default has one, since they do not inherit it.
+
+    Receivers are left out, because their `Notify` could form a cycle. So are the items of a group that has one.
+    """
     jobs = configuration.definitions
     if not jobs[DEFAULT].notify:
         return
@@ -70,7 +76,10 @@ def _notify_in_default(configuration: Configuration) -> Iterator[str]:
 
 
 def _deadlines_in_default(configuration: Configuration) -> Iterator[str]:
-    """Groups are left out, since they cannot have a deadline."""
+    """Point out the jobs that lack a deadline which Default has, since they do not inherit it.
+
+    Groups are left out, because they cannot have a deadline.
+    """
     jobs = configuration.definitions
     for field in _DEADLINES:
         unset = getattr(_UNSET, field.name)

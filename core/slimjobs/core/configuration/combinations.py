@@ -42,7 +42,8 @@ def _overdue_warnings(job: Definition, schedules: Sequence[DeclaredSchedule]) ->
             yield "Notify has Overdue, but without ExpectSuccessSeconds the job is never overdue"
     elif len({each.time_zone for each in schedules}) == 1:
         gap = longest_gap_seconds(tuple(each.expression for each in schedules))
-        if expected <= gap:  # if they are equal, a run only has to take longer than the one before
+        # Equal values are a mistake too: the job is overdue whenever a run takes longer than the one before.
+        if expected <= gap:
             yield (
                 f"ExpectSuccessSeconds is {expected}, but its scheduled runs are up to {gap} s apart, so it can be "
                 "overdue although all succeed; use more than that gap and a run's duration together"
@@ -79,7 +80,10 @@ def _hook_warnings(job: Definition) -> Iterator[str]:
 
 
 def _follow_up_warnings(parent: Definition, jobs: Mapping[str, Definition]) -> Iterator[str]:
-    """The items of a follow-up inherit parameters through their group. `follow_ups` checks the follow-up's own."""
+    """Warn if a follow-up is a group whose items would lack a required parameter.
+
+    Items inherit parameters only through their group. `follow_ups` checks the parameters of the follow-up itself.
+    """
     of_parent = {each.name for each in parent.parameters}
     for group in filter(jobs.__contains__, dict.fromkeys((*parent.on_success, *parent.on_failure))):
         given = {each.name for each in jobs[group].parameters if each.name in of_parent or each.default is not None}

@@ -18,7 +18,7 @@ _Arguments = tuple[Annotated[str, msgspec.Meta(pattern=r"^[^\0]*$")], ...]  # no
 _CONSERVATIVE: Final = {"cpu": "100m", "memory": "100Mi"}
 
 BUILT_IN_DEFAULT: Final = Definition(resources=Resources(requests=_CONSERVATIVE, limits=_CONSERVATIVE))
-"""For names without a definition, if the configuration has no `Default` either."""
+"""The definition for names that have none of their own, if the configuration has no `Default` either."""
 
 DEFAULT_STORE_OUTPUT_DAYS: Final = 7
 _STORED_OUTPUT_LEVEL: Final = 4
@@ -39,7 +39,8 @@ def read_definition(location: JsonLocation) -> Definition:
             )
         values["backoff_limit"] = 0
     if values.get("keep_succeeded_output_bytes") == 0 and not values.get("group_of"):
-        values.setdefault("store_output_days", 0)  # a definition cannot tell this 0 from the key's default
+        # An explicit 0 asks to store no output. Record that here, since a definition cannot tell it from the default.
+        values.setdefault("store_output_days", 0)
     is_default = location.parent is not None and str(location.path[-1]).lower() == DEFAULT
     definition = msgspec.structs.replace(BUILT_IN_DEFAULT if is_default else Definition(), **values)
     variables = {each.name.upper() for each in definition.environments}
@@ -61,7 +62,10 @@ def has_built_in_resources(name: str, definition: Definition) -> bool:
 
 
 def store_output_days(definition: Definition, level: int) -> int:
-    """For how long a runner stores the job's output. A job that asks to keep none may print secrets."""
+    """For how many days a runner stores the job's output.
+
+    A job that asks to keep no output may print secrets, so by default none of its output is stored either.
+    """
     if level < _STORED_OUTPUT_LEVEL:  # the log cannot have a job's `StoreOutputDays: 0` yet
         return 0
     if definition.store_output_days is not None:

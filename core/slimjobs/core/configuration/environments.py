@@ -77,7 +77,10 @@ def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...]
 
 
 def _read_mapping(location: JsonLocation) -> tuple[EnvironmentVariable, ...] | None:
-    """Literal values by name. An entry of the array that has lost its dash or brackets is refused."""
+    """Read variables that are written as an object of names and literal values.
+
+    An object such as `{name: A, value: b}` is refused: it is an entry of the array form without its dash or brackets.
+    """
     entry_keys = [key for key, _ in location.members() if key.lower() in _ALL_KEYS]
     if entry_keys not in ([], ["NAME"], ["VALUE"]):
         location.expected(f"an array, since '{entry_keys[0]}' is a key of its entries (in YAML, write '- name: ...')")

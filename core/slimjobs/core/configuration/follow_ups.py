@@ -14,7 +14,10 @@ from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 
 MAX_FOLLOW_UPS: Final = 10
-"""Per list. The record that ends a run must stay small, since it is written even when the disk is nearly full."""
+"""The most follow-ups in each list.
+
+The record that ends a run must stay small, since it is written even when the disk is nearly full.
+"""
 
 MAX_GROUP_JOBS: Final = 100
 

@@ -19,7 +19,7 @@ from slimjobs.eventlog.events.definitions import Definition, Hook, HookCondition
 MAX_CONDITIONS: Final = 100
 
 _EVENT_HEADERS: Final = ("X-GitHub-Event", "X-Gitea-Event", "X-Gitlab-Event")
-"""`When` takes no other header. One with a token would put that secret into the log."""
+"""The only headers that `When` may test. Another one might carry a token, which would then be stored in the log."""
 
 _KEYS: Final = readers.known_keys("Signature", "SecretFile", "SecretVariable", "When", "Parameters")
 _VARIABLE: Final = re.compile(rf"(?!{SECRET_PREFIX}|[0-9a-f]{{20,}}$)[A-Za-z_][A-Za-z0-9_]*")
@@ -54,7 +54,7 @@ def read_hook(location: JsonLocation) -> Hook:
 
 
 def _read_conditions(location: JsonLocation) -> list[HookCondition]:
-    """Sorted, so that another order is no new version of the job."""
+    """The conditions of `When`. They are sorted, so that reordering them does not create a new version of the job."""
     values: dict[str, str] = {}
     for written, member in location.members():
         key = next((each for each in _EVENT_HEADERS if each.lower() == written.lower()), written)

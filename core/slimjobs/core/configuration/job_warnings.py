@@ -42,7 +42,7 @@ class Limitation(NamedTuple):
 
 
 _strict: Final = partial(Limitation, severity=Severity.STRICT)
-"""A row of release 0.3.0. A new row is a plain `Limitation`."""
+"""Makes a `Limitation` that fails `check --strict`. It is only for the rows that release 0.3.0 had."""
 
 _SIZE_RESOURCES: Final = ("memory", "ephemeral-storage")
 _MIN_PLAUSIBLE_BYTES: Final = 100_000
@@ -234,7 +234,10 @@ def _images_and_amounts(template: bytes) -> tuple[list[str], list[tuple[str, str
 
 @lru_cache(maxsize=64)  # every trigger asks
 def _unit_advice(amount: str) -> str:
-    """What to write for a size that is far too small, such as Docker's `512m`. `2000m` is stored as `2`."""
+    """Advice for a size that is far too small, such as Docker's `512m`; empty if the size is plausible.
+
+    `amount` is in canonical form, so `2000m` arrives as `2`.
+    """
     try:
         size = parse_quantity(amount).amount
     except QuantityError:
@@ -246,7 +249,7 @@ def _unit_advice(amount: str) -> str:
 
 
 def step_warnings(job: str, expression: CronExpression) -> Iterator[InputWarning]:
-    """Warn of steps that match only one value: `*/90` for minutes is hourly. `*/60` is meant so, and passes."""
+    """Warn of steps that match only one value: `*/90` for minutes is hourly. `*/60` is taken as intended."""
     for field, item in expression.items():
         numbers = item.numbers
         if len(numbers) == 1 and numbers.step not in (1, field.last - field.first + 1):

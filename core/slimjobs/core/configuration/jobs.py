@@ -194,7 +194,7 @@ class _Collector:
             document = text.parse(self._reserve)
             document.problems.clear()  # `add` has reported them
             for error in errors[:MAX_PROBLEMS]:
-                # A key that another one implies is absent. The other one has an error of its own.
+                # The key is not in the text if another key implied its value. That other key gets an error of its own.
                 if (location := _find(document.root, error.section, *error.path)) is not None:
                     location.error(error.text)
             self._add_problems(text, document.problems, len(errors[MAX_PROBLEMS:]))
@@ -247,7 +247,7 @@ def _read_job_schedules(location: JsonLocation) -> tuple[DeclaredSchedule, ...] 
 
 
 def _read_pool(location: JsonLocation) -> DeclaredPool:
-    """An invalid pool has 0 slots, so that its jobs are not reported too."""
+    """Read a pool. An invalid one is still returned, with 0 slots, so that its jobs get no "unknown pool" error."""
     if not isinstance(location.value, JsonMembers):
         location.expected('an object such as {"Slots": 5}')
         return DeclaredPool(0)

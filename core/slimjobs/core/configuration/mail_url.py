@@ -41,7 +41,7 @@ class MailUrl(msgspec.Struct, frozen=True):
 
     @property
     def is_loopback(self) -> bool:
-        """Whether the URL itself says so. What another name resolves to does not count, since DNS can be forged."""
+        """Whether the host is `localhost` or a loopback address. Names are not resolved, since DNS can be forged."""
         address = parse_address(self.host)
         return self.host == "localhost" or (address is not None and address.is_loopback)
 

@@ -1,4 +1,4 @@
-"""What a configuration that has been read takes of the node's memory once it is proposed. No I/O."""
+"""Estimates the memory that a node needs to propose a configuration that it has read. No I/O."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from slimjobs.eventlog.events.levels import encode
 
 NEW_JOB_BYTES: Final = 3328
 NEW_SCHEDULE_BYTES: Final = 768
-"""What a node takes for one besides its fields, such as a queue, counters and rows of the history. Measured."""
+"""The measured overhead of a new schedule; `NEW_JOB_BYTES` is that of a new job.
+
+It covers what a node keeps besides the fields, such as a queue, counters and rows of the history.
+"""
 
 _T = TypeVar("_T")
 
@@ -35,7 +38,7 @@ def sharing_unchanged(configuration: Configuration, previous: Configuration) -> 
 
 
 def proposal_cost(configuration: Configuration, previous: Configuration) -> int:
-    """What a configuration takes on its way into the log and the state, besides the decoded copy that exists."""
+    """The bytes that a configuration needs on its way into the log and the state, besides its decoded copy."""
     total = 0
     for name, definition in configuration.definitions.items():
         total += _part_cost(definition) + (0 if name in previous.definitions else NEW_JOB_BYTES)

@@ -236,7 +236,7 @@ def checked_string(find_error: Callable[[str], str | None]) -> Reader[str]:
 def matching_string(pattern: str, description: str, body_error: str = "") -> Reader[str]:
     """A reader for a string that matches a pattern. `body_error` is the message in a body, with `{}` for the string.
 
-    A mismatch is reported but still returned, so that the rules of the job's definition are applied to it too.
+    A string that does not match is reported but still returned, so that the job's definition can check it too.
     """
     matches = re.compile(pattern).fullmatch
 

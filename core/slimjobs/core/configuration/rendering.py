@@ -82,7 +82,8 @@ def render_parameters(parameters: Sequence[definitions.Parameter | definitions.P
 def _render_parameter(parameter: definitions.Parameter) -> ParameterJson:
     def typed(text: str) -> str | int | bool:
         value = typed_value(parameter.type, text)
-        return text if value is None else value  # an archive has a digest
+        # In an archive the text is a digest, which cannot be converted to the parameter's type.
+        return text if value is None else value
 
     return ParameterJson(
         type=parameter.type,

@@ -222,7 +222,7 @@ BOOLEAN: Final = SettingType("true or false", _boolean)
 PATH: Final = SettingType("a path", _path)
 TIME_ZONE: Final = SettingType("an IANA time zone such as Europe/Paris", _time_zone)
 NETWORKS: Final = SettingType("networks such as 10.0.0.0/8,fd00::/8 (no bits set beyond the mask), or none", _networks)
-# Not `optional`: a value of blanks means no network.
+# `optional` does not fit here: a value of only spaces must mean no network, and only `UNSET` gives None.
 TRUSTED_NETWORKS: Final = SettingType(NETWORKS.description, lambda text: None if text == UNSET else _networks(text))
 DOMAINS: Final = SettingType("domains such as jobs.example.com,jobs.example.org (no ports)", _domains)
 ORIGINS: Final = SettingType("origins such as https://app.example.com,http://localhost:3000, or *", _origins)

@@ -220,7 +220,8 @@ class Settings:
         "admin",
         "role of callers that are trusted by their address or service account",
     )
-    # None is the default trust in loopback. Unlike a listed network, it ends at any sign of a proxy.
+    # None means the default: loopback callers are trusted unless the request shows any sign of a proxy. A listed
+    # network is trusted even then.
     trusted_networks: tuple[Network, ...] | None = setting(
         "SlimFaas__TrustedNetworks",
         kinds.TRUSTED_NETWORKS,

@@ -105,7 +105,10 @@ def _operator(word: str, following: Sequence[str], *, has_own_syntax: bool) -> I
 
 
 def _expansion(text: str, variables: Collection[str]) -> str | None:
-    """What a shell would replace in a word. Text with spaces may be a script or a template for some program."""
+    """The part of a word that a shell would expand, such as `~` or `$NAME`; None if there is none.
+
+    Except for `$(date)`, text with spaces is ignored, since it may be a script or a template for some program.
+    """
     if _DATE.match(text):
         return "$(date)"
     if re.search(r"\s", text):

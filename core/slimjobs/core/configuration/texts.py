@@ -15,7 +15,7 @@ _COMMENT_LINE: Final = r"(?m)^[ \t]*(#|//).*"
 _START_BYTES: Final = 64 * 1024
 
 STEP_BYTES: Final = cost(Shape(0, values=4 * VALUES_PER_STEP, objects=VALUES_PER_STEP))
-"""The least that reading reserves. It covers a step of the parser, which keeps a key and two offsets for each value."""
+"""The memory that is reserved for each step of the parser, which keeps a key and two offsets for each value."""
 
 ReserveMemory = Callable[[str, int], None]
 """Gets the name of a text and the bytes for the next step of reading it. It may wait, or raise to end the reading."""
@@ -46,7 +46,10 @@ class ConfigurationText(NamedTuple):
         return document
 
     def _parse(self, on_step: Callable[[], None]) -> RelaxedDocument:
-        """What parses as JSON is JSON. So is a text that begins like JSON and has errors in both languages."""
+        """Parse the text as JSON, and as YAML if that fails and YAML is allowed.
+
+        If both fail, the errors are those of JSON when the text begins like JSON, and otherwise those of YAML.
+        """
         as_json = RelaxedDocument(self.content, on_step)
         if not (as_json.problems and self.may_be_yaml):
             return as_json

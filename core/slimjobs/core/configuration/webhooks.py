@@ -116,7 +116,7 @@ def _split_url(text: str) -> SplitResult:
 
 
 def keys_unused_by_mail(webhook: Webhook) -> list[str]:
-    """Those of its keys that mean nothing if its URL is for e-mail, which is plain text and not signed."""
+    """The webhook's keys that have no effect on e-mail, which is plain text and not signed."""
     secret = [] if webhook.secret is None else [webhook.secret.key]
     return secret if webhook.format is WebhookFormat.STANDARD else [*secret, "Format"]
 
@@ -217,7 +217,7 @@ def read_notify(location: JsonLocation) -> tuple[Subscription, ...] | None:
 
 
 def _default_outcomes(definition: JsonLocation | None) -> list[NotifyOutcome]:
-    """The outcomes of an entry that names none. Whoever sets `ExpectSuccessSeconds` wants to hear of a lapse."""
+    """The outcomes for a `Notify` entry that names none: failures, and with `ExpectSuccessSeconds` also lapses."""
     members = () if definition is None else definition.members()
     expects_success = any(key.casefold() == "expectsuccessseconds" and each.value is not None for key, each in members)
     return [NotifyOutcome.FAILED, NotifyOutcome.OVERDUE] if expects_success else [NotifyOutcome.FAILED]

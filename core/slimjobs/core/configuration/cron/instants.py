@@ -136,7 +136,8 @@ class Timetable:
     def date_of(self, instant_ms: int) -> str:
         """The local day that an instant is for, such as `2026-03-29`.
 
-        Where clocks jump from 23:00 to midnight, 23:30 fires on the next day. It is still for its own.
+        Where clocks jump from 23:00 to midnight, a schedule for 23:30 fires at midnight. Its date is still that of the
+        day before.
         """
         at = instant_ms // 1000
         wall = at + self._offset(at)
@@ -222,8 +223,8 @@ def _new_croniter(expression: CronExpression) -> croniter:
 def _croniter_expression(expression: CronExpression) -> str:
     """The expression as croniter understands it.
 
-    croniter takes a full list of days for `*`, and then requires both fields to match. Where either is enough, a full
-    list means every day, so both fields become `*`.
+    croniter treats a day field that lists all days as `*`, and then requires both day fields to match. If a match of
+    either field is enough, such a list means every day, so both fields are written as `*`.
     """
     either = expression.either_day and any(
         len(field.values) == size for field, size in ((expression.days, 31), (expression.weekdays, 7))

@@ -100,7 +100,7 @@ def stored_declarations(configuration: Configuration, time_zone: str, viewer: Ri
 
 
 def all_declarations(configuration: Configuration, time_zone: str) -> Declarations:
-    """Also the webhooks and dependencies, which each node takes from its own file."""
+    """Like `stored_declarations`, plus the webhooks and dependencies, which each node takes from its own file."""
     declared = stored_declarations(configuration, time_zone, ADMINISTRATOR)
     for name, job in receiving_jobs(configuration.webhooks).items():
         declared[Subject("Webhook", "", name)] = {"Job": job}
@@ -177,7 +177,7 @@ def _mark_variables(value: object) -> object:
 
 
 def _mark_key(value: object, secret: str, mark: Callable[[object], object] = _Secret) -> object:
-    """The value with that of this key marked, at any depth."""
+    """A copy of `value` in which `mark` is applied to the value of every key named `secret`, at any depth."""
     if isinstance(value, dict):
         return {key: mark(each) if key == secret else _mark_key(each, secret, mark) for key, each in value.items()}
     return [_mark_key(each, secret, mark) for each in value] if isinstance(value, list) else value

@@ -189,7 +189,10 @@ class ScheduleAudit:
         return lifetime
 
     def parts(self, job: str | None) -> list[set[int]]:
-        """The parts for further passes, in the order of their lines; none if this audit has all lines itself."""
+        """Divide the schedules into sets that each fit into one further pass, in the order of their lines.
+
+        The list is empty if this pass has kept all details.
+        """
         parts: list[set[int]] = []
         weight = 0
         for lifetime in (*self._ended, *self._current.values()):

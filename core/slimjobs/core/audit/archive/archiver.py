@@ -148,7 +148,10 @@ class Archiver:
         return is_news
 
     def _accepts_gap(self, first: int) -> bool:
-        """Whether dropped entries may be skipped: if the user allows it, or a new archive reads a directory."""
+        """Whether entries that the log has dropped may be skipped.
+
+        They may if the user allows it, or if a new archive is started from a data directory.
+        """
         return self._options.accept_gap or (first == 1 and not self.source.is_current)
 
     def _page(self, first: int, *, accept_gap: bool) -> RecordPage:
@@ -198,7 +201,8 @@ class Archiver:
         part = parts.open_part(self.manifest, file, self.key.verifiers)
         signer = part.note.signer
         assert signer is not None
-        # Otherwise the thief of a replaced key could append a part, and the new key would sign it.
+        # A part that an earlier key has signed needs `--rotate-key`. Otherwise the thief of a replaced key could append
+        # a part, and the new key would sign it.
         if signer != self.key.public and not self._may_rotate:
             raise ArchiveMismatch(
                 f"the last part of {self.store.location} is signed by the earlier key {signer.label}; "

@@ -18,7 +18,7 @@ from slimjobs.core.audit.archive.stores import ArchiveStore
 
 
 def read_header(store: ArchiveStore, index: ArchiveStore | None, key: SigningKey) -> parts.ArchiveCreated:
-    """Raises `ArchiveError`."""
+    """The first line of the archive. Raises `ArchiveError`."""
     try:
         file = parts.read_required(store, parts.part_name(parts.EVENTS, 0))
     except NeedsRestore:
@@ -29,7 +29,11 @@ def read_header(store: ArchiveStore, index: ArchiveStore | None, key: SigningKey
 
 
 def _infer_header(store: ArchiveStore, index: ArchiveStore | None, key: SigningKey) -> parts.ArchiveCreated | None:
-    """The newest checkpoint and the key leave two possible lines. The signed hash of the line says which it is."""
+    """Reconstruct the first line without reading its file; None if that is not possible.
+
+    The newest checkpoint and the key give every field but `values`, which has two options. The line's signed hash shows
+    which one is right.
+    """
     if (origin := read_origin(store, key.verifiers)) is None:
         return None
     cluster, _, archive = origin.partition("/")[2].rpartition("/")

@@ -65,7 +65,7 @@ class _Builder:
             self._next = next(self._records, None)
 
     def pass_gap(self, seed: GapSeed) -> None:
-        """Mark what the gap may have changed as unknown, and go on to its snapshot if it has one."""
+        """Mark the rows that a gap may have changed as partial. If a snapshot follows the gap, continue from it."""
         kept = self._tables.bodies(StoredRun, "SELECT body FROM runs WHERE listed")
         self._save(replace(row, partial=True) for row in kept)
         self._interrupted |= {row.id: seed for row in kept if row.ended_at < 0}
@@ -93,7 +93,10 @@ class _Builder:
         self._interrupted.clear()
 
     def complete_tries(self) -> None:
-        """Give each try the caller of the first one, which a snapshot lacks. It is partial if that is unknown."""
+        """Copy the caller of each run to its later tries, since a snapshot lacks it.
+
+        A try whose first run is unknown is marked as partial.
+        """
         retries = self._tables.bodies(StoredRun, "SELECT body FROM runs WHERE retry_of IS NOT NULL")
         tries = sorted((row for row in retries if row.requeues), key=lambda row: row.seq)
         originals = self._tables.runs({row.retry_of for row in tries if row.retry_of})

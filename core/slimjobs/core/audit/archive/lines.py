@@ -43,14 +43,17 @@ _Struct = TypeVar("_Struct", bound=msgspec.Struct)
 
 
 class _Codec(NamedTuple):
-    """`write` also gets the digest key, which is None if values are kept."""
+    """Converts a field to JSON and back. `write` also gets the digest key, which is None if values are kept."""
 
     write: Callable[[Json, bytes | None], Json]
     read: Callable[[Json], Json]
 
 
 class LineField(NamedTuple):
-    """`codec` is None if JSON has the value as it is. `line_type` is set for ids of runs that get their own lines."""
+    """How one field of a struct is written in a line.
+
+    `codec` is None if JSON has the value as it is. `line_type` is set for ids of runs that get their own lines.
+    """
 
     name: str
     default: object
@@ -219,7 +222,8 @@ def _write_document(document: bytes, key: bytes | None) -> str:
     return document.decode()
 
 
-# A template enters the log before the API server validates it. So this names what may stay, whatever the shape is.
+# A template enters the log before the API server validates it, so it may have any shape. Where secrets can be, this
+# therefore digests everything except the fields that are known to be safe.
 def _digest_document(node: object, key: bytes, parent: str = "") -> object:
     if isinstance(node, list):
         return [_digest_document(each, key, parent) for each in node]

@@ -276,7 +276,8 @@ def open_part(before: PartManifest, file: bytes, keys: Sequence[VerifierKey] | N
     return ArchivePart(manifest, lines, leaves, checkpoint, note)
 
 
-# The tree does not say where parts end. Without this, a replaced key could move a gap to where no reader looks.
+# The Merkle tree does not cover where parts end. Without this check, the holder of a replaced key could hide a gap's
+# line inside a part, where no reader looks for it.
 def _check_sequence(before: PartManifest, lines: Sequence[bytes], name: str) -> None:
     if len(lines) > 1 and not all(line.startswith(_RECORD_START) for line in lines):
         raise ArchiveAltered(f"{name} was forged: a line about the archive is not alone in its part")

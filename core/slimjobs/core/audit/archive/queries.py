@@ -34,7 +34,10 @@ _CHANGE_TYPES: Final = frozenset(TYPE_NAMES[kind] for kind in CHANGE_EVENTS - {D
 
 
 class _Batch(NamedTuple):
-    """The history of some `runs` of a list. The next batch has those before `first_seq`, unless that is 0."""
+    """The history store for one batch of a list of runs. `runs` are the ones that belong to this batch.
+
+    The next batch has the runs before `first_seq`, which is 0 in the last batch.
+    """
 
     history: HistoryReader
     runs: set[str]
@@ -74,12 +77,12 @@ class ArchiveQueries:
             return history.run(run)
 
     def run_without_waits(self, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
-        """Its `waits` are not valid."""
+        """Like `run`, but faster, since it does not explain the run's waits. The result's `waits` are not valid."""
         with self._history_of(run) as history:
             return history.run(run)
 
     def row(self, run: RunId) -> views.HistoryResult[StoredRun | None]:
-        """The row's counts of other runs are not valid."""
+        """The stored row of a run. Its counts of other runs are not valid, since the store has only a selection."""
         with self._history_of(run) as history:
             return history.row(run)
 
@@ -97,7 +100,7 @@ class ArchiveQueries:
         page = history.runs(where, limit, before)
         has_more = page.next is not None and page.next > first_seq
         self._continuation = (where, page.next) if has_more else None
-        # Relatives are listed with their own batch.
+        # The store also has relatives of the batch's runs. They are left out here, and listed with their own batch.
         own = [each for each in page.value if each.id in runs and is_real_match(each, where.text)]
         return replace(page, value=own, next=page.next if has_more else first_seq or None)
 

@@ -80,7 +80,10 @@ def read_parts_after(
 
 
 def read_origin(store: ArchiveStore, keys: Sequence[VerifierKey] | None) -> str | None:
-    """That of the newest part. None if it is missing or altered, which `read_parts` explains. Raises `ArchiveError`."""
+    """The origin line of the newest part's checkpoint. Raises `ArchiveError`.
+
+    None if that part is missing or altered; `read_parts` then gives the details.
+    """
     name = parts.part_name(parts.EVENTS, max(parts.last_part(store, [parts.EVENTS]), 0))
     try:
         return parts.open_checkpoint(parts.checkpoint_in(parts.read_required(store, name)), keys, name).origin

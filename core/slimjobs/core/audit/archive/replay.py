@@ -47,7 +47,10 @@ def state_at_index(view: ArchiveView, index: int) -> State:
 
 
 def index_at(view: ArchiveView, at: int) -> int:
-    """The index of the last record up to this time. If a gap follows, the time may be in it, so this is its start."""
+    """The index of the last record up to this time.
+
+    If a gap follows that record, the time may lie in the gap, so the result is the gap's first index.
+    """
     number = view.last_part_until(at)
     known = [line.index for line in view.part(number).keys if line.at <= at] if number >= 0 else [0]
     index = max(known + [each.index for each in view.snapshots.between(0, view.last_index) if each.at <= at])
@@ -62,7 +65,7 @@ class UnbrokenLog(NamedTuple):
 
 
 def unbroken_log_until(view: ArchiveView, until_ms: int) -> UnbrokenLog:
-    """The entries among which a period ends."""
+    """The unbroken stretch of the log in which a period that lasts until `until_ms` ends."""
     previous = None
     for gap in view.gaps():
         if (line := view.last_line(gap.first - 1)) is not None and line.at > until_ms:
@@ -83,7 +86,7 @@ def oldest_state(view: ArchiveView, log: UnbrokenLog) -> State:
 def schedule_records(
     view: ArchiveView, first: int, last: int, period: tuple[int, int]
 ) -> Iterator[tuple[Index, Record]]:
-    """Of the records between two indices, those that an audit of the instants in a period needs, and the last."""
+    """The records between two indices that an audit of the instants in a period needs, plus the last record."""
     if (end := view.last_line(last)) is None:
         return iter(())
     outcomes = view.tree.find(EntryType.HOUR, range(hour_key(period[0]), hour_key(period[1]) + 1))

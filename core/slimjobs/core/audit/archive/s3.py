@@ -35,7 +35,8 @@ class S3Store:
         except (BotoCoreError, ValueError) as error:
             raise ArchiveMismatch(f"the settings for S3 are not valid: {error}") from None
 
-    # Keys are not paths: a folder may have no name, or that of a file. It then keeps its slash, so that it is noticed.
+    # S3 keys are not paths: a folder may have an empty name, or the same name as a file. Such a folder is listed with
+    # its slash, so that it is noticed.
     def names(self, folder: str) -> list[str]:
         prefix, files, folders = self._prefix + (folder and f"{folder}/"), set(), set()
         with self._errors("read"):

@@ -1,4 +1,4 @@
-"""What a search cannot decide because the archive has digests in the place of values."""
+"""Tells which filters of a search could not be applied, because the archive has digests instead of values."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _DIGEST: Final = re.compile(f"{DIGEST_PREFIX}[0-9a-f]{{{2 * DIGEST_BYTES}}}")
 class UnsearchedFields:
     """The digested fields that a filter asks about, among the runs that match the rest of it.
 
-    A filter that quotes a digest is not affected, since it compares like with like.
+    A filter whose own value is a digest is not affected, since it can match the stored digests.
     """
 
     def __init__(self) -> None:
@@ -28,7 +28,7 @@ class UnsearchedFields:
         self.concurrency_key = False
 
     def add(self, tables: Tables, where: RunFilter) -> None:
-        """Add those of the runs in a store."""
+        """Add the digested fields that the filter asks about, from the runs in this store."""
         asks_text, asks_key = _is_plain(where.text), _is_plain(where.concurrency_key)
         if not asks_text and not asks_key:
             return

@@ -35,7 +35,7 @@ PROGRESS_EVENTS: Final = (
     run_events.RunSucceeded,
     run_events.RunFailed,
 )
-"""Each of these shows that its run had not ended before."""
+"""The events that prove that their run had not ended earlier."""
 
 _PROGRESS_TYPES: Final = frozenset(TYPE_NAMES[kind] for kind in PROGRESS_EVENTS)
 
@@ -53,7 +53,7 @@ class GapSeed(NamedTuple):
     gap: MissingEntries
     from_ms: int
     state: State | None
-    """Without its runs. None if there is no such snapshot."""
+    """The snapshot's state, without its runs. None if there is no such snapshot."""
     runs: list[SnapshotRun]
 
     @property
@@ -97,7 +97,7 @@ class SeededView:
         return next((gap for gap in self._gaps if gap.first <= index <= gap.last), None)
 
     def keys(self, number: int) -> list[LineKeys]:
-        """Those of a part's lines."""
+        """The keys of a part's lines. For a gap's part, these are the events that a snapshot has kept from the gap."""
         return self._lines.get(number) or self.view.part(number).keys
 
     def enqueuing(self, runs: Collection[str]) -> Iterator[int]:
@@ -125,7 +125,10 @@ class SeededView:
         return {number for number in self._lines if number in kept or number > view.part_of(state.index)}
 
     def note_lost_runs(self, numbers: Iterable[int], known: Collection[str]) -> None:
-        """Extend the period of a gap to the last event, in these parts, of a run that nothing enqueues."""
+        """Extend a gap's period if these parts have later events of a run whose `RunEnqueued` was lost in the gap.
+
+        The period then reaches to the last such event.
+        """
         for number in numbers:
             position = bisect_right(self._gaps, number, key=lambda gap: gap.part)
             if not position or (seed := self.seeds[position - 1]).is_immediate:

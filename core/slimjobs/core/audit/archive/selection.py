@@ -1,4 +1,4 @@
-"""Selects the records from which some runs get the same rows of the history as from the whole archive.
+"""Selects the records that are needed to compute the history's rows of some runs, as the whole archive would.
 
 A row depends on the run's own events, on its definition, and on its relatives: retries, group, items and parent. To
 explain a wait, the history also needs the runs that were unfinished meanwhile, and what restricted the queue.
@@ -29,7 +29,10 @@ BATCH_PARTS: Final = 64
 BATCH_RUNS: Final = 1000
 
 _NO_EVENT: Final = Checkpoint()
-"""Replaces the `RunEnqueued` of other runs, so that positions stay. The history skips the events of unknown runs."""
+"""A placeholder for the `RunEnqueued` of a run that is not selected, so that other events keep their positions.
+
+The history then skips that run's later events, since it does not know the run.
+"""
 
 
 def in_batches(seeded: SeededView, origins: Iterable[int]) -> Iterator[tuple[set[str], list[int]]]:
@@ -46,7 +49,11 @@ def in_batches(seeded: SeededView, origins: Iterable[int]) -> Iterator[tuple[set
 
 
 def has_waited(view: ArchiveView, row: StoredRun) -> bool:
-    """False if a run never became due, or left its queue in that same record before any other was admitted."""
+    """Whether a run has a wait to explain.
+
+    It has none if it never became due. Nor has it if it left its queue in the record in which it became due, before any
+    other run was admitted.
+    """
     if row.is_delayed:
         return False
     events = list(row.later_events())
@@ -75,7 +82,11 @@ class RunSelection:
         self._add(earlier, seeded.enqueuing(earlier))
 
     def _add(self, runs: set[str], origins: Iterable[int]) -> tuple[set[str], dict[str, int], set[str]]:
-        """Returns the runs that these repeat; their retries and items, with their parts; their groups and parents."""
+        """Select these runs, and return their relatives.
+
+        The three results are the runs that they repeat, their retries and items (each with its part), and their groups
+        and parents.
+        """
         self._runs |= runs
         originals, earlier, later = set[str](), set[str](), dict[str, int]()
         items: dict[str, dict[str, int]] = {}
@@ -99,7 +110,8 @@ class RunSelection:
                         earlier.add(main)
                     case "GroupHasItem":
                         items.setdefault(run, {})[main] = number
-                    case "GroupEnded":  # it has the counts
+                    # `GroupEnded` has the counts of the items, so the items themselves are not needed.
+                    case "GroupEnded":
                         items.pop(run, None)
         for each in items.values():
             later |= each

@@ -39,8 +39,8 @@ from slimjobs.eventlog.storage.log_reader import read_log
 class VerifiedArchive(msgspec.Struct, frozen=True, rename="pascal"):
     """What an intact archive contains. `gaps` are ranges of log indices; `checkpoint` is the newest, signed.
 
-    `gap_times` has the times of the records around each gap: 0 if none precedes it, and when it was noticed if none
-    follows.
+    `gap_times` has the times of the records before and after each gap. The first is 0 if no record precedes the gap. If
+    none follows it, the second is the time at which the gap was noticed.
     """
 
     archive: str
@@ -108,7 +108,7 @@ class LogComparison:
 
 
 class _GapTimes:
-    """Is given all parts in order."""
+    """Collects the times of the records around each gap. `add` must be called with every part, in order."""
 
     def __init__(self) -> None:
         self.periods: list[tuple[int, int]] = []

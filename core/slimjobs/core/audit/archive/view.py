@@ -76,8 +76,8 @@ class ArchiveView:
                 raise index.altered("it describes other lines than the archive has")
         return manifest
 
-    # These nodes know no run from before, so they list later lines of such runs as `MENTIONED`. They get no common
-    # parents with the stored nodes, since one merge may read years of entries.
+    # The new nodes do not know the runs from earlier parts, so they list later lines of such runs as `MENTIONED`. They
+    # are not merged with the stored nodes under common parents, since one merge may read years of entries.
     def extend(self, following: Iterable[parts.ArchivePart]) -> None:
         """Index the parts that the stored tree lacks."""
         added = IndexTree(self.tree.objects)
@@ -135,7 +135,7 @@ class ArchiveView:
         return gaps
 
     def clock_resets(self, first: int, last: int) -> Iterator[tuple[Index, ClockReset]]:
-        """Those between two log indices."""
+        """The clock resets between two log indices."""
         within = self.parts_between(first, last)
         numbers = (number for number in self.with_types(["ClockReset"]) if number in within)
         for index, record in self.records(numbers, lambda line: line.type == "ClockReset"):
@@ -251,6 +251,9 @@ def open_view(
 
 
 def _last_part(store: ArchiveStore) -> int:
-    """Cheaper than listing all three folders. A part counts if it has lost its events but has a manifest."""
+    """The number of the last part, found without listing all three folders.
+
+    A part that has lost its file of events still counts if it has a manifest.
+    """
     last = parts.last_part(store, [parts.EVENTS])
     return last + (store.read(parts.part_name(parts.MANIFESTS, last + 1)) is not None)

@@ -23,7 +23,10 @@ _TRACE_PARENT: Final = f"00-{'1' * 32}-{'1' * 16}-00"
 def accept_digests(
     state: State, records: Iterable[tuple[int, Record]], configuration: Configure
 ) -> tuple[Iterator[tuple[int, Record]], Configure]:
-    """The records and the configuration such that no digest fails a check. The state is changed alike, in place."""
+    """Adapt the records and the configuration so that no digest fails a check, such as that of a parameter's type.
+
+    The definitions in `state` are adapted in the same way, in place.
+    """
     for version in state.versions.values():
         version.definition = _untyped(version.definition)
     declared = {
@@ -57,7 +60,10 @@ def _untyped(definition: Definition) -> Definition:
 def with_recorded_keys(
     events: Iterable[Event], given: Mapping[str, Sequence[Plan]], recorded: Mapping[str, Mapping[ScheduleId, Plan]]
 ) -> Iterator[Event]:
-    """The events of a configuration, with the concurrency keys of its schedules as the recorded triggers have them."""
+    """The events of a configuration, with each schedule's concurrency key replaced by its recorded digest.
+
+    Scheduled runs and recorded triggers then have equal keys again.
+    """
     keys = dict(_recorded_keys(given, recorded))
     for event in events:
         if type(event) is ScheduleAdded and (key := keys.get(event.plan.overrides.concurrency_key)):

@@ -267,7 +267,8 @@ class Recording:
                 return self._read_admission(self._live[run], index, record)
             case RunBound(run) | GroupEnqueued(run):  # a group is cancelled and deleted like a bound run
                 self._live[run].facts.is_bound = True
-                return event == GroupEnqueued(run, 0)  # nothing else tells that it must get no items
+                # Only an empty group is an input: nothing else tells the simulation that it must get no items.
+                return event == GroupEnqueued(run, 0)
             case AttemptStarted():
                 pass  # so that the other kinds need not look at it
             case PoolHoldEnded(_, due):
@@ -439,8 +440,8 @@ class Recording:
         if is_configured:
             self.reconfigured_at[index] = at
 
-    # No schedule fires beyond the time of a reset before that reset, or a clock that was a year ahead would be
-    # simulated as a year of instants.
+    # A reset is stored as an outage, so that until it happens, no schedule fires beyond the time that it sets.
+    # Otherwise a clock that was a year ahead would be simulated as a year of instants.
     def _note_reset(self, index: int, at: int) -> None:
         self.reset_at[index] = at
         self._database.execute("INSERT INTO outages VALUES (?, ?, ?)", (index, at, at))
@@ -481,7 +482,7 @@ class Recording:
         return None if row is None else RecordedTimer(*row)
 
     def has_due_step(self, group: RunId, index: int, at: int) -> bool:
-        """Whether a step of this group was due at this time, which the leader took only after this index."""
+        """Whether the leader took a step of this group after `index`, although the step was already due at `at`."""
         query = "SELECT 1 FROM steps WHERE run = ? AND position > ? AND since <= ?"
         return self._database.execute(query, (group, index, at)).fetchone() is not None
 

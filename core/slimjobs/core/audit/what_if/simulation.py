@@ -290,7 +290,7 @@ class WhatIfSimulation:
             heapq.heappush(self._ends_by_position, (holder.facts.end_index, holder.facts.ended_at, holder.ticket, run))
 
     def _stop(self, run: runs.RunId) -> None:
-        """A cancelled or deleted run keeps its slot for as long as it took to stop in the record."""
+        """Let a cancelled or deleted run keep its slot for as long as the recorded run took to stop."""
         holder = self._holders.get(run)
         if holder is not None and not (holder.is_as_recorded and holder.facts.stopped_at >= self.state.at):
             facts = holder.facts
@@ -326,7 +326,10 @@ class WhatIfSimulation:
         self._apply(events + self._follow_ups(events))
 
     def _note_start(self, run: runs.RunId, at: int) -> None:
-        """Attempts are not played. Only a hold depends on the start of a run, so it is added just before its end."""
+        """Add a run's start to the state, just before its end.
+
+        Attempts are not simulated, and only a pool's hold depends on the start.
+        """
         state = self.state
         if run in state.active:
             state.active[run].events.append(LoggedEvent(state.index, at, runs.AttemptStarted(run, 1, at)))
@@ -344,7 +347,10 @@ class WhatIfSimulation:
         return bool(events)
 
     def _follow_ups(self, ends: tuple[Event, ...]) -> tuple[Event, ...]:
-        """Those of runs that end as they did in the record are dropped again if the disk was full."""
+        """Decide the follow-ups of the runs that end.
+
+        If a run ends at its recorded time, and a full disk dropped its follow-ups then, they are dropped again.
+        """
         due = due_follow_ups(self.state, ends)
         parents = (self._recording.run(each.parent, "", None) for each in due)
         if any(facts.lacked_disk and facts.ended_at == self.state.at for facts in parents):
@@ -488,7 +494,10 @@ class WhatIfSimulation:
             self._apply((cluster_events.DefinitionDeclared(state.next_version, event.name, event.source, definition),))
 
     def _change_schedule(self, event: ScheduleAdded | ScheduleRemoved | SchedulePaused | ScheduleResumed) -> bool:
-        """Follow what callers did to schedules. Returns True, and does nothing, if a CronJob may have changed one."""
+        """Apply a change that a caller made to a schedule.
+
+        If the change may come from a CronJob instead, this does nothing and returns True.
+        """
         state, decision = self.state, None
         if isinstance(event, ScheduleAdded):
             if event.source is not Source.API:

@@ -82,7 +82,10 @@ class LineKeys(msgspec.Struct, gc=False):
 
     @property
     def subject(self) -> str:
-        """The definition that it declares, or the cause of waits that it changes; otherwise empty."""
+        """The name under which the line is indexed, such as `version/3` or `pause/JOB`; empty if it has none.
+
+        It identifies the definition that the line declares, or the cause of waits that it changes.
+        """
         return _SUBJECTS.get(self.type, "").format(self)
 
 
@@ -98,9 +101,10 @@ def keys_of(lines: Iterable[bytes]) -> list[LineKeys]:
 
 
 class OpenRuns:
-    """The runs that a node would still keep, each with the part that enqueued it. So a node's limits bound them.
+    """The runs that a node would still keep, each with the part that enqueued it.
 
-    `unfinished` has those that have neither succeeded nor failed: they are queued, or may hold a slot.
+    A node's limits therefore bound their number. `unfinished` has those that have neither succeeded nor failed: they
+    are queued, or may hold a slot.
     """
 
     def __init__(self) -> None:

@@ -33,7 +33,10 @@ _T = TypeVar("_T")
 
 
 def open_index_store(archive: str, given: str | None) -> ArchiveStore | None:
-    """The given location, or else the archive's sibling. A whole bucket has none. Raises `ArchiveMismatch`."""
+    """The store of an archive's index: the given location, or else `ARCHIVE.index`. Raises `ArchiveMismatch`.
+
+    An archive that takes a whole bucket has no default location, so the result is then None.
+    """
     if given is None:
         path = archive.rstrip("/") if archive.startswith("s3://") else os.path.abspath(archive)
         return None if re.fullmatch(r"s3://[^/]*|/+", path) else open_store(f"{path}.index")
@@ -48,7 +51,7 @@ class IndexHead(msgspec.Struct, frozen=True):
     """One version of the index. The default stands for the empty one."""
 
     origin: str = ""
-    """That of the archive's checkpoints."""
+    """The origin line of the archive's checkpoints."""
     number: int = -1
     roots: tuple[bytes, ...] = ()
     """The nodes that have no parent yet, in the order of their parts."""
@@ -135,7 +138,8 @@ class IndexFiles:
 class TemporaryObjects:
     """The `ObjectStore` of a reader: the stored objects, and those that it makes for parts that are not indexed.
 
-    `rebuild` gets the error of the first stored object that cannot be read. It raises that, or puts the objects again.
+    `rebuild` gets the error of the first stored object that cannot be read. It must either raise that error, or compute
+    the objects again and `put` them.
     """
 
     def __init__(self, stored: ObjectStore | None) -> None:

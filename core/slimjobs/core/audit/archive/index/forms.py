@@ -63,7 +63,11 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     125: "schedule owed",
     126: "faults",
 }
-"""A word for the row, or for each member of a row that is a tuple. The tables of idempotency keys are left out."""
+"""The archive form of each snapshot table, by its number.
+
+A form has one word for the row, or one for each member if the row is a tuple. The tables of idempotency keys have None,
+and are left out.
+"""
 
 STRUCT_FORMS: Final[Mapping[str, str]] = {
     "_Header": "index at chain:omitted cluster configured next_version next_admission level members former_members "
@@ -104,7 +108,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Tombstone": "job at deleted index private",
     "WebhookQueue": "name pending windows held delivered given_up last_given_up error failing_since",
 }
-"""By the name of the class."""
+"""The archive form of each struct in a snapshot, by the name of its class."""
 
 _PACKED: Final[Mapping[str, Callable[[bytes], msgspec.Struct]]] = {
     "finished": state.decode_run,

@@ -69,7 +69,7 @@ class Indexer:
             yield from self._fold_snapshots()
 
     def _open_runs(self) -> OpenRuns:
-        """The runs that are open at the end of the tree, from the parts that name them."""
+        """The runs that are open at the end of the tree. They are found by reading the parts that name them."""
         runs = OpenRuns()
         origins = set(numbers_in(self._tree.node(self._tree.roots[-1]).open) if self._tree.roots else ())
         for number in sorted(origins.union(self._tree.find(EntryType.CONTINUED, sorted(origins)))):

@@ -1,7 +1,7 @@
 """The snapshots of an index, and the catalogs that list them.
 
-A snapshot has the bytes of a node's. Their version is the event level, and nodes of different releases compare them, so
-every later release folds the same lines into the same bytes.
+These snapshots are encoded like a node's. That encoding depends only on the event level, since nodes of different
+releases compare their snapshots. So every later release folds the same lines into the same bytes.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ class ArchivedSnapshot(msgspec.Struct, frozen=True):
 
 
 def encode_state(state: State) -> bytes:
-    """First removes the hash chain and the idempotency keys from the state. No replay needs them."""
+    """Encode a snapshot for the index.
+
+    This clears the state's hash chain and idempotency keys: no replay needs them.
+    """
     state.chain, state.keys = CHAIN_START, Keys()
     return b"".join(snapshot_frames(state))
 
@@ -76,7 +79,7 @@ class SnapshotCatalog:
         self.digests[full:] = [self._objects.put(msgspec.json.encode(self.all[full * CATALOG_SNAPSHOTS :]))]
 
     def load_first(self, candidates: Iterable[ArchivedSnapshot]) -> State | None:
-        """See `load`. None if no candidate can be read."""
+        """Load the first of these snapshots that can be read; None if none can. Also raises `UnreadableSnapshot`."""
         for snapshot in candidates:
             try:
                 return self.load(snapshot)
@@ -86,7 +89,7 @@ class SnapshotCatalog:
         return None
 
     def load(self, snapshot: ArchivedSnapshot) -> State:
-        """Also raises `UnreadableSnapshot`."""
+        """The state in a snapshot. Besides `ArchiveError`, this raises `UnreadableSnapshot`."""
         if snapshot.level > EVENT_LEVEL:
             raise ArchiveMismatch(f"a snapshot has event level {snapshot.level}; use a newer version of slimjobs")
         return restore([self._objects.get(snapshot.sha256)])

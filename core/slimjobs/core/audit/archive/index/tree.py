@@ -43,7 +43,7 @@ class PartSpan(msgspec.Struct, frozen=True, array_like=True):
     times: tuple[int, int] | None
     """The earliest and the latest time of its records. After a clock reset, these are not the first and the last."""
     sha256: bytes
-    """Of the node, or of the part's file of events."""
+    """The hash of the node, or of the part's file of events."""
     subtrees: tuple[bytes, ...] = ()
     """See `IndexNode`. Empty for a part."""
 
@@ -54,7 +54,10 @@ class IndexNode(msgspec.Struct, frozen=True):
     level: int
     children: list[PartSpan]
     subtrees: tuple[bytes, ...]
-    """The largest complete subtrees of the Merkle tree within its lines. A proof needs no more of them."""
+    """The roots of the largest complete Merkle subtrees within the node's lines.
+
+    To prove a line outside this node, these hashes are all that is needed of it.
+    """
     pages: list[tuple[bytes, bytes]]
     """The first entry and the hash of each further page."""
     open: Intervals

@@ -47,7 +47,10 @@ class _ExpectedObjects:
 
 
 class IndexComparison:
-    """Is given all parts in order. All methods raise `ArchiveError`, and the errors of a fold."""
+    """Compares a stored index with one that it computes. `compare` must be called with every part, in order.
+
+    All methods raise `ArchiveError`, and the errors of a fold.
+    """
 
     def __init__(self, files: IndexFiles, head: IndexHead, keys: Sequence[VerifierKey]) -> None:
         self._files, self._stored = files, IndexTree(files, head.roots)

@@ -127,8 +127,10 @@ class Route(msgspec.Struct, frozen=True):
             response = await self._respond_to_role(api, context, request, caller.rights.grant)
         else:
             response = await self._respond(api, context, request)
-        if self.logged_as is not None and self.logged_as.is_in(response):
-            api.read_log.write(self.logged_as, caller, context.path, context.trace.request)
+        by_parameters = [each.logged_as for each in self.parameters if each.logged_as and each.name in request.query]
+        for read in (self.logged_as, *by_parameters):
+            if read is not None and read.is_in(response):
+                api.read_log.write(read, caller, context.path, context.trace.request)
         return with_reason(response, caller.reason) if caller.token_refused and caller.reason else response
 
     async def _respond_to_role(

@@ -151,6 +151,17 @@ ALL_COLUMNS: Final = parameters.switch(
 RESULTS: Final = parameters.switch(
     "results", "Adds `Result`, `ResultTruncated`, `ResultMasked` and `Retries` to JSON and NDJSON."
 )
+TAIL: Final = msgspec.structs.replace(
+    parameters.integer(
+        "tail",
+        0,
+        1_000_000,
+        None,
+        1,
+        "Adds `Failure` to failed runs in JSON and NDJSON, and this many of the last lines of their kept output.",
+    ),
+    logged_as=LoggedRead.OUTPUT,
+)
 RUN_FILTERS: Final = (
     JOB_FILTER,
     STATUSES,
@@ -195,7 +206,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
         run_csv([examples.PAST_RUN], True),
     ),
     refusals=REFUSALS,
-    parameters=(*RUN_FILTERS, *LIST_PARAMETERS, ALL_COLUMNS, RESULTS),
+    parameters=(*RUN_FILTERS, *LIST_PARAMETERS, ALL_COLUMNS, RESULTS, TAIL),
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
     shared=True,
@@ -207,10 +218,18 @@ async def search_runs(
     stale = arguments[parameters.STALE]
     if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=stale)) is not None:
         return refusal
-    where, results = run_filter(arguments), arguments[RESULTS]
+    where, extras = run_filter(arguments), views.RunExtras(arguments[RESULTS], arguments[TAIL])
+
+    def page(
+        history: HistoryQueries, limit: int, before: int | None
+    ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
+        if extras == views.RunExtras():
+            return history.runs(where, limit, before)
+        return history.extended_runs(extras, where, limit, before)
+
     return await HistoryList(
         "runs",
-        lambda history, limit, before: (history.runs_with_results if results else history.runs)(where, limit, before),
+        page,
         partial(run_csv, all_columns=arguments[ALL_COLUMNS]),
         max(where.from_ms or 0, where.active_at or 0, where.queued_at or 0),
         add_state=lambda run: _with_position(api, run),

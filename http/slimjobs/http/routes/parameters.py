@@ -14,6 +14,7 @@ from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history.filters import TIME_FORMS, parse_time
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, MAX_JOB_NAME, job_name
 from slimjobs.http.context import BadRequest, parse_job_name
+from slimjobs.http.middleware.read_log import LoggedRead
 from slimjobs.http.routes import examples
 
 MAX_UNKNOWN: Final = 10  # each one reported is compared with every known one
@@ -38,7 +39,8 @@ class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     """A parameter in the path, the query or the headers.
 
     `parse` returns None for a text that is not what is `expected`. An absent parameter has the value `default`;
-    the handler refuses that if the parameter is `required`.
+    the handler refuses that if the parameter is `required`. With `logged_as`, a successful request that has the
+    parameter gets a log message.
     """
 
     name: str
@@ -50,6 +52,7 @@ class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     default: _T_co
     expected: str = ""
     required: bool = False
+    logged_as: LoggedRead | None = None
 
 
 class RawRequest(msgspec.Struct, frozen=True):

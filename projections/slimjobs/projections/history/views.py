@@ -213,6 +213,15 @@ class HistoryWait(msgspec.Struct, frozen=True, rename="pascal"):
     index: int = 0
 
 
+class RunExtras(msgspec.Struct, frozen=True):
+    """What a list of runs has in addition, so that nobody needs a query for each run."""
+
+    results: bool = False
+    """Each run has its result and its retries."""
+    tail: int | None = None
+    """Each failed run has the cause of its failure, and this many of the last lines of its kept output."""
+
+
 class HistoryOutput(msgspec.Struct, frozen=True):
     """The end of the output of a failed attempt. `truncated`: there was more. `error`: why it could not be read."""
 

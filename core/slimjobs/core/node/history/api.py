@@ -88,10 +88,10 @@ class HistoryLookups(Protocol):
 class HistoryQueries(HistoryLookups, Protocol):
     """All queries of a node's history. An archive answers only the lookups."""
 
-    def runs_with_results(
-        self, where: views.RunFilter, limit: int, before: int | None = None
+    def extended_runs(
+        self, extras: views.RunExtras, where: views.RunFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[HistoryRunJson]]:
-        """A page of `runs`, each with the result and the retries that `run` has. No wait is explained."""
+        """A page of `runs`, with the fields that `extras` asks for. No wait is explained."""
 
     def comparison(self, run: RunId) -> views.HistoryResult[ComparisonJson | None]:
         """A run beside the last success before it. Raises `HistoryUnavailable` without the memory for both."""

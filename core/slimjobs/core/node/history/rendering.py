@@ -107,12 +107,19 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
     `ImageDigest` is that of the last attempt that has one. `CpuSeconds` is the sum over its attempts, and
     `PeakMemoryBytes` their maximum. With `results`, it has `Retries` and any `Result`, as in `HistoryRunDetail`.
+    With `tail`, a failed run has `Failure`, the `Detail` of its event `RunFailed`, and for administrators any `Parent`.
+    If the output of its last attempt is kept, `Output` has its last lines with their control codes, at most 4 KiB.
+    `OutputTruncated`: the requested lines begin before that, or before the kept output.
     """
 
     retries: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
     result: str | msgspec.UnsetType = msgspec.UNSET
     result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
     result_masked: bool | msgspec.UnsetType = msgspec.UNSET
+    failure: str | msgspec.UnsetType = msgspec.UNSET
+    parent: str | msgspec.UnsetType = msgspec.UNSET
+    output: str | msgspec.UnsetType = msgspec.UNSET
+    output_truncated: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):

@@ -139,7 +139,7 @@ class _DirectoryHistory(OfflineHistory):
 
     def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
         where = views.RunFilter(ids=tuple(filter(None, map(parse_run_id, run_ids))))
-        for page in self._pages(partial(self._queries.runs_with_results, where), None):
+        for page in self._pages(partial(self._queries.extended_runs, views.RunExtras(results=True), where), None):
             yield from plain_json(page)
 
     def comparison(self, run_id: str) -> Row | None:

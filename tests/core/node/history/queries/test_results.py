@@ -5,7 +5,7 @@ from contextlib import closing
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Definition
-from slimjobs.projections.history.views import RunFilter
+from slimjobs.projections.history.views import RunExtras, RunFilter
 from tests.core.decide.support.log_builder import LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
 
@@ -26,7 +26,7 @@ def test_results_of_a_batch_take_no_more_steps_in_a_larger_history(tmp_path):
         batch, steps = tuple(run_with_result() for _ in range(10)), []
         with log.history() as history:
             history.tables.connection.set_progress_handler(lambda: steps.append(None), 1)
-            listed = history.runs_with_results(RunFilter(ids=batch), 100).value
+            listed = history.extended_runs(RunExtras(results=True), RunFilter(ids=batch), 100).value
         assert [each.result for each in listed] == [run.hex() for run in reversed(batch)]
         return len(steps)
 

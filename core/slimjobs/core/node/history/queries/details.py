@@ -49,7 +49,7 @@ RESULT_SIZE: Final = f"""coalesce(
     (SELECT 4 * length(body) FROM outputs WHERE outputs.seq = +runs.seq AND attempt = {RESULT_ATTEMPT}), 0
 ) + (SELECT 20 * min(count(*), {MAX_RETRIES_SHOWN}) FROM runs AS retry INDEXED BY runs_by_original
     WHERE retry.retry_of = runs.id)"""
-"""SQL for what `with_result` adds to the size of a row. A result counts four times, since JSON may escape each byte."""
+"""SQL for the size of `result_and_retries`. A result counts four times, since JSON may escape each byte."""
 
 
 def run_detail(
@@ -89,12 +89,11 @@ def run_detail(
     )
 
 
-def with_result(
+def result_and_retries(
     tables: Tables, scope: Scope, row: StoredRun, summary: rendering.HistoryRunJson
-) -> rendering.ListedRunJson:
-    """Extend the `summary` of a run by only its result and its retries."""
-    retries = _retries(tables, scope, row.id) if summary.retried else []
-    return rendering.ListedRunJson(**asdict(summary), **result_fields(tables, row), retries=retries)
+) -> dict[str, Any]:
+    """The fields of `ListedRunJson` that `results` adds to the `summary` of a run."""
+    return {**result_fields(tables, row), "retries": _retries(tables, scope, row.id) if summary.retried else []}
 
 
 def run_waits(

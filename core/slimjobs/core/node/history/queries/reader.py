@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial, wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
@@ -15,7 +15,8 @@ from slimjobs.core.node.history import api, rendering
 from slimjobs.core.node.history.queries import conditions as history_conditions
 from slimjobs.core.node.history.queries import overview, retries
 from slimjobs.core.node.history.queries.comparison import ComparisonQuery
-from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_fields, run_detail, with_result
+from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_and_retries, result_fields, run_detail
+from slimjobs.core.node.history.queries.failures import failure_fields, while_they_fit
 from slimjobs.core.node.history.queries.groups import progress_of, without_hidden_groups
 from slimjobs.core.node.history.queries.triggers import TriggerReader
 from slimjobs.core.node.history.store.schema import is_damage
@@ -137,12 +138,20 @@ class HistoryReader:
         return page
 
     @_query
-    def runs_with_results(
-        self, where: views.RunFilter, limit: int, before: int | None = None
+    def extended_runs(
+        self, extras: views.RunExtras, where: views.RunFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
         """See `HistoryQueries`."""
-        rows, page = self._page_of_runs(where, limit, before, RESULT_SIZE)
-        return self._result(list(map(partial(with_result, self.tables, self._scope), rows, page.value)), page.next)
+        rows, page = self._page_of_runs(where, limit, before, RESULT_SIZE if extras.results else "0")
+        failures: Sequence[dict[str, Any]] = [{}] * len(rows)
+        if extras.tail is not None:
+            fields = (failure_fields(self.tables, row, extras.tail, self._scope.viewer) for row in rows)
+            failures = while_they_fit(fields, PAGE_BYTES, self._take_memory)
+        listed: list[rendering.HistoryRunJson] = []
+        for row, summary, failure in zip(rows, page.value, failures, strict=False):
+            result = result_and_retries(self.tables, self._scope, row, summary) if extras.results else {}
+            listed.append(rendering.ListedRunJson(**msgspec.structs.asdict(summary), **result, **failure))
+        return self._result(listed, page.next if len(listed) == len(rows) else rows[len(listed) - 1].seq)
 
     def _page_of_runs(
         self, where: views.RunFilter, limit: int, before: int | None, further_size: str

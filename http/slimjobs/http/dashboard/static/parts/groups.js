@@ -4,6 +4,7 @@ import { getJson } from "../lib/api.js";
 import { h, svg } from "../lib/dom.js";
 import { count, number } from "../lib/format.js";
 import { runsUrl } from "../lib/urls.js";
+import { withErrors } from "./errors.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "./runs.js";
 import { card, link } from "./widgets.js";
 
@@ -23,7 +24,7 @@ const PARTS = {
 
 /** Some failed items of a group; null for other runs, and if none has failed. */
 export const loadFailedItems = ({ Id: group, Progress: progress }) =>
-  progress?.Failed ? getJson("runs", { group, status: FAILED, limit: MAX_FAILED_SHOWN }) : null;
+  progress?.Failed ? getJson("runs", { group, status: FAILED, limit: MAX_FAILED_SHOWN }).then(withErrors) : null;
 
 function progressBar(progress) {
   const percent = (items) => `${(100 * items) / (progress.Total || 1)}%`;
@@ -51,11 +52,11 @@ export function progressCard({ Id: group, Progress: progress }) {
 }
 
 export function failedItemsCard({ Id: group, Progress: progress }, items) {
-  const { run, job, status, args, ran } = RUN_COLUMNS;
+  const { run, job, status, error, args, ran } = RUN_COLUMNS;
   const hasMore = items.length > 0 && items.length < progress.Failed;
   return card(
     "Failed items",
     hasMore && link(runsUrl({ group, status: FAILED }), `All ${number(progress.Failed)}`),
-    runsTable([job, args, status, ran, run], items, "The history has none that you may see."),
+    runsTable([job, args, status, error, ran, run], items, "The history has none."),
   );
 }

@@ -6,16 +6,14 @@ import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { isUnreachable, may, service } from "../lib/service.js";
 import { changesUrl, runUrl, runsUrl } from "../lib/urls.js";
+import { MAX_IDS, errorText, loadErrors } from "./errors.js";
 import { describeLapse, describeRestriction } from "./jobs.js";
 import { describePoolPause } from "./pools.js";
 import { isDelayed } from "./runs.js";
-import { ago, button, hasEnded, icon, jobLink, link, withLocalTimes } from "./widgets.js";
+import { ago, button, hasEnded, icon, jobLink, link, quiet, withLocalTimes } from "./widgets.js";
 
 /** Further lines of one kind are folded away. No kind takes the place of another. */
 const MAX_OPEN = 5;
-
-/** The most ids that `GET /runs` takes. */
-const MAX_IDS = 200;
 
 const item = (key, tone, text, control) =>
   h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
@@ -32,6 +30,14 @@ const dismissal = ({ Kind, Job }) =>
 
 const runsWithIds = (ids) =>
   ids.length ? getJson("runs", { id: ids.slice(0, MAX_IDS).join(), limit: MAX_IDS }) : [];
+
+/** The response of `GET /attention`, in which each failure has the `error` of its run. */
+export async function loadAttention() {
+  const entries = await getJson("attention");
+  const isFailure = (entry) => entry.Kind === "RunFailed";
+  const errors = await loadErrors(entries.filter(isFailure).map((entry) => entry.Subject));
+  return entries.map((entry) => (isFailure(entry) ? { ...entry, error: errors.get(entry.Subject) } : entry));
+}
 
 /** The unfinished tries that follow the jobs' last failures. `recent` is the response of `GET /jobs/recent`. */
 export async function loadNextTries(recent) {
@@ -51,7 +57,9 @@ const nextTryOf = (entry, nextTries) =>
 
 function failing(entry, recent, next) {
   const outlook = next && [" Its ", link(runUrl(next.Job, next.Id), "next try"), " ", progressOf(next), "."];
-  const text = [jobLink(entry.Job), " failed ", ago(entry.Timestamp), ".", outlook];
+  // The last line alone would mislead about a run that was killed or took too long.
+  const cause = entry.error?.line && [" ", quiet(`(${entry.error.cause})`)];
+  const text = [jobLink(entry.Job), " failed ", ago(entry.Timestamp), cause, ".", outlook, " ", errorText(entry.error)];
   const { Job: name } = recent.find((run) => run.Id === entry.Subject) ?? entry;
   const control = opens(runUrl(name, entry.Subject), "Open failure", `Open failure of ${entry.Job}`);
   return item(`failing ${entry.Job} ${entry.Subject}`, next ? "waiting" : "bad", text, [control, dismissal(entry)]);

@@ -2,6 +2,8 @@
 
 import { count, duration, elapsed, now, number, shorten } from "../lib/format.js";
 import { runUrl, scheduleUrl } from "../lib/urls.js";
+import { absence } from "./absence.js";
+import { errorText } from "./errors.js";
 import { inputOf } from "./parameters.js";
 import {
   badge,
@@ -60,6 +62,7 @@ export function successorBadge(run) {
   return Boolean(run.Retried || run.Retries?.length) && badge("Retried");
 }
 
+/** `error` needs runs from `withErrors`. */
 export const RUN_COLUMNS = {
   run: { title: "Run", kind: "plain run-id", cell: (run) => runLink(run.Job, run.Id) },
   job: { title: "Job", kind: "plain name", cell: (run) => jobLink(run.Job) },
@@ -71,6 +74,7 @@ export const RUN_COLUMNS = {
       successorBadge(run),
     ],
   },
+  error: { title: "Error", kind: "text plain wide", cell: (run) => errorText(run.error) },
   args: { title: "Arguments", kind: "text plain wide", cell: (run) => inputOf(run, MAX_ARGUMENT_CHARACTERS) },
   caller: {
     title: "Caller",
@@ -90,6 +94,6 @@ export const runsTable = (columns, runs, emptyText) =>
     columns,
     runs,
     (run) => run.Id,
-    emptyText,
+    absence(emptyText),
     (run) => runUrl(run.Job, run.Id),
   );

@@ -168,11 +168,19 @@ function opening(url) {
  * - "number", "name" (may be cut), "text" (wraps), "wide", "select", "controls"
  * - on a narrow screen: "lead" (comes first), "plain" (no label), "corner" (top right), "optional" (left out)
  *
+ * A column whose cells are all empty is left out too.
+ *
  * With `urlOf`, a click on a row opens that URL. One of its cells must link there too, for the keyboard.
  */
 export function table(allColumns, rows, keyOf, emptyText, urlOf) {
   if (!rows.length) return note(emptyText);
-  const shown = allColumns.filter(Boolean);
+  const shown = allColumns
+    .filter(Boolean)
+    .map(({ title, kind, head, cell }) => {
+      const cells = rows.map((row) => h("td", { key: title, class: kind, "data-label": title }, cell(row)));
+      return { title, kind, head, cells };
+    })
+    .filter(({ cells }) => cells.some((cell) => cell.hasChildNodes()));
   const heads = shown.map(({ title, kind, head }) =>
     h(
       "th",
@@ -180,8 +188,7 @@ export function table(allColumns, rows, keyOf, emptyText, urlOf) {
       head ?? (kind?.includes("controls") ? hiddenText(title) : title),
     ),
   );
-  const cells = (row) =>
-    shown.map(({ title, kind, cell }) => h("td", { key: title, class: kind, "data-label": title }, cell(row)));
+  const cellsAt = (index) => shown.map(({ cells }) => cells[index]);
   return h(
     "table",
     null,
@@ -189,7 +196,7 @@ export function table(allColumns, rows, keyOf, emptyText, urlOf) {
     h(
       "tbody",
       null,
-      rows.map((row) => h("tr", { key: keyOf(row), ...(urlOf && opening(urlOf(row))) }, cells(row))),
+      rows.map((row, index) => h("tr", { key: keyOf(row), ...(urlOf && opening(urlOf(row))) }, cellsAt(index))),
     ),
   );
 }

@@ -6,6 +6,8 @@ import { h } from "../lib/dom.js";
 import { HOUR, MINUTE, SECOND, elapsed, fullTime, now, number, parseTime, relative } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { navigate, runsUrl, urlWith } from "../lib/urls.js";
+import { absence } from "../parts/absence.js";
+import { withErrors } from "../parts/errors.js";
 import { gapNotice } from "../parts/gaps.js";
 import { filterField, timeInput, timeOf } from "../parts/lists.js";
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
@@ -39,8 +41,8 @@ export function momentView(query) {
   const period = periodOf(query);
   const momentUrl = (time) => urlWith({ time: Math.max(0, Math.min(time, now())) });
   const counts = new Source(() => getPage("jobs/at", { time: at }), MINUTE);
-  const running = new Source(() => getJson("runs", { activeAt: at, limit: MAX_RUNS }), 10 * SECOND);
-  const queued = new Source(() => getJson("runs", { queuedAt: at, limit: MAX_RUNS }), 10 * SECOND);
+  const running = new Source(() => getJson("runs", { activeAt: at, limit: MAX_RUNS }).then(withErrors), 10 * SECOND);
+  const queued = new Source(() => getJson("runs", { queuedAt: at, limit: MAX_RUNS }).then(withErrors), 10 * SECOND);
   const stats = statsSource(
     period,
     { sum: "jobs" },
@@ -65,12 +67,13 @@ export function momentView(query) {
 
   function runsCard(title, source, { count: countKey, filter, since, emptyText }) {
     const total = counts.value?.items.reduce((sum, job) => sum + job[countKey], 0);
-    const { run, job, args, status } = RUN_COLUMNS;
+    const { run, job, args, status, error } = RUN_COLUMNS;
     const shown = [
       job,
       args,
       { title: "For", kind: "number", cell: (each) => elapsed(at - each[since]) },
       { ...status, title: "Status now", kind: null },
+      error,
       run,
     ];
     const all = total > 0 && link(runsUrl({ [filter]: at }), `All ${number(total)}`);
@@ -89,7 +92,7 @@ export function momentView(query) {
       { title: "Running", kind: "number", cell: figure("Occupied", "activeAt") },
       { title: "Queued", kind: "number", cell: figure("Queued", "queuedAt") },
     ];
-    return table(shown, jobs, (each) => each.Job, "All jobs were idle.");
+    return table(shown, jobs, (each) => each.Job, absence("All jobs were idle."));
   }
 
   const draw = () => [

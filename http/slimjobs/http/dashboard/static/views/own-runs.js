@@ -4,6 +4,7 @@ import { openTrigger } from "../dialogs/trigger.js";
 import { getJson } from "../lib/api.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
+import { withErrors } from "../parts/errors.js";
 import { canTrigger, jobBadges, slotsMeter } from "../parts/jobs.js";
 import { RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { button, card, jobLink, link, loaded, pageHeader, table } from "../parts/widgets.js";
@@ -13,7 +14,7 @@ const MAX_RUNS = 20;
 /** @param {string} [name] the only job to show */
 export function ownRunsView(name) {
   const state = new Source(() => getJson("jobs/status", { job: name, rows: 0 }));
-  const runs = new Source(() => getJson("runs", { job: name, limit: MAX_RUNS }));
+  const runs = new Source(() => getJson("runs", { job: name, limit: MAX_RUNS }).then(withErrors));
   const trigger = (job) =>
     canTrigger(job) &&
     button("Trigger", () => openTrigger(name ?? job.Name, job.Definition), {
@@ -27,7 +28,7 @@ export function ownRunsView(name) {
   ];
 
   function draw() {
-    const { run, job, status, args, triggered, waited, ran } = RUN_COLUMNS;
+    const { run, job, status, error, args, triggered, waited, ran } = RUN_COLUMNS;
     return [
       pageHeader(name ?? "Overview"),
       card(
@@ -38,7 +39,7 @@ export function ownRunsView(name) {
       card(
         "Your runs",
         link(runsUrl({ job: name }), "All your runs"),
-        loaded(runs, (value) => runsTable([job, args, status, triggered, waited, ran, run], value, "No runs.")),
+        loaded(runs, (value) => runsTable([job, args, status, error, triggered, waited, ran, run], value, "No runs.")),
       ),
     ];
   }

@@ -7,6 +7,7 @@ import { count, fullTime } from "../lib/format.js";
 import { may, redraw, refresh } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { rememberUrl, runUrl, urlWith } from "../lib/urls.js";
+import { withErrors } from "../parts/errors.js";
 import { gapNotice } from "../parts/gaps.js";
 import {
   PAGE_SIZE,
@@ -79,9 +80,11 @@ export function runsView(query) {
     const before = page.value;
     if (!selected.size || !before) {
       const loadedPage = await getPage("runs", { ...filter, limit: PAGE_SIZE, continue: query.continue });
-      return selected.size && before ? before : loadedPage;
+      const items = await withErrors(loadedPage.items);
+      return selected.size && before ? before : { ...loadedPage, items };
     }
-    return { ...before, items: await getJson("runs", { id: before.items.map((run) => run.Id).join() }) };
+    const items = await getJson("runs", { id: before.items.map((run) => run.Id).join() });
+    return { ...before, items: await withErrors(items) };
   }
 
   /** A search for the id of a run finds that run, whatever its arguments. */
@@ -143,7 +146,7 @@ export function runsView(query) {
   }
 
   function list(value) {
-    const { run, job, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
+    const { run, job, status, error, args, caller, triggered, waited, ran } = RUN_COLUMNS;
     const selection = {
       title: "Select",
       kind: "select plain",
@@ -153,7 +156,7 @@ export function runsView(query) {
     const emptyText = Object.keys(filter).length ? "No runs match." : "No runs.";
     return [
       runsTable(
-        [may("operate") && selection, job, args, status, may("admin") && caller, triggered, waited, ran, run],
+        [may("operate") && selection, job, args, status, error, may("admin") && caller, triggered, waited, ran, run],
         value.items,
         emptyText,
       ),

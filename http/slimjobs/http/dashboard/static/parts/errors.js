@@ -1,0 +1,97 @@
+// Why a run failed, in one line: the last line of its kept output, or else the cause that the service recorded.
+//
+// The errors of a list take one request of their own, and are then remembered. So a list that is read every few seconds
+// does not read the output each time, which the node would log. The list also stays if only that request fails.
+
+import { ApiError, getPage } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { MINUTE, now, shorten } from "../lib/format.js";
+import { service } from "../lib/service.js";
+import { lastLine } from "../lib/terminal.js";
+import { storedToken } from "../lib/token.js";
+import { statusOf } from "./widgets.js";
+
+/**
+ * @typedef {{line: string, cause: string}} RunError `line` is empty if the run has no kept output
+ * @typedef {{Id: string, Status: string, Reason: string, Attempts: number}} Run
+ * @typedef {Run & {FinishTimestamp: number, Failure?: string, Output?: string}} FailedRun
+ */
+
+/** The most ids that `GET /runs` takes. */
+export const MAX_IDS = 200;
+
+/** An output may end with blank lines. */
+const TAIL_LINES = 10;
+const MAX_CHARACTERS = 300;
+const MAX_REMEMBERED = 5000;
+
+/** @type {Map<string, {error?: RunError, validUntil: number}>} By viewer and id, oldest first. */
+const remembered = new Map();
+
+/** @param {FailedRun} run */
+function errorOf({ Reason: reason, Failure: failure = reason, Output: output = "" }) {
+  const detail = failure.startsWith(`${reason}: `) ? failure.slice(reason.length + 2) : failure;
+  const cause = detail.replace(/^the only attempt failed: /, "");
+  return { line: shorten(lastLine(output), MAX_CHARACTERS), cause: shorten(cause, MAX_CHARACTERS) };
+}
+
+/**
+ * The output may be kept only after the run's end. So a run without one is read again whenever its age has doubled.
+ *
+ * @param {FailedRun} run
+ */
+const validUntil = (run) => (run.Output === undefined ? now() + (now() - run.FinishTimestamp) : Infinity);
+
+/**
+ * @param {string[]} ids
+ * @param {(id: string) => string} keyOf
+ */
+async function readErrors(ids, keyOf) {
+  /** @type {{items: FailedRun[], next?: string | null}} */
+  let page = { items: [] };
+  try {
+    page = await getPage("runs", { id: ids.join(), limit: MAX_IDS, tail: TAIL_LINES });
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    if (!error.isRefusal) return; // An older node refuses `tail`. After any other error, the next update tries again.
+  }
+  // A run that the last page lacks is not in the history, or not yet.
+  const settled = page.next ? [] : ids.map(keyOf);
+  for (const key of settled) remembered.set(key, { ...remembered.get(key), validUntil: now() + MINUTE });
+  for (const run of page.items) remembered.set(keyOf(run.Id), { error: errorOf(run), validUntil: validUntil(run) });
+  for (const key of remembered.keys()) if (remembered.size > MAX_REMEMBERED) remembered.delete(key);
+}
+
+/**
+ * The errors of these failed runs, as far as they can be read now. Those beyond one page follow with the next calls.
+ *
+ * @param {string[]} ids
+ * @returns {Promise<Map<string, RunError | undefined>>}
+ */
+export async function loadErrors(ids) {
+  const viewer = JSON.stringify([storedToken(), service.caller]);
+  /** @param {string} id */
+  const keyOf = (id) => `${viewer} ${id}`;
+  const missing = ids.filter((id) => (remembered.get(keyOf(id))?.validUntil ?? 0) <= now());
+  if (missing.length) await readErrors(missing.slice(0, MAX_IDS), keyOf);
+  return new Map(ids.map((id) => [id, remembered.get(keyOf(id))?.error]));
+}
+
+/**
+ * Copies of these runs, in which the failed ones have `error`. A cancelled run has none.
+ *
+ * @template {Run} T
+ * @param {T[]} runs
+ */
+export async function withErrors(runs) {
+  const errors = await loadErrors(runs.filter((run) => statusOf(run) === "Failed").map((run) => run.Id));
+  return runs.map((run) => ({ ...run, error: errors.get(run.Id) }));
+}
+
+/**
+ * The line of output, or the cause if there is none.
+ *
+ * @param {RunError} [error]
+ */
+export const errorText = (error) =>
+  error && h("span", { class: "run-error" }, error.line ? h("code", null, error.line) : error.cause);

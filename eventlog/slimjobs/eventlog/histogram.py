@@ -12,9 +12,10 @@ import msgspec
 
 
 class Histogram(msgspec.Struct, array_like=True):
-    """`counts[i]` is how many values are at most `bounds[i]` and above the bound before; the last has all larger ones.
+    """Counts of values by bucket.
 
-    Values are integers in a unit that the caller chooses. `total` is their sum.
+    `counts[i]` counts the values above `bounds[i - 1]` and up to `bounds[i]`. The last bucket has those above all
+    bounds. Values are integers in a unit that the caller chooses. `total` is their sum.
     """
 
     bounds: tuple[int, ...]

@@ -62,7 +62,7 @@ RecordActors = tuple[tuple[int, Actor], ...]
 
 
 def sole_actor(actor: Actor | None) -> RecordActors:
-    """The actors of a record whose events all have this one."""
+    """The `Record.actors` of a record in which one actor caused all events."""
     return () if actor is None else ((0, actor),)
 
 

@@ -21,9 +21,10 @@ def is_archive_id(text: str) -> bool:
 @event("ArchiveAdvanced", archive="archive through gap_first gap_last")
 @added(2, name="reporting the progress of an archive")
 class ArchiveAdvanced(msgspec.Struct, frozen=True, array_like=True, tag=93, gc=False):
-    """The archive of this id covers the log up to the index `through`. It is alone in its record.
+    """The archive of this id covers the log up to the index `through`. The event is alone in its record.
 
-    `gap_first` to `gap_last` are the entries that it has recently found to be lost; both are 0 if there are none.
+    `gap_first` to `gap_last` is a recent gap: entries that the log dropped before they were archived. Both are 0 if
+    there is none.
     """
 
     archive: str

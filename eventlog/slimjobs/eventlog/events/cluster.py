@@ -115,7 +115,10 @@ class DependencyWoken(msgspec.Struct, frozen=True, array_like=True, tag=87):
 @event("DependencyReleased", archive="name")
 @added(2)
 class DependencyReleased(msgspec.Struct, frozen=True, array_like=True, tag=88):
-    """This cluster no longer scales a woken dependency: it was scaled down or removed, or another woke it first."""
+    """This cluster no longer scales a dependency that it had woken.
+
+    The dependency was scaled down or removed, or somebody else woke it first.
+    """
 
     name: str
 

@@ -88,7 +88,10 @@ class Parameter(msgspec.Struct, frozen=True, array_like=True):
 
 @event_part(archive="name value:secret")
 class ParameterValue(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The text that a trigger gives for a parameter. None stands for a redacted or invalid one, and is never stored."""
+    """The value that a trigger gives for a parameter, as text.
+
+    `value` is None if it was redacted or is invalid. Such a value is never stored.
+    """
 
     name: str
     value: str | None = None
@@ -245,7 +248,7 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     pool: str | None = None
     number_parallel_per_key: int | None = None
     store_output_days: int | None = None
-    """None for the default, which depends on other fields. It is optional, since lower levels store no output."""
+    """None for the default, which depends on other fields. Lower event levels store no output, so they may omit it."""
     description: str | None = None
     hook: Hook | None = None
     finishes_on_stop: bool = False
@@ -283,7 +286,10 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def decoded_bytes(self) -> int:
-        """The memory that its values take when decoded, besides their text. It can be twenty times the encoded size."""
+        """The memory that the decoded overrides take in addition to their text.
+
+        It can be twenty times their encoded size.
+        """
         strings = len(self.args or ()) + len(self.depends_on or ())
         pairs = len(self.environments or ()) + len(self.parameters or ())
         if self.resources is not None:

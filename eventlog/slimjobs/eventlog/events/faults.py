@@ -1,7 +1,8 @@
 """Events of the messages to webhooks with `Faults`.
 
 Many faults depend on a clock or on one node, so no fold can find them. The leader compares them with those that it has
-reported, and records the difference together with the messages about it. No text here has an argument or a variable.
+reported, and records the difference together with the messages about it. No text in these events contains a job's
+arguments or variables.
 """
 
 from __future__ import annotations
@@ -26,16 +27,19 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
     job: str
     """The name under which it was triggered."""
     id: str
-    """As text, since the message only quotes the run. It is not one of the run's events."""
+    """The run's id.
+
+    It is stored as text because the message only quotes the run, and is not one of the run's events.
+    """
     started_at: int
     ended_at: int
     reason: str
     attempts: int
     attempt_reason: str
     exit_code: int | None
-    """That of its last attempt, like `attempt_reason`."""
+    """The exit code of the run's last attempt. `attempt_reason` is about the same attempt."""
     requeues: int
-    """The tries before it."""
+    """How many tries failed before this run."""
 
     @property
     def run(self) -> RunId:
@@ -50,7 +54,7 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
     key: str
-    """It stays the same from the fault's beginning to its end."""
+    """Identifies the fault. The key stays the same until the fault ends."""
     kind: str
     job: str
     text: str
@@ -66,7 +70,7 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @event_part(archive="count listed")
 @added(FAULTS_LEVEL)
 class FaultList(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A number of faults, and the first of them."""
+    """A shortened list of faults: `count` is their total number, and `listed` has the first ones."""
 
     count: int = 0
     listed: tuple[Fault, ...] = ()
@@ -81,14 +85,14 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     kind: str
     job: str
     text: str
-    """The start of its text, for the message about its end."""
+    """The beginning of `Fault.text`, kept for the message that reports the fault's end."""
     nodes: tuple[str, ...] = ()
-    """The nodes that had it last. Empty for a fault that follows from the log."""
+    """The nodes on which the fault was last seen. Empty for a fault that follows from the log."""
     schedule: ScheduleId | None = None
-    """The schedule that was skipped. An edit gives that another id, but the key stays."""
+    """The schedule that was skipped. An edit changes the schedule's id, but not the fault's `key`."""
     ended_at: int | None = None
     has_returned: bool = False
-    """It began within an hour after its last end."""
+    """Whether the fault began again within an hour after it had ended."""
 
 
 @event("FaultsChanged", archive="webhooks changed forgotten others counted reminded_at")
@@ -99,11 +103,11 @@ class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=Fa
     webhooks: tuple[str, ...]
     changed: tuple[ReportedFault, ...] = ()
     forgotten: tuple[str, ...] = ()
-    """Keys."""
+    """The keys of the faults to remove from the list."""
     others: tuple[tuple[str, int], ...] = ()
     """For each kind, the number of faults that are not remembered one by one."""
     counted: tuple[str, ...] = ()
-    """The jobs whose failures so far are reported."""
+    """The jobs whose count of unreported failures is reset to zero."""
     reminded_at: int = 0
     """When the last message with all faults was recorded."""
 
@@ -115,11 +119,17 @@ class FaultMessageQueued(msgspec.Struct, frozen=True, array_like=True, tag=126, 
 
     webhooks: tuple[str, ...]
     written_at: int
-    """By the leader's clock. The record's own time stands still while the log is ahead of that clock."""
+    """When the message was written, by the leader's clock.
+
+    The record's time cannot be used, because it stands still while the log's time is ahead of that clock.
+    """
     began: FaultList
     ended: FaultList
     ongoing: FaultList
-    """They are listed in a reminder, and for a webhook that is new or has missed a message."""
+    """The faults that continue.
+
+    They are listed only in a reminder, or for a webhook that is new or has missed a message.
+    """
     output_lines: int = 0
     follows_loss: bool = False
     """An earlier message was given up."""

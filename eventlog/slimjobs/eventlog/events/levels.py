@@ -26,7 +26,7 @@ EVENT_LEVEL: Final = 6
 """The highest level that this code supports. The first addition after a release raises it by one."""
 
 _HIDES_FIELDS_FROM_LEVEL: Final = 6
-"""The fields of earlier levels are shown as their release showed them."""
+"""From this level on, added fields are hidden in events by default. Older ones are shown as in their release."""
 
 T = TypeVar("T")
 _Class = TypeVar("_Class", bound=type)
@@ -112,8 +112,8 @@ class _AddedField(NamedTuple):
 class _Layout(NamedTuple):
     """The added fields of a struct, in order, and the positions of the fields that may hold additions.
 
-    `released` is the number of the other fields, and `defaults` has those of the added ones. `head` is what precedes
-    the fields in an array: the tag, if any. It is None for a struct that is encoded as a map.
+    `released` is the number of fields that were not added, and `defaults` has the defaults of the added ones. `head` is
+    what precedes the fields in an array: the tag, if any. It is None for a struct that is encoded as a map.
     """
 
     added: tuple[_AddedField, ...]
@@ -152,7 +152,7 @@ def canonical(value: object) -> object:
 # Every trigger passes here several times, and mostly uses no addition. So each type is examined only once, and plain
 # values cost no call of a Python function.
 class _Converters(dict[type, Callable[..., object] | None]):
-    """What makes the values of each type canonical; None if they are already."""
+    """A cache of the function that makes values of each type canonical; None if the type needs no conversion."""
 
     def __missing__(self, kind: type) -> Callable[..., object] | None:
         if issubclass(kind, msgspec.Struct):
@@ -184,7 +184,7 @@ def _struct_converter(kind: type[msgspec.Struct], layout: _Layout) -> Callable[[
     _, nested, keys, released, defaults, head = layout
     names, config = [kind.__struct_fields__[at] for at in nested], kind.__struct_config__
 
-    # It stays a struct: a deterministic encoder sorts the keys of a dict, but not fields.
+    # The result stays a struct, because a deterministic encoder sorts the keys of a dict, but not a struct's fields.
     def with_canonical_values(struct: msgspec.Struct) -> object:
         for name in names:
             if (convert := _converters[type(value := getattr(struct, name))]) is not None:
@@ -239,7 +239,10 @@ def needs_level(missing: Sequence[Addition], level: int) -> str:
 
 
 def _additions(value: object, optional: bool = False) -> Iterator[Addition]:
-    """`optional`: the value is in an optional field, and is left out with it."""
+    """Yields the additions that a value uses.
+
+    With `optional`, the value is inside an optional field, so all of them count as optional.
+    """
     if isinstance(value, tuple | list | dict):
         for each in value.values() if isinstance(value, dict) else value:
             yield from _additions(each, optional)

@@ -57,7 +57,10 @@ def name_additions(names: Iterable[str], level: int) -> list[Addition]:
 
 # Existing objects are found by their names, so this mapping must never change.
 def object_prefix(job: str) -> str:
-    """The job's name as a short DNS label. If that changes it, a digest keeps it apart from similar names."""
+    """Converts a job's name to a short DNS label.
+
+    A name that has to be shortened or changed gets a digest as its suffix, so that `a_b` and `a.b` stay different.
+    """
     if len(job) <= _MAX_PREFIX and "_" not in job and "." not in job:
         return job
     digest = hashlib.blake2b(job.encode(), digest_size=_DIGEST_BYTES).hexdigest()

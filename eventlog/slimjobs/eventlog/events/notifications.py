@@ -32,9 +32,10 @@ class GiveUpReason(enum.StrEnum):
 @event("NotificationDelivered", archive="run job notification webhook outcome")
 @added(2)
 class NotificationDelivered(msgspec.Struct, frozen=True, array_like=True, tag=66, gc=False):
-    """The receiver responded with 2xx. Or it is a job, and this record enqueues its run with the id `notification`.
+    """A notification was delivered: its receiver responded with 2xx.
 
-    `run` is the run that it was about, if any. It may have expired by now.
+    If the receiver is a job, the same record enqueues a run of that job, whose id is `notification`. `run` is the run
+    that the notification was about, if any. It may have expired by now.
     """
 
     run: RunId | None
@@ -61,7 +62,7 @@ class NotificationGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=67, 
 @event("NotificationReleased", archive="webhook job")
 @added(2)
 class NotificationReleased(msgspec.Struct, frozen=True, array_like=True, tag=68, gc=False):
-    """The notification that has collected the skipped instants of the definition `job` is complete, and is now sent."""
+    """The held notification about the skipped instants of the definition `job` stops collecting, and is now sent."""
 
     webhook: str
     job: str
@@ -79,7 +80,10 @@ class WebhookFailing(msgspec.Struct, frozen=True, array_like=True, tag=69, gc=Fa
 @event("JobOverdue", archive="job no_success_since expect_success_seconds")
 @added(3)
 class JobOverdue(msgspec.Struct, frozen=True, array_like=True, tag=122, gc=False):
-    """The definition `job` has not succeeded in time, counted from its last success or from when it got the key."""
+    """The definition `job` has had no success for `expect_success_seconds`.
+
+    The time counts from its last success, or from when `ExpectSuccessSeconds` was set if that is later.
+    """
 
     job: str
     no_success_since: int

@@ -61,7 +61,10 @@ class PoolChanged(msgspec.Struct, frozen=True, array_like=True, tag=106, gc=Fals
 @event("PoolHoldEnded", archive="pool until")
 @added(5)
 class PoolHoldEnded(msgspec.Struct, frozen=True, array_like=True, tag=110, gc=False):
-    """The slots that ended runs held until this time, for the pool's `min_hold_seconds`, are free."""
+    """The pool's holds that lasted until `until_ms` have ended.
+
+    A hold is a slot that stays taken after its run has ended, because of the pool's `min_hold_seconds`.
+    """
 
     pool: str
     until_ms: int

@@ -53,8 +53,9 @@ _position_of = itemgetter(0)
 
 @added(2, "actors", optional=True)
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """`at` is Unix ms, stamped by the leader, and decreases only with `ClockReset`. `cause` is the kind of requester.
+    """The events of one log entry, with their time, cause and actors.
 
+    `at` is Unix ms, stamped by the leader, and decreases only with `ClockReset`. `cause` is the kind of requester.
     `actors` is empty at event level 1, and for events that the leader records by itself.
     """
 
@@ -126,7 +127,10 @@ _item_decoder = msgspec.msgpack.Decoder(Event | _StoredActors)
 
 
 def split_record(payload: bytes) -> tuple[Record, list[msgspec.Raw]]:
-    """Returns a valid record without its events, and these still encoded. All at once may take many MiB."""
+    """Splits a valid payload into the record without events, and a list of the encoded events.
+
+    Decoding all events at once could take many MiB.
+    """
     at, cause, items = _items_decoder.decode(payload)
     if items and type(last := _item_decoder.decode(items[-1])) is _StoredActors:
         return Record(at, cause, (), last.actors), items[:-1]

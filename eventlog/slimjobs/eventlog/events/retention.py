@@ -12,7 +12,11 @@ from slimjobs.eventlog.raft.types import Index
 
 
 class DropReason(enum.StrEnum):
-    """`AGE` and `SIZE`: the retention settings. `SPACE`: a nearly full disk. `REPLACED`: by a peer's snapshot."""
+    """Why a node dropped a part of its log.
+
+    `AGE` and `SIZE`: the retention settings required it. `SPACE`: the disk was nearly full. `REPLACED`: a peer's
+    snapshot replaced it.
+    """
 
     AGE = "Age"
     SIZE = "Size"

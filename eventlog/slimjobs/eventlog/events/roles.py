@@ -17,13 +17,13 @@ import msgspec
 from slimjobs.eventlog.events.levels import added
 
 EXTERNAL_OWNER: Final = "(external)"
-"""Any external caller. It is recorded only where a decision depends on it, since it takes memory in each run."""
+"""Any external caller. An owner takes memory in each run, so this one is recorded only if a decision needs it."""
 
 NETWORK_OWNER: Final = "(network)"
 """Any caller that is known only by its address."""
 
 NOTIFICATION_OWNER: Final = "(notification)"
-"""The input is a notification for a webhook with `Job`."""
+"""The owner of a run that delivers a notification to a webhook with `Job`."""
 
 HOOK_OWNER: Final = "(hook)"
 """The sender of a correctly signed request to a job's hook."""
@@ -79,7 +79,10 @@ class Grant(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class RightsFields(TypedDict):
-    """The wire form of `Rights`. A node that knows no roles reads only `internal`, and takes a role for external."""
+    """The wire form of `Rights`.
+
+    A node that knows no roles reads only `internal`, so it treats a caller with a `grant` as external.
+    """
 
     internal: bool
     grant: Grant | None
@@ -106,12 +109,12 @@ class Rights(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def sees_all_jobs(self) -> bool:
-        """Whether no job is hidden from it, so that it may get totals over all jobs."""
+        """Whether the caller may see every job, and may therefore get totals over all jobs."""
         return self.is_admin or (self.grant is not None and not self.grant.jobs)
 
     @property
     def only_owner(self) -> str | None:
-        """The owner to whose runs its role confines it; None if there is no such limit."""
+        """The caller's name as an owner, if its role lets it see only its own runs. Otherwise None."""
         return None if self.grant is None or self.grant.has(Right.READ) else self.grant.owner
 
     def covers(self, job: str) -> bool:

@@ -36,7 +36,10 @@ CANCELLED: Final = "Cancelled"
 """The reason of a `RunFailed` that a caller requested."""
 
 INTERRUPTED: Final = "Interrupted"
-"""The reason of an attempt whose pod or container exited with 0 after it was told to stop, and of such a pod's run."""
+"""The reason of an attempt whose pod or container was told to stop, and then exited with 0.
+
+The run of such a pod can fail with this reason too.
+"""
 
 _RUN_ID: Final = re.compile(r"[a-z2-7]{16}")
 
@@ -117,7 +120,7 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     schedule in the configuration or a CronJob, so `$(VAR)` expands in them. `owner`: see `roles`.
 
     `requeues`: how many tries have failed before this one, if the definition's `Requeue` enqueued it.
-    `debounce_until` is set if a later run may replace this one, and is the latest `not_before` which that run gets.
+    `debounce_until` is set if a later run may replace this one. The replacement is not delayed beyond that time.
     """
 
     run: RunId
@@ -307,7 +310,8 @@ class RunFailed(msgspec.Struct, frozen=True, array_like=True, tag=27, gc=False):
     """The run failed and released its slot. `reason` is one CamelCase word, `detail` is text for people.
 
     The failure is final unless `requeued_as` names the next try, which the same record enqueues. `replaced_by` is the
-    newer run for which this one was cancelled in its queue, or from event level 4 on was not requeued.
+    newer run that replaces this one. This run was then cancelled in its queue, or (from event level 4 on) it failed and
+    was not requeued.
     """
 
     run: RunId
@@ -357,7 +361,7 @@ class RunDeleted(msgspec.Struct, frozen=True, array_like=True, tag=28, gc=False)
 
     run: RunId
     stays_owed: bool = False
-    """Its schedule still owes the run's time, because an external caller or the policy `Replace` has ended it."""
+    """The schedule still owes the run's instant, because an external caller or the policy `Replace` ended the run."""
 
 
 @event("RunGone", archive="run may_have_started")
@@ -366,7 +370,8 @@ class RunGone(msgspec.Struct, frozen=True, array_like=True, tag=29, gc=False):
     """The object of a deleted run is gone, with all its pods or processes."""
 
     run: RunId
-    may_have_started: bool = False  # although the log has no attempt. Recorded only for pools with `min_hold_seconds`
+    # An attempt may have started, although the log has none. Recorded only for pools with `min_hold_seconds`.
+    may_have_started: bool = False
 
 
 @event("RunsExpired", archive="runs>RunExpired")

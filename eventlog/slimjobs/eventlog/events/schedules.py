@@ -72,8 +72,8 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """When a schedule is due and what its runs override. `expression` is as written, `time_zone` is never empty.
 
     `calendar_day` repeats the expression's field with `L` or `#`, if it has one: release 0.1.0 cannot parse that.
-    `catches_up`: when a run ends, the latest instant is made up for if it was skipped because of that run and its
-    starting deadline has not passed. That is what `Forbid` means in a CronJob.
+    `catches_up`: if the latest instant was skipped because a run was still active, it gets a run when that one ends,
+    unless its starting deadline has passed. That is what `Forbid` means in a CronJob.
     `range_to_sunday`: the expression has a range such as `SAT-SUN`, which release 0.2.0.dev0 cannot parse.
     """
 
@@ -103,7 +103,8 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     is still due, when it last fired, since when it is paused, and which of its runs have not ended.
 
     `author` is None for a declared schedule, and for one that was added at event level 1. `owner`: see `roles`.
-    `administrator` names one that was signed in, in the same form. It is no `owner`, since an owner restricts the runs.
+    `administrator` names the signed-in administrator who added the schedule, in the same form as an owner. It is a
+    separate field because an `owner` restricts the schedule's runs.
     """
 
     schedule: ScheduleId
@@ -118,7 +119,7 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     owner: str = ""
     administrator: str = ""
     missed_at: int | None = None
-    """The latest instant of the schedule that this one replaces, if it was missed and has not been run since."""
+    """Taken over from the replaced schedule: its latest instant, if that was missed and has not been run since."""
 
 
 def added_by(author: Author | None, owner: str, administrator: str) -> str:
@@ -191,8 +192,9 @@ class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=F
 @event("ScheduleMadeUp", archive="schedule instant run job")
 @added(2, name="making up for an instant")
 class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=False):
-    """A caller, or a schedule that `catches_up`, made up for an instant that had not fired. The same record enqueues
-    its run.
+    """An instant that had not fired gets a run afterwards, which the same record enqueues.
+
+    Either a caller requested that, or the schedule `catches_up`.
     """
 
     schedule: ScheduleId

@@ -94,7 +94,7 @@ class Raft(RaftState):
     # if its disk is a whole window of appends behind.
     @property
     def is_caught_up(self) -> bool:
-        """Whether this node has committed an entry of this term, and has all that it knows to be committed."""
+        """Whether this node has committed an entry of this term, and its log reaches the leader's commit index."""
         return self.log.term_at(self.commit) == self.term and self.last_index >= self.leader_commit
 
     @property
@@ -239,7 +239,10 @@ class Raft(RaftState):
         self.log.loaded(entries)
 
     def replay(self, after: Index) -> None:
-        """Returns the committed entries after `after` again, for a caller that has reloaded that snapshot."""
+        """Makes `ready` return the committed entries after `after` again.
+
+        Call it after the state was reloaded from the snapshot of that index.
+        """
         self._dirty = True
         self.log.applied = after
 

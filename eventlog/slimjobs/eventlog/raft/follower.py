@@ -18,7 +18,7 @@ from slimjobs.eventlog.raft.types import Index, Membership, NodeId, Role, Term
 
 # Figure 2, candidates: a candidate that hears from the leader of its own term becomes its follower.
 def follow_leader(state: RaftState, leader: NodeId, commit: Index) -> None:
-    """Follows this term's leader, which has committed at least so far, and restarts the election timeout."""
+    """Follows this term's leader, notes its commit index, and restarts the election timeout."""
     if state.role is not Role.FOLLOWER or state.leader != leader:
         state.become_follower(state.term, leader)
     state.election_elapsed = 0

@@ -24,7 +24,7 @@ def become_leader(state: RaftState) -> None:
 
 
 def sync_progress(state: RaftState) -> None:
-    """Replicates to exactly the current members."""
+    """Updates `progress` to have one entry for each other current member."""
     members = (*state.membership.voters, *state.membership.learners)
     last_index, known = state.log.last_index, state.progress
     state.progress = {node: known.get(node) or Progress(last_index) for node in members if node != state.id}
@@ -63,7 +63,7 @@ def has_committed_in_term(state: RaftState) -> bool:
 # still be overwritten (figure 8), so it commits only together with a later one of this term. The leader's own disk
 # counts like any other (thesis §10.2.1), and not at all if the leader is not a voter (§4.2.2).
 def advance_commit(state: RaftState) -> None:
-    """Commits what a majority has durably."""
+    """Commits the entries that are on the disks of a majority."""
     matches = [state.log.persisted if v == state.id else state.progress[v].match for v in state.membership.voters]
     index = Index(quorum_value(matches))
     if index > state.log.commit and state.log.term_at(index) == state.term:

@@ -177,7 +177,11 @@ class Log:
 
 
 def initial_terms(start: Start) -> Sequence[tuple[Index, Term]]:
-    """The terms of the log at a start, with that of the entry before the first, if known, to check appends against."""
+    """The terms of the log at startup.
+
+    They include the term of the entry before the first one, if it is known, because an append is checked against its
+    preceding entry.
+    """
     before = Index(start.first_index - 1)
     if before == start.snapshot_index:
         return [(before, start.snapshot_term), *start.terms]

@@ -26,7 +26,7 @@ class PreVoteRequest(BaseMessage, frozen=True, tag=1):
 
 
 class PreVoteResponse(BaseMessage, frozen=True, tag=2):
-    """Granted: `term` is the one asked about; else the voter's own."""
+    """The response to a `PreVoteRequest`. If it is granted, `term` is the requested one, otherwise the voter's own."""
 
     granted: bool
 

@@ -32,7 +32,10 @@ def broadcast(state: RaftState) -> None:
 
 
 def replicate(state: RaftState, node: NodeId, progress: Progress) -> None:
-    """Sends what the window allows, or a probe if due, then a notice of a commit that no append announced."""
+    """Sends a follower as many entries as its window allows, and a probe if one is due.
+
+    If no append has told it the latest commit index, it also gets a `CommitNotice`.
+    """
     while progress.next <= state.log.last_index and progress.may_send_entries(state.options):
         entries = next_entries(state, progress)
         if not entries or not send_append(state, node, progress, entries):
@@ -77,7 +80,11 @@ def next_entries(state: RaftState, progress: Progress) -> tuple[Entry, ...]:
 
 
 def request_load(state: RaftState, progress: Progress) -> None:
-    """Requests a follower's next entries from the disk, if that still has them and the logs agree before them."""
+    """Asks the disk for the entries that a follower needs next.
+
+    This is skipped while the follower is not known to match the log. If the entries are compacted, a probe becomes due
+    instead.
+    """
     if progress.next < state.log.first_index:
         progress.probe_due = True
     elif progress.state is ProgressState.REPLICATE:
@@ -129,7 +136,7 @@ def on_append_response(state: RaftState, response: AppendResponse) -> None:
 def find_conflict(state: RaftState, rejection: AppendResponse) -> Index:
     """The last index where both logs may match.
 
-    If the follower knows no term there, its log is compacted up to there, and so committed.
+    A hint with term 0 means that the follower has compacted its log up to the hint's index, so that part is committed.
     """
     if rejection.hint_term == 0:
         return rejection.hint_index

@@ -8,7 +8,10 @@ from typing import Annotated, NewType
 import msgspec
 
 Natural = Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)]
-"""The range of numbers that are sent or stored. What is computed from them, like a next index, can be encoded too."""
+"""The range of numbers that are sent or stored.
+
+It ends at 2**63 - 1, so that a derived number, such as the next index, can still be encoded.
+"""
 
 Index = NewType("Index", Natural)
 """A position in the log. The first entry is 1; 0 means "before the log"."""
@@ -17,7 +20,7 @@ Term = NewType("Term", Natural)
 """The number of a term; 0 means "none yet"."""
 
 NodeId = NewType("NodeId", Natural)
-"""A node as consensus knows it, which is one incarnation of one name; 0 means "no node"."""
+"""The id of a node in Raft. Each incarnation of a node's name has its own id; 0 means "no node"."""
 
 
 class EntryKind(enum.IntEnum):

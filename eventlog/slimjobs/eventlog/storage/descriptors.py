@@ -1,6 +1,6 @@
-"""What happens when there is no free file descriptor. That passes, so it must not count as a failure of the disk.
+"""Handles a lack of free file descriptors. Such a shortage is temporary, so it must not count as a disk failure.
 
-The disk thread waits for one, except in work that can be left out. Any other caller gets the error.
+The disk thread waits for a descriptor, except in work that can be skipped. Any other caller gets the error.
 """
 
 from __future__ import annotations

@@ -31,7 +31,10 @@ _DAMAGED_FOLDER: Final = re.compile(r"damaged-(\d+)")
 
 @contextlib.contextmanager
 def locked(files: Files) -> Iterator[int]:
-    """Locks the directory, and unlocks it only if the block fails. Raises `DirectoryLocked`, `UnfinishedRecovery`."""
+    """Locks the directory. The lock stays held after the block, unless the block raises.
+
+    Raises `DirectoryLocked` or `UnfinishedRecovery`.
+    """
     files.prepare()
     lock = files.lock()
     try:
@@ -75,9 +78,10 @@ def clean_up(files: Files, start: RecoveryPoint, hard_state: HardStateFile, mark
 # Release 0.1.0 wrote segments of 8 MiB on any volume, and took a snapshot at every checkpoint. A snapshot in the middle
 # of the first segment lets no segment be removed. On a small volume it can leave no space for a later, useful one.
 def remove_redundant_snapshots(files: Files, start: RecoveryPoint, segment_bytes: int) -> tuple[Index, ...]:
-    """Removes the snapshots of a full directory of release 0.1.0 if the log replaces them. Returns their indices.
+    """Frees space in a full directory of release 0.1.0 by removing its snapshots. Returns their indices.
 
-    Call it after `clean_up`. The log was then verified and is durable from index 1 on.
+    They are removed only if the log reaches back to index 1, so that it can rebuild the state. Call it after
+    `clean_up`, when the log is verified and durable.
     """
     if start.snapshot is None or start.restarts or log_start_names(files):
         return ()

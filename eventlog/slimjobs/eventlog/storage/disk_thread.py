@@ -71,7 +71,10 @@ class DiskThread:
             self._storage.abandon()
 
     def _wait(self) -> tuple[list[DiskRequest], bool]:
-        """Returns all waiting requests, and whether more may follow. Waits for one until other work is due."""
+        """Returns all queued requests, and False if the thread is to stop after them.
+
+        If none is queued, it waits for one, but only until the worker's background work is due.
+        """
         requests: list[DiskRequest] = []
         try:
             request = self._queue.get(timeout=self._worker.idle_timeout)

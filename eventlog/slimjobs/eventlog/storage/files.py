@@ -47,7 +47,10 @@ class Volume(NamedTuple):
     free: int
     allowance: int = 0
     scanned_at: float | None = None
-    """If `free` rests on an earlier scan of folders, when that began (`time.monotonic`). It may lack later writes."""
+    """If `free` is based on an earlier scan of folders, when that scan began (`time.monotonic`).
+
+    Writes since then may not be counted.
+    """
 
 
 class Files(Protocol):

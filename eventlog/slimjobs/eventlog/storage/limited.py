@@ -16,7 +16,7 @@ from typing import Final
 from slimjobs.eventlog.storage.files import Buffer, DirectoryOnDisk, Volume
 
 SCAN_PAUSE_FACTOR: Final = 20
-"""Folders may hold thousands of files. A scan of them is reused for this multiple of the time that it took."""
+"""A scan of the folders is reused for this multiple of its own duration, because they may hold thousands of files."""
 
 _BLOCK_BYTES: Final = 512
 

@@ -30,7 +30,7 @@ from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, read_slots
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 
 READ_ATTEMPTS: Final = 3
-"""The most reads if apparent damage is at another offset each time."""
+"""How often a file is read at most, if each read finds damage at a different offset."""
 
 PROGRESS_ENTRIES: Final = 100
 """Progress is reported at most once in this many entries."""
@@ -145,8 +145,8 @@ class LogReader:
     def _first_index(self, scanned: ScannedLog) -> Index:
         return Index(max(scanned.segments.first_index or scanned.chain.next_index, self._dropped() + 1))
 
-    # Without a snapshot, nothing counts as dropped. The only one was damaged, and the node has rebuilt its state from
-    # the entries that were still in its first segment.
+    # Without a snapshot, nothing counts as dropped. That happens if the only snapshot was damaged, and the node has
+    # rebuilt its state from the entries that were still in its first segment.
     def _dropped(self) -> int:
         return read_log_start(self._files).dropped if snapshot_indices(self._files) else 0
 
@@ -173,7 +173,10 @@ class LogReader:
         return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._durable_batch())
 
     def _durable_batch(self) -> int:
-        """The number in the marker. Read before the log, which therefore reaches at least as far."""
+        """The number of the last durable batch, from the marker.
+
+        Read it before the log, so that the log reaches at least that batch even while a node writes.
+        """
         try:
             return read_slots(self._files, MARKER, self._identity.key).one
         except (Damage, FileNotFoundError):

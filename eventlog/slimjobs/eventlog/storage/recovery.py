@@ -162,7 +162,10 @@ def _rewrite_segment(files: Files, segment: Segment) -> None:
 
 
 def remove_superseded(files: Files, segments: Segments) -> None:
-    """Removes segments from before the log was restarted, which is durable. If a crash undoes this, it is repeated."""
+    """Removes the segments that a restart of the log has superseded.
+
+    The restart must be durable. If a crash undoes a removal, the next start repeats it.
+    """
     for segment in segments.superseded:
         files.remove(segment.name)
         segments.forget(segment)

@@ -63,7 +63,10 @@ def _newest_readable(files: Files) -> tuple[SnapshotReader | None, list[tuple[In
 
 
 def _check_no_gap(files: Files, scanned: ScannedLog, low: int, damaged: list[tuple[Index, Damage]]) -> None:
-    """Checks that the log continues the snapshot, and that it replaces newer snapshots that are damaged."""
+    """Checks that the log continues the snapshot without a gap.
+
+    If newer snapshots are damaged, the log must also reach the newest of them.
+    """
     holds_low = scanned.segments.locate(low) is not None
     if damaged and not (holds_low and scanned.chain.next_index > damaged[0][0]):
         raise damaged[0][1]

@@ -89,7 +89,8 @@ class Reserve(msgspec.Struct, frozen=True):
 class ApplyRetention(msgspec.Struct, frozen=True):
     """Applies the retention settings to the log. It has a response only if the log changes.
 
-    From now on the settings keep the log after the index `archived`, unless that is None.
+    From now on, the limits of age and size drop nothing after the index `archived`, which an archiver still needs. None
+    lifts that restriction.
     """
 
     archived: int | None = None

@@ -28,7 +28,7 @@ from slimjobs.eventlog.storage.snapshots import remove_damaged_snapshots, snapsh
 from slimjobs.eventlog.storage.writer import LogWriter
 
 SNAPSHOTS_KEPT: Final = 2
-"""If the newest snapshot is unreadable, the one before it and the log after that one replace it."""
+"""Two are kept, so that the older one and the log after it can rebuild the state if the newest is unreadable."""
 
 HISTORY_STORE_PREFIX: Final = "history.sqlite"
 
@@ -60,7 +60,7 @@ class SizeBudget:
         self.log_sizes: list[tuple[int, int]] = []
 
     def log_bytes_from(self, start: int) -> int:
-        """How many bytes of the log would count towards the limit if it were dropped as far as `start` allows."""
+        """The bytes of the log that would still count towards the limit after dropping all it can before `start`."""
         return min((size for point, size in self.log_sizes if point < start), default=0)
 
 
@@ -166,7 +166,10 @@ class RetainedLog:
         return Index(max(self.start.dropped, (self._segments.first_index or 1) - 1))
 
     def _starts_with_state(self, snapshots: list[Index]) -> bool:
-        """Whether the log starts at a snapshot, or from the beginning with a snapshot in every step since."""
+        """Whether the log starts at a snapshot, or at index 1 with a snapshot for every retention step since.
+
+        A log of release 0.1.0 may do neither, and is then dropped segment by segment.
+        """
         return self._dropped in snapshots or (self._is_marked and self._dropped == 0)
 
     def _drop_points(self, limit: Index) -> list[tuple[Index, str]]:
@@ -221,7 +224,11 @@ class RetainedLog:
         del self._snapshots[index]
 
     def _thin_snapshots(self) -> None:
-        """Keeps only the first snapshot of each segment, besides the newest two: a later one frees no more."""
+        """Removes all snapshots but the first of each segment and the newest two.
+
+        Segments are removed whole, so dropping the log up to a later snapshot in the same segment would free no further
+        one.
+        """
         snapshots = list(self._snapshots)
         previous = self._segments.locate(self._dropped + 1) if self._starts_with_state(snapshots) else None
         for index in snapshots[:-SNAPSHOTS_KEPT]:
@@ -249,7 +256,10 @@ class RetainedLog:
         self.budget.log_sizes = sizes
 
     def _close_old_segment(self) -> None:
-        """Ends the current segment after a step of the retention period: on a quiet node, it would never fill."""
+        """Closes the current segment once it is half a retention step old.
+
+        On a quiet node it would otherwise never fill, and so never be removed.
+        """
         earlier = list(self._segments)[:-1]
         age = self._files.age_seconds(earlier[-1].name if earlier else IDENTITY)
         if age >= retention_step_seconds(self._retention.days) / 2 and self._writer.can_close_segment:

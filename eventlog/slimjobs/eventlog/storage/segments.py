@@ -147,7 +147,7 @@ class Segments:
         return self._effective[0].first if self._effective else None
 
     def append(self, segment: Segment) -> None:
-        """Adds a new segment. What older ones have from its first index on no longer counts."""
+        """Adds a new segment. It supersedes the entries that older segments have from its first index on."""
         while self._effective and (segment.restarts or self._effective[-1].first >= segment.first):
             self._effective.pop()
         self._effective.append(segment)

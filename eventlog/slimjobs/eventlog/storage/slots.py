@@ -34,7 +34,7 @@ _CHECKSUM_BYTES: Final = 8
 
 
 class Slot(NamedTuple):
-    """Two values with the number of their write."""
+    """The content of a slot: a write counter, and two values such as term and vote."""
 
     number: int
     one: int
@@ -160,7 +160,10 @@ class HardStateFile:
 
 
 class MarkerFile:
-    """How much of the log is certainly durable: up to the batch with this `number`, when `index` was the last."""
+    """The marker: the log is certainly durable up to the batch `number`.
+
+    `index` is the last index that the log had when the marker was written.
+    """
 
     def __init__(self, slots: Slots) -> None:
         self._slots = slots

@@ -30,7 +30,7 @@ SMALL_VOLUME_BYTES: Final = 10 * 1024 * 1024
 space below this size, since the margins that the machine keeps are counted in segments."""
 
 LAST_RESORT_SEGMENT_BYTES: Final = 16 * 1024
-"""On a nearly full volume a segment takes half of what is free, but at least this."""
+"""The smallest size of a segment on a nearly full volume, where a new one otherwise takes half of the free space."""
 
 MAX_HEADROOM_BYTES: Final = 1024 * 1024
 

@@ -64,7 +64,10 @@ class StorageOptions(msgspec.Struct, frozen=True):
 DEFAULTS: Final = StorageOptions()
 
 SYNC_BOUNDS_US: Final = (100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 250_000, 1_000_000, 5_000_000)
-"""A good disk takes 0.1 ms. One that takes an election timeout makes a leader step down."""
+"""The buckets for the duration of syncs.
+
+A good disk takes 0.1 ms, and a sync that lasts an election timeout makes a leader step down.
+"""
 
 
 class RecoveryReport(msgspec.Struct, frozen=True):
@@ -168,7 +171,10 @@ class Storage:
 
     @property
     def lock_descriptor(self) -> int:
-        """Holds the lock. A child that inherits it keeps the lock after this process has ended."""
+        """The file descriptor that holds the directory's lock.
+
+        A child that inherits it keeps the lock after this process has ended.
+        """
         return self._lock
 
     @property

@@ -68,7 +68,7 @@ measurement is `MEASURE_SECONDS` old (`AMPLE_MEASURE_SECONDS` if much is free).
 
 
 class DiskWorker:
-    """`deliver` gets the responses as they are produced. `clock` is monotonic, in seconds."""
+    """Executes disk requests. `deliver` gets the responses as they are produced. `clock` is monotonic, in seconds."""
 
     def __init__(
         self,
@@ -199,7 +199,10 @@ class DiskWorker:
     # The newest hard state may become durable before entries that were requested earlier. This is harmless, since
     # nothing that depends on either is sent before both are durable.
     def _write_pending(self) -> None:
-        """Writes the waiting requests that have space. The newest hard state needs none, so it never waits."""
+        """Writes the pending requests, as far as there is space.
+
+        The newest hard state needs no space, so it is always written.
+        """
         if not self._pending:
             return
         hard_states = [request.hard_state for request in self._pending if request.hard_state is not None]
@@ -254,7 +257,10 @@ class DiskWorker:
 
 
 def _group(requests: Sequence[storage_requests.Persist]) -> Sequence[storage_requests.Persist]:
-    """The first requests that share a write, at least one. What a restart drops does not count."""
+    """Returns the first requests that fit into one write, at least one.
+
+    Requests before a restart of the log do not count towards the size, because their entries are never written.
+    """
     size, dropped = 0, _dropped(requests)
     for position, request in enumerate(requests[dropped:], dropped):
         size += footprint_of(request.entries)

@@ -57,7 +57,7 @@ class LogWriter:
 
     @property
     def writable_bytes(self) -> int:
-        """How many bytes, counted as by `footprint`, certainly have space, in whatever portions they are written."""
+        """How many bytes (see `footprint`) can certainly still be written, in one write or in many."""
         available = max(self._remaining_bytes, self._spare.capacity if self._spare else 0)
         return max(0, available - RESTART_BYTES) if self._restarting else available
 

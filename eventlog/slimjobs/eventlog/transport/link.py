@@ -31,7 +31,7 @@ ByteStream = trio.SocketStream | trio.SSLStream[trio.SocketStream]
 
 
 class LinkClosed(Exception):
-    """The connection ended, by no identifiable fault of the other side; the message says how."""
+    """The connection ended, without a sign that the other side broke the protocol. The message says how."""
 
 
 class Link:

@@ -1,4 +1,4 @@
-"""Mutual TLS between nodes: one authority signs the certificates of both sides, which limit the names they may use.
+"""Mutual TLS between nodes. One authority signs all certificates, and each limits the names that its node may use.
 
 A node may use a name if its certificate has that name, or the host that the peers' addresses have for it, among its
 subject alternative names (DNS, with `*` for the first label, or IP). A certificate without any of them is matched by
@@ -61,7 +61,10 @@ class TlsContexts:
         return self._server
 
     def _refresh(self) -> None:
-        """Reads changed files. While only some are replaced they may not match; the old ones are used until they do."""
+        """Reloads the files if they have changed.
+
+        During a rotation, certificate and key may not match for a moment. The old contexts stay in use until they do.
+        """
         try:
             versions = _versions(self._files)
             if versions == self._file_versions:

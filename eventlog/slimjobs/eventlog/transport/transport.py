@@ -84,7 +84,7 @@ class Transport(Generic[M]):
         *,
         task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
     ) -> None:
-        """Serves the listeners and dials the peers until cancelled. The end of a connection never ends this."""
+        """Serves the listeners and dials the peers until it is cancelled. A lost connection does not stop it."""
         async with trio.open_nursery() as nursery:
             if listeners:
                 await nursery.start(trio.serve_listeners, self._incoming.serve, listeners)

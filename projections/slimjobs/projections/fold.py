@@ -57,7 +57,11 @@ def begin_record(state: State, index: Index, at: int) -> None:
 
 
 def _note_quiet(state: State, at: int) -> None:
-    """A shorter gap replaces a longer one only when that is as long ago as it lasted."""
+    """Records the gap before this record as `last_quiet`.
+
+    The previous gap stays if it lasted longer than the time since its end, so that a short gap cannot hide a long
+    recent one.
+    """
     began, ended = state.last_quiet
     if at - min(state.at, ended) >= ended - began or at < ended:
         state.last_quiet = state.at, at

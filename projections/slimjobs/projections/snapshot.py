@@ -181,7 +181,10 @@ def restore(frames: Iterable[bytes], *, with_runs: bool = True) -> State:
 
 
 def restore_without_work(frames: Iterable[bytes]) -> State:
-    """A state without runs and schedules, which fits beside a node's own. Raises `UnreadableSnapshot`."""
+    """Rebuilds the state without runs and schedules.
+
+    It is then small enough to be in memory beside the node's own state. Raises `UnreadableSnapshot`.
+    """
     return _restore(frames, {*_RUN_TABLES, SCHEDULES.number})
 
 
@@ -207,7 +210,10 @@ def _restore(frames: Iterable[bytes], skipped_tables: Container[int]) -> State:
 
 
 def convert_rows(frames: Iterable[bytes], convert: Callable[[int, Any], object | None]) -> Iterator[bytes]:
-    """Frames for `restore`, with each row replaced. `convert` also gets its table's number, and drops it with None."""
+    """Yields frames for `restore` in which each row is replaced by `convert(table_number, row)`.
+
+    A result of None drops the row.
+    """
     for table, encoded in _split(frames):
         rows = (convert(table, row) for row in _DECODERS[table].decode(encoded))
         converted = _encode([row for row in rows if row is not None])

@@ -77,9 +77,9 @@ class Version(msgspec.Struct):
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
-    `due` is the log index and the time of its `RunDue`.
-    A replacement takes over a place with its age: `place_index` is the log index at which the first run got the place,
-    and `place_due_at` the time since which its runs have been due without a break.
+    `due` is the log index and the time of its `RunDue`. A replacement takes over the place of the run that it replaces,
+    and its waiting time. `place_index` is the log index at which the first run got the place. `place_due_at` is the
+    time since which the runs in that place have been due without a break.
     """
 
     job: str
@@ -217,9 +217,9 @@ class Run(msgspec.Struct, array_like=True):
     awaits_start_since: int = -1
     retried: bool = False
     newer_run: RunId | None = None
-    """The run that would have replaced it, had it still been queued."""
+    """A newer run with the same `ReplaceQueued` key, enqueued while this one was active. It prevents a requeue."""
     chosen_pod: PodChosen | None = None
-    """The latest choice among its gated pods, while it is active."""
+    """The gated pod that the leader last chose to start. None once the run has ended."""
 
     def set_input(self, overrides: Overrides, path: str) -> None:
         """Replace the overrides and the path, which its first event has too."""
@@ -275,7 +275,7 @@ class Run(msgspec.Struct, array_like=True):
 
     @property
     def replaced_by(self) -> RunId | None:
-        """The run for which this one was cancelled in its queue, or was not requeued."""
+        """The newer run that replaced this one. This run was cancelled in its queue for it, or was not requeued."""
         return next((each.event.replaced_by for each in self.events if type(each.event) is RunFailed), None)
 
     @property
@@ -396,7 +396,11 @@ class Condition(msgspec.Struct, frozen=True, array_like=True):
 
 @added(2)
 class ClockState(msgspec.Struct, frozen=True, array_like=True):
-    """How often the log's time was reset, and the time of a backup from the future that was restored since (or 0)."""
+    """The resets of the log's time.
+
+    `resets` counts them. `backup_at` is the time of a backup that was restored since the last reset and was ahead of
+    the log, or 0.
+    """
 
     resets: int = 0
     backup_at: int = 0
@@ -553,20 +557,20 @@ class State:
     - `dropped_through`: for each member that has dropped old segments, the last index that it has dropped
     - `archives`: the last report of each archive, by its id
     - `inputs`, `input_bytes`: the packed input of each active run that has any, and their total size
-    - `largest_input`: no queued or active run has more `caller_bytes`. No fold may depend on it
+    - `largest_input`: an upper bound for the `caller_bytes` of any queued or active run. No fold may depend on it
     - `notification_bytes`: the part of `queued_bytes` that each run of a notification takes, with its items
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `delaying`: the names of the queues with runs that are not due yet
     - `named`: for each dependency, the number of definitions in force that name it
     - `woken_at`: when each service in `woken` was woken, if that was at event level 6 or later
     - `without_image`: since when runs wait for their images, except those that were given up
-    - `awaiting_start`: the runs with a start deadline of which no attempt runs, since their `awaits_start_since`
+    - `awaiting_start`: the active runs that have a start deadline and no running attempt (see `awaits_start_since`)
     - `pool_use`: the number of slots in use of each pool that has any, without its `pool_holds`
     - `retired_pools`: those that the configuration has dropped, but that still limit the jobs in them
     - `removed_while_restricted`: when the last few jobs were removed for which `is_restricted` held
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
     - `offers`: admission's cache of the next run of each queue. No fold may depend on it
-    - `last_quiet`: the times around a recent long gap between two records. No fold may depend on it
+    - `last_quiet`: the start and end of a recent long period without records. No fold may depend on it
     - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
     """
 

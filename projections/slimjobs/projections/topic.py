@@ -36,7 +36,10 @@ def in_batches(rows: Iterable[_Row]) -> Iterator[Sequence[_Row]]:
 
 
 def one_per_block(rows: Iterable[_Row]) -> Iterator[Sequence[_Row]]:
-    """For rows that can be large, such as a run with 256 KiB of overrides: a block is copied several times."""
+    """Gives each row its own block.
+
+    A block is copied several times, so use this for rows that can be large, such as a run with 256 KiB of overrides.
+    """
     return ([row] for row in rows)
 
 

@@ -1,4 +1,4 @@
-"""Computes with the periods that a history lacks.
+"""Operations on gaps: the periods that a history lacks.
 
     index  1 ........ 400 ======== 900 ........ 1300 ======== now
               a gap      complete      a gap         complete
@@ -22,7 +22,7 @@ MAX_GAPS: Final = 32
 
 
 def gaps_of(start: HistoryStart) -> list[HistoryGap]:
-    """All that a history with this start lacks."""
+    """The gaps of a history with this start, including the time before it begins."""
     if start.index <= 1:
         return []
     *earlier, last = start.gaps or (HistoryGap(),)
@@ -70,7 +70,7 @@ def has_lost_rows(earlier: HistoryStart, later: HistoryStart, from_ms: int) -> b
 
 
 def without_times_after(start: HistoryStart, at: int) -> HistoryStart:
-    """The start after the clock was reset to this time."""
+    """Clamps the times of a history's start and gaps to `at`, after a clock reset."""
     gaps = tuple(replace(gap, from_ms=min(gap.from_ms, at), to_ms=min(gap.to_ms, at)) for gap in start.gaps)
     return replace(start, at=min(start.at, at), gaps=gaps)
 

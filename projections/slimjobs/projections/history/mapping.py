@@ -1,4 +1,4 @@
-"""What the rules of all topics work with: `RowMapper` collects the rows that they add or change (see `rules`)."""
+"""`RowMapper` collects the rows that the rules of all topics add or change (see `rules`)."""
 
 from __future__ import annotations
 
@@ -52,9 +52,9 @@ class NewRows(msgspec.Struct):
 
 
 class RowMapper:
-    """The work of one transaction. It updates `progress` in place.
+    """Collects the new and changed rows of one transaction, and updates `progress` in place.
 
-    `rows` belongs to the current slice of events. The owner adds `sums` to the stored ones before it commits.
+    `rows` has those of the current slice of events. Before it commits, the caller adds `sums` to the stored sums.
     """
 
     def __init__(self, stored: RowSource, progress: rows.HistoryProgress) -> None:
@@ -79,7 +79,10 @@ class RowMapper:
         return self.version(number) is not None and number in self._group_versions
 
     def started_before(self, located: Located, definition: int) -> int:
-        """How many runs of this version the record enqueues before this event, but admits only after it."""
+        """Counts the runs of this version that the record enqueues before this event, and admits at its end.
+
+        Although their `RunAdmitted` comes later, they hold a slot and are not ahead in the queue.
+        """
         index, position, record, _ = located
         if not position or not record.events or type(record.events[-1]) is not RunAdmitted:
             return 0
@@ -129,9 +132,9 @@ class RowMapper:
         return self.rows.values[key] if key in self.rows.values else self.stored.current_value(key)
 
     def previous(self, topic: ChangeTopic, name: str, index: int) -> tuple[Event | None, bool]:
-        """The value that an event at this index replaces, if there is one, and whether that is unknown.
+        """Returns the value that an event at this index replaces (None if there is none), and whether it is unknown.
 
-        It can be unknown only in a log that begins before its oldest snapshot.
+        The old value can be unknown only in a log that begins before its oldest snapshot.
         """
         known = self.current(topic, name)
         is_unknown = index <= self.progress.snapshot_index and (known is None or known.index > index)

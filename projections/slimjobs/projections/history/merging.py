@@ -1,7 +1,7 @@
 """Combines what different sources know about one run.
 
 A row from the log has everything up to some index. A row from a snapshot has the later state, but no callers and no
-causes. Merging takes the best of both, and changes nothing when it is repeated.
+causes. Merging fills in what one row lacks from the other, and is idempotent.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def merged_run(own: StoredRun, other: StoredRun, through: int) -> StoredRun:
 
 
 def inherit_caller(row: StoredRun, original: StoredRun) -> None:
-    """Give a retry what is known of its original: whether its overrides are trusted, and for a try also its caller."""
+    """Copy `trusted` from the original run to its retry. A try of `Requeue` also inherits the actor and schedule."""
     row.trusted |= original.trusted
     if row.requeues:
         row.actor, row.schedule = original.actor or row.actor, original.schedule or row.schedule
@@ -63,5 +63,8 @@ def _events_by_record(source: StoredRun, row: StoredRun) -> dict[int, list[Store
 
 
 def _detail(events: list[StoredEvent]) -> tuple[int, bool]:
-    """How well the events of one record are known. Those from a snapshot have no cause."""
+    """A sort key that prefers the fuller copy of a record's events: more events, then events with a cause.
+
+    Events from a snapshot have no cause.
+    """
     return len(events), any(event.cause for event in events)

@@ -25,7 +25,7 @@ POSITION_BITS: Final = 22
 """`seq` is `index << POSITION_BITS | position`."""
 
 UNKNOWN_POSITIONS: Final = 1 << POSITION_BITS - 1
-"""Positions from here on are for runs from a snapshot, which does not say where in its record a run was enqueued."""
+"""Runs from a snapshot get positions from this one on, because a snapshot lacks their real position in the record."""
 
 COMMON_CAUSES: Final = (
     "",
@@ -36,7 +36,7 @@ COMMON_CAUSES: Final = (
     causes.TIME,
     causes.SURROUNDINGS,
 )
-"""A stored event has the position of its cause in this tuple, if it is here."""
+"""A stored event with one of these causes has its index in this tuple instead of the text."""
 
 NO_RUN: Final = RunId(b"")
 
@@ -125,7 +125,10 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def origin(self) -> ScheduleId | str | None:
-        """What it is indexed under: its schedule, or for the last try of an item its group, in hexadecimal digits."""
+        """The key under which the run is indexed: its schedule, or for an item the id of its group in hexadecimal.
+
+        An item has a key only if it is the last try.
+        """
         if self.group is None:
             return self.schedule
         is_requeued = any(type(each.event) is RunFailed and each.event.requeued_as for each in self.events)
@@ -148,7 +151,7 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def image_digest(self) -> str:
-        """That of its last attempt that has one; empty if none has."""
+        """The image digest of the last attempt that reported one; empty if none did."""
         for each in reversed(self.events):
             if type(each.event) is AttemptStarted and each.event.image_digest:
                 return each.event.image_digest
@@ -168,12 +171,12 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def end_index(self) -> int:
-        """The index of the record with which it ended; that of its last event if it has not."""
+        """The index of the record that ended the run. For an unfinished run, it is the index of its last event."""
         ending = (each for each in self.events if self.recorded_at + each.at == self.ended_at)
         return self.index + max((each.index for each in ending), default=self.events[-1].index if self.events else 0)
 
     def later_events(self) -> Iterator[HistoryRunEvent]:
-        """`events` in full."""
+        """Yields the events after `RunEnqueued`, with the run's id, absolute index and time, and cause filled in."""
         for each in self.events:
             if hasattr(each.event, "run"):
                 event = msgspec.structs.replace(each.event, run=self.id)
@@ -185,7 +188,10 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
 
 
 class StoredTrigger(msgspec.Struct, array_like=True, gc=False):
-    """What the caller chose for a run, if anything. It may be large and never changes, so it has its own row."""
+    """The overrides and the path of a run that has any.
+
+    They may be large and never change, so they have their own row.
+    """
 
     seq: int
     overrides: Overrides

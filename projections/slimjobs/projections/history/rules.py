@@ -33,10 +33,10 @@ SLICE_EVENTS: Final = 1000
 """The most events that are mapped before the rows are stored. A record may have a hundred times as many."""
 
 CHANGE_WEIGHT: Final = 50
-"""An event that is not about a run counts as this many, since its row may have a large previous value too."""
+"""A change counts as this many events of a slice, because its row may also hold a large previous value."""
 
 BYTES_PER_WEIGHT: Final = 512
-"""So many bytes of decoded overrides count as a further event."""
+"""A run's decoded overrides count as one more event of the slice for each multiple of this size."""
 
 CHANGE_EVENTS: Final = frozenset(
     kind for kind, rule in RULES.items() if rule is not None and kind not in runs.RULES and not hasattr(kind, "run")
@@ -44,7 +44,7 @@ CHANGE_EVENTS: Final = frozenset(
 
 
 def locate(records: Iterable[tuple[int, Record]]) -> Iterator[Located]:
-    """The events of records with their indices. Runs that expire together get an event each."""
+    """Yields each event of these records with its location. A `RunsExpired` is split into one event per run."""
     for index, record in records:
         for position, event in enumerate(record.events):
             if type(event) is RunsExpired and len(event.runs) != 1:
@@ -55,7 +55,7 @@ def locate(records: Iterable[tuple[int, Record]]) -> Iterator[Located]:
 
 
 def slices(located: Iterable[Located]) -> Iterator[list[Located]]:
-    """Events in slices whose rows take little memory."""
+    """Splits events into slices, each small enough that its rows take little memory."""
     events: list[Located] = []
     weight = 0
     for each in located:

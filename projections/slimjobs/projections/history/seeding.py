@@ -1,7 +1,7 @@
 """Maps a snapshot to the rows with which a history begins when the log no longer starts at index 1.
 
-The log may start before the snapshot, as release 0.1.0 leaves it. So each run of the snapshot is taken as it was at the
-start of the log, from its own events up to there, and the log supplies the rest.
+The log may start before the snapshot, as release 0.1.0 leaves it. So the snapshot supplies only the events that its
+runs had before the start of the log, and the log supplies the rest.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ def rows_of_state(state: State, schedules: Iterable[Schedule], first_index: int)
 
 
 def _restrictions(state: State) -> Iterator[tuple[ChangeTopic, Event, DependencyChanged, int]]:
-    """The pauses, limits and pools, each as its event, in its stored form, and with its start."""
+    """Yields each pause, limit and pool as its topic, the event that sets it, its stored form, and when it began."""
     for name, restriction in (*state.restrictions.pauses.items(), *state.restrictions.limits.items()):
         yield ChangeTopic.QUEUE, (change := event_of(name, restriction)), as_dependency(change), restriction.since
     for name, slots in state.pools.slots.items():

@@ -20,7 +20,10 @@ DAY_MS: Final = 24 * HOUR_MS
 
 
 class Sums(msgspec.Struct, array_like=True, gc=False):
-    """The runs of a job that ended in the `step` ms from `start` on, with a private definition or with a public one."""
+    """Statistics of a job's runs that ended in the `step` ms from `start` on.
+
+    Runs of private and of public definitions have separate rows.
+    """
 
     step: int
     start: int

@@ -17,9 +17,9 @@ Holders = Callable[[int, int], tuple[str, ...]]
 
 
 def queue_exit(row: StoredRun) -> tuple[int, int] | None:
-    """The index and time at which a run left its queue, with its first event after `RunEnqueued`.
+    """The index and time at which a run left its queue, which are those of its first event after `RunEnqueued`.
 
-    A run with a `NotBefore` must have passed `split_at_delay`.
+    For a run with a `NotBefore`, pass the row that `split_at_delay` returns.
     """
     first = next(row.later_events(), None)
     return None if first is None else (first.index, first.at)
@@ -44,7 +44,7 @@ def split_at_delay(row: StoredRun, not_before: int | None) -> tuple[list[History
 
 
 def split_at_group(item: StoredRun, group: StoredRun) -> tuple[list[HistoryWait], StoredRun | None]:
-    """Like `split_at_delay`, at the admission of an item's group."""
+    """Split an item's time in the queue at the admission of its group. The result is as for `split_at_delay`."""
     admitted = next((each for each in group.later_events() if isinstance(each.event, RunAdmitted)), None)
     if admitted is not None and admitted.index <= item.index:
         return [], item
@@ -61,7 +61,7 @@ def split_at_group(item: StoredRun, group: StoredRun) -> tuple[list[HistoryWait]
 
 
 def overtaking_of(row: StoredRun) -> list[HistoryWait]:
-    """The wait of an admitted run for the runs of a higher priority, if any were admitted before it."""
+    """If runs of a higher priority overtook this admitted run, one wait that says how many. Otherwise empty."""
     if row.admitted_at < 0 or row.overtaken <= 0 or row.partial:
         return []
     runs = (

@@ -108,12 +108,15 @@ class Counters:
         return self.by_name.get(name) or self.by_name[OTHERS]
 
     def show(self, name: str) -> None:
-        """Takes a definition out of the hidden sum, which keeps its counts so far."""
+        """Takes a definition out of the `HIDDEN` sum.
+
+        Its counts so far go to the balance, so the sum stays the same.
+        """
         if name in self.by_name:
             self.balance.add(self.by_name[name])
 
     def hide(self, name: str) -> None:
-        """Adds a definition to the hidden sum, without its counts so far."""
+        """Adds a definition to the `HIDDEN` sum. Its counts so far come off the balance, so the sum stays the same."""
         if name in self.by_name:
             self.balance.add(self.by_name[name], -1)
 

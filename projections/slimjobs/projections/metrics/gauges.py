@@ -59,7 +59,10 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
     overdue: int = 0
     waiting_for_key: int = 0
     failures_in_a_row: int = 0
-    """The most that one definition has. In the counters of several, the successes of the others would hide these."""
+    """For several definitions, the highest number that any of them has.
+
+    Their summed counters cannot show this, because the successes of one would hide the failures of another.
+    """
 
 
 @added(2, "most_keys", "webhooks", optional=True)

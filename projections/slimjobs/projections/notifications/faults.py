@@ -12,12 +12,15 @@ from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ScheduleId
 
 FAILING_JOBS_KEPT: Final = 300
-"""There may be 10,000 names with a schedule. Beyond this many, the one whose failure is the oldest is forgotten."""
+"""The most job names whose last failure is kept.
+
+There may be 10,000 names with a schedule, so the oldest failure is forgotten first.
+"""
 
 
 @added(FAULTS_LEVEL)
 class JobFailures(msgspec.Struct, array_like=True, gc=False):
-    """The final failures under one name."""
+    """The last final failure under one job name, and how many failures no message has counted yet."""
 
     last: FailedRun
     unreported: int = 0
@@ -30,13 +33,16 @@ class ReportedFaults(msgspec.Struct, array_like=True):
     webhooks: tuple[str, ...] = ()
     """Empty while the leader has no webhook with `Faults`."""
     uninformed: tuple[str, ...] = ()
-    """Those of them for which a message was given up. They get all faults again once they work."""
+    """The webhooks for which a message was given up. They get all faults again once they accept requests."""
     by_key: dict[str, ReportedFault] = {}
     others: tuple[tuple[str, int], ...] = ()
     failures: dict[str, JobFailures] = {}
-    """By job name, the latest last. They are kept without webhooks too, so that a new one learns the exit codes."""
+    """The failures by job name, oldest first.
+
+    They are kept even without webhooks, so that the first message to a new webhook has the exit codes.
+    """
     written_at: int = 0
-    """That of the last message."""
+    """When the last message was written."""
     reminded_at: int = 0
 
     def add_failure(self, job: str, run: FailedRun) -> None:

@@ -54,12 +54,15 @@ def notify_of_end(state: State, run: Run) -> None:
 
 
 def _outcome(run: Run, before: JobHealth, after: JobHealth, wanted: tuple[NotifyOutcome, ...]) -> NotifyOutcome:
-    """The one outcome that this run has for an entry of `Notify`: the specific one if it is wanted."""
+    """The outcome to report for this run to an entry of `Notify`.
+
+    It is `FirstFailure` or `Recovered` if that applies and the entry wants it, and otherwise `Failed` or `Succeeded`.
+    """
     was_failing = run.job in before.failing
     if run.status is not RunStatus.SUCCEEDED:
         is_first = NotifyOutcome.FIRST_FAILURE in wanted and not was_failing
         return NotifyOutcome.FIRST_FAILURE if is_first else NotifyOutcome.FAILED
-    # An entry that reports only failures, or only lapses, gets no recovery from the other.
+    # An entry that reports only failures gets no `Recovered` for the end of a lapse, and the other way round.
     reports_failures = NotifyOutcome.FAILED in wanted or NotifyOutcome.FIRST_FAILURE in wanted
     if NotifyOutcome.OVERDUE in wanted and not reports_failures:
         has_recovered = before.is_overdue
@@ -97,7 +100,7 @@ def notify_of_skip(state: State, event: ScheduleSkipped) -> None:
 
 
 def webhooks_in_use(state: State) -> dict[str, str]:
-    """The webhooks that the definitions in force name, each with one of these definitions."""
+    """Maps each webhook that a definition in force names to the name of one such definition."""
     versions = (state.versions[number] for _, number in sorted(state.current.items()))
     return {each.webhook: version.name for version in versions for each in version.definition.notify}
 

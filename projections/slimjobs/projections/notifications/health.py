@@ -20,10 +20,14 @@ from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.notifications import JobOverdue, JobRecovered
 
 HEALTH_LEVEL: Final = 3
-"""Below this event level, the ends of runs leave no trace here."""
+"""Below this event level, successes and failures of runs are not recorded here."""
 
 FAILING_NAMES_KEPT: Final = 100
-"""Callers choose the names under `Default`. The next failure of a forgotten name counts as its first."""
+"""The most failing job names that are kept for one definition.
+
+Callers choose the names under `Default` freely, so there must be a limit. The next failure of a forgotten name counts
+as its first.
+"""
 
 EVENTS_AT_ONCE: Final = 256
 
@@ -83,7 +87,7 @@ class HealthTable:
 
     @property
     def next_event_at(self) -> int | None:
-        """When `due_events` next has any."""
+        """The earliest time at which `due_events` returns an event; None if none is expected."""
         return self._due[0][0] if self._due else None
 
     def due_events(self, at: int) -> list[JobOverdue | JobRecovered]:
@@ -144,6 +148,9 @@ class HealthTable:
 
 
 def _reassessed(health: JobHealth, at: int) -> JobHealth:
-    """The health after its deadline has moved: a lapse goes on only if the new deadline has passed too."""
+    """Recompute whether a job is overdue after its deadline has moved.
+
+    It stays so only if the new one has passed too.
+    """
     goes_on = health.is_overdue and health.expected_seconds and health.deadline <= at
     return replace(health, overdue_since=health.deadline if goes_on else -1)

@@ -3,9 +3,9 @@
     a run ends, a job is overdue, or an instant is skipped ------------> pending --> delivered | given up
     another instant is skipped within `SKIP_WINDOW_MS` --> held --> released --^
 
-A pending notification never changes, so every request with its id reports the same. A held one collects the skipped
-instants of one definition, which limits them to one message per window. A notification has no text of an
-orchestrator, which may quote the value of a variable. The leader bounds their number and their size.
+A pending notification never changes, so every request with its id has the same content. A held one collects the skipped
+instants of one definition, which limits them to one message per window. A notification contains no message of an
+orchestrator, because that may quote the value of a variable. The leader bounds the number and size of notifications.
 """
 
 from __future__ import annotations
@@ -37,7 +37,8 @@ KEPT_WEBHOOKS: Final = 32
 class RunEnding(msgspec.Struct, frozen=True, array_like=True, tag=0, gc=False):
     """How a run ended. `attempt_reason` and `exit_code` are those of its last attempt.
 
-    The id of a notification is a digest of this, and is in the log. So a further field belongs in `Notification`.
+    The id of a notification is a digest of this struct, and the log stores that id. A new field would change it, so add
+    new fields to `Notification` instead.
     """
 
     run: RunId
@@ -98,7 +99,7 @@ _FAULTS_START: Final = encode(("", NotifyOutcome.FAULTS))[1:]
 
 
 def is_about_faults(packed: bytes) -> bool:
-    """Tells that by the first two fields, since such a notification is long."""
+    """Whether a packed notification is about faults. These are long, so only the first two fields are compared."""
     return packed.startswith(_FAULTS_START, 1)
 
 

@@ -115,7 +115,10 @@ def restriction_names(row: StoredRun, definition: Definition) -> list[str]:
 def with_restrictions(
     row: StoredRun, definition: Definition, waits: list[HistoryWait], changes: Changes, holders: Holders
 ) -> list[HistoryWait]:
-    """The waits of a run with those for a pause or a limit, which replace waits for a slot while they last."""
+    """Adds a run's waits for pauses and limits to its other waits.
+
+    While a pause or limit lasts, it replaces the wait for a slot.
+    """
     queue = row.queue or row.job
     pauses = list(_periods(row, WhyKind.PAUSED, changes(restriction_name(WhyKind.PAUSED, queue))))
     for pool in pools_of(definition):

@@ -1,7 +1,8 @@
 """Holds: the slots of a pool that stay taken after their runs have ended, until `MinHoldSeconds` after their starts.
 
-So each slot serves one start in that time, and an idle pool saves nothing up. A hold is only a time of release, and
-needs neither its run nor its job. A start counts from the record that reports it, so a late report lengthens the hold.
+So each slot allows one start per `MinHoldSeconds`, and an idle pool collects no credit for a later burst. A hold is
+stored as the time at which it ends, without its run or job. A start counts from the record that reports it, so a late
+report lengthens the hold.
 """
 
 from __future__ import annotations
@@ -24,7 +25,10 @@ _REASONS_AFTER_START: Final = frozenset({"BackoffLimitExceeded", "PodFailurePoli
 
 
 def counts_as_start(event: Event) -> TypeGuard[runs.AttemptStarted | runs.RunSucceeded | runs.RunFailed | runs.RunGone]:
-    """Whether this is the start of an attempt, or an end before which one may have run unobserved."""
+    """Whether a hold counts from this event.
+
+    That is the start of an attempt, or an end of the run that an unobserved attempt may have preceded.
+    """
     if type(event) is runs.RunFailed:
         return event.reason in _REASONS_AFTER_START
     if type(event) is runs.RunGone:
@@ -51,7 +55,7 @@ def has_min_hold(state: State, queue: Queue) -> bool:
 
 
 def add_holds(state: State, queue: Queue, started_at: int) -> None:
-    """Keeps the slots of the queue's pools that a run gives up too soon after its start."""
+    """Adds a hold to each of the queue's pools in which a run frees its slot before `MinHoldSeconds` have passed."""
     started_at = min(started_at, state.at)  # the clock may have been reset since
     for holds in filter(None, map(state.pool_holds.get, queue.pools)):
         if (release := started_at + 1000 * holds.seconds) > state.at:
@@ -73,6 +77,9 @@ def end_holds(state: State, event: PoolHoldEnded) -> None:
 
 
 def clamp_holds(state: State, at: int) -> None:
-    """Follows a clock reset to this time, after which no run can have started."""
+    """Shortens the holds after a clock reset to `at`.
+
+    No run started later than that, so each ends at most `MinHoldSeconds` after it.
+    """
     for holds in state.pool_holds.values():
         holds.releases = [min(each, at + 1000 * holds.seconds) for each in holds.releases]

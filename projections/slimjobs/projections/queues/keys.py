@@ -26,7 +26,10 @@ Lane = tuple[str, ...]
 
 
 class KeyIndex:
-    """The keys of one queue. `lanes` are those of the queue, which calls `add` and `remove` before changing them."""
+    """The concurrency keys of one queue.
+
+    `lanes` is the queue's own mapping. Call `add` or `remove` before a run enters or leaves it.
+    """
 
     __slots__ = ("_candidates", "_lanes", "_predecessors", "_queued", "_taken", "cap")
 

@@ -57,7 +57,10 @@ def leave_lane(state: State, queue: Queue, place: int, definition: int, queued: 
 
 
 def set_held(state: State, run: RunId, is_held: bool) -> None:
-    """Keeps a queued run from admission, or ends that. Snapshots lack this, so the caller must restore it."""
+    """Holds a queued run back from admission, or releases it.
+
+    Snapshots do not store which runs are held, so the caller must set that again on a restore.
+    """
     packed = state.queued[run]
     numbers, queued = queued_numbers(packed), unpack_queued(packed)
     queue, place = state.queue_of(numbers.definition), place_of(numbers.ordinal, queued.overrides)
@@ -67,9 +70,12 @@ def set_held(state: State, run: RunId, is_held: bool) -> None:
         enter_lane(state, queue, place, numbers.definition, queued)
 
 
-# These have an index of their own, since any number of runs with the same key may be queued that cannot be replaced.
+# Replaceable runs have their own index, because a key may also have any number of queued runs that cannot be replaced.
 def replaceable_runs(queue: Queue, job: str, key: str) -> Iterator[RunId]:
-    """The queued runs that a run of this job and concurrency key may replace, and those with the same digest."""
+    """The queued runs that a run of this job and concurrency key may replace.
+
+    They are found by a digest, so the result may include runs of another job or key.
+    """
     return map(queue.order.run_at, queue.replaceable.places_of(_subject(job, key)))
 
 

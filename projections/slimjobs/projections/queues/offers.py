@@ -16,7 +16,7 @@ PoolNames = tuple[str, ...]
 
 
 class Offer(NamedTuple):
-    """The run of a queue that waits for nothing but a slot in each of `pools`."""
+    """The run that a queue would start next. It waits only for a slot in each of `pools`."""
 
     band: int
     age: int
@@ -44,7 +44,7 @@ class Offers:
         return offer.band, offer.age, self._by_arrival(offer.run)
 
     def firsts(self) -> Iterator[Offer]:
-        """The first of all offers that need the same pools. No other can start before it."""
+        """The best offer for each combination of pools. No other offer for the same pools can start before it."""
         return (offers[0] for offers in self._by_pools.values())
 
     def update(self, find: Callable[[str], Offer | None]) -> None:
@@ -57,7 +57,7 @@ class Offers:
         self.outdated.clear()
 
     def forget(self, name: str) -> None:
-        """Leaves nothing of a queue that no longer exists."""
+        """Removes a queue that no longer exists from the cache."""
         self._remove(name)
         self.outdated.discard(name)
 

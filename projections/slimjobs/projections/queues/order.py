@@ -49,9 +49,10 @@ def place_of(ordinal: int, overrides: Overrides) -> int:
 class PlaceSet:
     """A set of places that iterates in order.
 
-    Most places follow the one before, and are removed in order. So the newest ones without a gap are kept as two
-    numbers: they range from `_first` to before `_next`. They are moved into masks when more than the first is needed.
-    `_chunks` has the keys of `_masks` in order, and `_counts` the number of places before each, until the next change.
+    Most places follow the one before, and are removed in order. So the newest consecutive places are kept as a range,
+    from `_first` to before `_next`. The range is moved into bit masks when an operation needs more than its first
+    place. `_chunks` has the keys of `_masks` in order, and `_counts` the number of places before each, until the next
+    change.
     """
 
     __slots__ = ("_chunks", "_counts", "_first", "_masks", "_next")

@@ -53,7 +53,10 @@ def status_of_pools(
 
 
 def as_restrictions(state: State, queue: Queue) -> list[Restriction] | None:
-    """The pools of a queue as pauses and limits of its own. None if other queues or holds take their slots."""
+    """Expresses the pools of a queue as if they were pauses and limits of the queue itself, for estimates.
+
+    Returns None if that would be wrong, because other queues or holds compete for the slots.
+    """
     if has_min_hold(state, queue):
         return None
     found = [state.pools.pauses[pool] for pool in queue.pools if pool in state.pools.pauses]

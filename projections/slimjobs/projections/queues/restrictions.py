@@ -64,7 +64,10 @@ def needed_now(state: State) -> Collection[str]:
 
 
 def why_restricted(state: State, queue: Queue, enqueued_at: int, holders: tuple[str, ...]) -> Iterator[Why]:
-    """The pause and the limit, as far as they hold back the runs of a queue. A limit names the slots' `holders`."""
+    """Yields the queue's pause and limit as reasons to wait, if they hold its runs back.
+
+    The reason for a limit names the `holders` of the slots.
+    """
     for kind, table in ((WhyKind.PAUSED, state.restrictions.pauses), (WhyKind.LIMIT, state.restrictions.limits)):
         if (each := table.get(queue.name)) is not None and each.slots <= queue.taken and each.slots < queue.cap:
             ids = holders if kind is WhyKind.LIMIT else ()
@@ -86,5 +89,5 @@ def describe_pool_pause(event: PoolPaused) -> str:
 
 # In the peer protocol, a `Why` has the note only within its text.
 def without_note(detail: str) -> str:
-    """A text of `describe_restriction` for external callers."""
+    """Removes the operator's note from a text of `describe_restriction`, for external callers."""
     return detail.partition(NOTE_PREFIX)[0]

@@ -28,7 +28,11 @@ _NEVER: Final = _LAST_INSTANT + 1
 
 
 class _Phase(NamedTuple):
-    """A period with a constant cap: the sorted times at which its slots first become free, and how many runs start."""
+    """A period with a constant cap.
+
+    `free_at` has the sorted times at which its slots first become free, and `starts` is the number of runs that start
+    in it.
+    """
 
     start: int
     end: int
@@ -119,7 +123,8 @@ class StartEstimates:
         state = self._state
         return [lane for names, lane in self._queue.lanes.items() if not_ready(state, names, state.dependencies)]
 
-    # A deleted run, or a Job of an earlier cluster, has no known start. The first is ending; the second may take long.
+    # The start of a deleted run or of a predecessor's Job is unknown. A deleted run is already ending, so its slot
+    # counts as free now. A predecessor's Job may take long, so it gets a whole mean duration.
     @cached_property
     def _phases(self) -> list[_Phase]:
         state, queue, start, mean = self._state, self._queue, self._now_ms, self._mean or 1

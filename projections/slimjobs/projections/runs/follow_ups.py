@@ -30,12 +30,16 @@ def follow_up_id(cluster: str, parent: run_events.RunId, target: str) -> run_eve
 
 
 def next_try_id(cluster: str, failed: run_events.RunId) -> run_events.RunId:
-    """The id under which this cluster requeues a run."""
+    """The id that the next try of a failed run gets in this cluster."""
     return follow_up_id(cluster, failed, target="")
 
 
 def parent_of(cluster: str, run: run_events.RunId, job: str, overrides: Overrides) -> str:
-    """The id of a follow-up's parent; empty for other runs. A caller can set the variable, but not the matching id."""
+    """The id of a follow-up's parent; empty for other runs.
+
+    The parent is read from `PARENT_VARIABLE`. A caller can set that too, so it counts only if the run's own id is
+    derived from it.
+    """
     text = next((each.value for each in overrides.environments or () if each.name == PARENT_VARIABLE), None) or ""
     parent = run_events.parse_run_id(text)
     return text if parent is not None and follow_up_id(cluster, parent, job) == run else ""

@@ -62,7 +62,11 @@ class Groups(dict[RunId, Group]):
         del self[run], self.ending[run]
 
     def update_ending(self, run: RunId) -> None:
-        """A group that never had items is the retry of a repaired one. It ends only after its admission."""
+        """Adds the group to `ending` or removes it, according to its state.
+
+        The retry of a group has no items if other retries have done all their work. Such a group ends only after its
+        admission.
+        """
         group = self[run]
         if group.is_stopping or (not group.has_items and (group.total > 0 or group.is_open)):
             self.ending[run] = None
@@ -79,7 +83,7 @@ class Groups(dict[RunId, Group]):
         self.update_ending(run)
 
     def remove_queued(self, run: RunId, all_queued: Container[RunId]) -> None:
-        """Counts an item that has just left `all_queued`."""
+        """Updates the group after one of its items was removed from `all_queued`."""
         group = self[run]
         group.queued -= 1
         if len(group.queued_ids) > 2 * group.queued * RUN_ID_BYTES:

@@ -32,7 +32,10 @@ _ENTRY: Final = struct.Struct("<HI")
 """An entry of the index: 16 bits of the key's hash, and the chunk's number times 256 plus the row."""
 
 _SKIPPED: Final = struct.Struct("<II")
-"""`KeyUsed.skipped`, after the runs of a row. Those leave 0 or 4 bytes beyond whole ids, so the length reveals it."""
+"""The format of `KeyUsed.skipped`, which may follow the packed ids in a row.
+
+Packed ids take a multiple of 10 bytes, or 4 more, so the row's length shows whether it is present.
+"""
 
 _NEVER: Final = 1 << 63
 _LEVEL_1: Final = ("", DEFAULT_KEY_LIFETIME_MS)
@@ -211,7 +214,7 @@ class Keys:
         self._find_next_expiry()
 
     def rebase(self, at: int) -> None:
-        """Treat the keys that were used after this time as used at it."""
+        """Clamp the time at which each key was used to `at`, after a clock reset."""
         for chunk in self._chunks.values():
             if chunk.at + chunk.delays[-1] > at:
                 chunk.at = min(chunk.at, at)
@@ -257,7 +260,10 @@ class Keys:
                 yield from chunk.items()[max(group.first - chunk.ordinal, 0) :]
 
     def chunk_rows(self) -> Iterator[ChunkRow]:
-        """All other keys. The bounds of their chunks follow from the log, so they are the same on every node."""
+        """The keys that were recorded above event level 1.
+
+        The bounds of their chunks follow from the log, so they are the same on every node.
+        """
         for name in sorted(self._groups.keys() - {_LEVEL_1}):
             group = self._groups[name]
             for chunk in group.chunks:

@@ -52,7 +52,7 @@ from slimjobs.projections.views import DefinitionStatus, RunDetail, RunEvent, Ru
 MAX_STATUS_ROWS = 100
 
 MAX_SEARCHED_ROWS: Final = 1000
-"""A page of one owner's runs ends after so many runs of any owner, even if it is empty. They have no index."""
+"""Runs have no index by owner. So a page of one owner's runs ends after searching this many, even if it is empty."""
 
 
 class ListCursor(msgspec.Struct, frozen=True):
@@ -77,7 +77,7 @@ class BadCursor(ValueError):
 _CURSOR: Final = re.compile(r"([0-9]{1,18})-([0-9]{1,18})-([0-9]{1,18})-([0-9]{1,18})-(.*)")
 
 _CURSOR_FLIP: Final = DEFAULT_BAND << ORDINAL_BITS
-"""A cursor has its place with these bits flipped. For priority 0 that is the ordinal, as in the cursors of 0.1.0."""
+"""A cursor stores its place XOR this mask. That removes the band of priority 0, as in the cursors of 0.1.0."""
 
 
 def first_page(state: State) -> ListCursor:
@@ -105,7 +105,7 @@ def page_of_runs(
     *,
     viewer: Rights,
 ) -> RunPage:
-    """At most `limit` rows of the runs under this name, only those with `status` and `owner` if given."""
+    """At most `limit` rows of the runs under this name that the viewer may see, only those with `status` if given."""
     index = state.jobs.get(job)
     if index is None:
         return RunPage(())
@@ -140,7 +140,7 @@ def _rows(
 def _newly_admitted_rows(
     state: State, index: JobIndex, after: ListCursor, viewer: Rights
 ) -> Iterator[tuple[ListCursor, RunRow]]:
-    """Runs admitted since the previous page whose queue position no page had reached."""
+    """The runs that were admitted since the previous page, and that no page has shown while they were queued."""
     since = takewhile(lambda admission: admission >= after.new_admissions, reversed(index.admitted))
     for admission in reversed(list(since)):
         run = state.active_or_finished(index.admitted[admission])

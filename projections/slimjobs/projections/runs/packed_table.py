@@ -24,7 +24,7 @@ _ENTRY_BYTES: Final = RUN_ID_BYTES + _NUMBER_BYTES
 
 
 class _Chunk:
-    """The ids, the sizes of the values, and the values of some rows, each joined."""
+    """Some rows of the table, stored as three columns: their ids, the sizes of their values, and the values."""
 
     __slots__ = ("ids", "sizes", "values")
 

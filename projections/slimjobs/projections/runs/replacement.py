@@ -1,7 +1,7 @@
-"""The rule of `ReplaceQueued`: the newest trigger of a key has the last word.
+"""The rule of `ReplaceQueued`: the newest trigger of a concurrency key replaces the older ones.
 
-It replaces the earlier runs of that key, with all their tries. A queued one is cancelled by the trigger's decision. An
-active one goes on, and is marked here so that it is not requeued.
+That covers the earlier runs of the key with all their tries. The trigger's decision cancels a queued run. An active run
+continues, and is marked here so that it is not requeued.
 """
 
 from __future__ import annotations
@@ -26,12 +26,18 @@ def replaces(new: RunEnqueued, old: RunEnqueued) -> bool:
 
 
 def owner_may_replace(new: str, old: str) -> bool:
-    """Whether a run of the owner `new` may replace one of `old`. That of a less trusted caller never may."""
+    """Whether a run of the owner `new` may replace a run of the owner `old`.
+
+    An administrator's run may replace any. Other callers replace only their own runs and those of external callers.
+    """
     return not new or old in (new, EXTERNAL_OWNER)
 
 
 def mark_active_runs(state: State, new: RunEnqueued) -> None:
-    """Notes a new run in the active runs that it replaces. A try has old input, and replaces none."""
+    """Sets `newer_run` in the active runs that a new run replaces.
+
+    A try of `Requeue` repeats old input, so it replaces nothing.
+    """
     if new.debounce_until is None or new.requeues or state.level < NEWER_RUN_LEVEL:
         return
     holders, key = state.queue_of(new.definition).holders, new.overrides.concurrency_key

@@ -20,7 +20,7 @@ class Selection:
         self.items = bytearray()
         """The unfinished items of the selected groups."""
         self.runs = bytearray()
-        """All others."""
+        """All other selected runs."""
         self._groups: set[RunId] = set()
 
     def __len__(self) -> int:
@@ -114,7 +114,11 @@ def _matches_times(run: Run, where: RunFilter) -> bool:
 
 
 def _has_text(state: State, run: Run, text: str, *, with_hidden: bool) -> bool:
-    """`with_hidden`: also search what only administrators see: parameters, and the arguments beside a pod template."""
+    """Whether the run's arguments contain the text.
+
+    `with_hidden` also searches what only administrators see: the parameters, and the arguments of a definition with a
+    pod template.
+    """
     definition, args = state.versions[run.definition].definition, run.overrides.args
     if args is None:
         args = definition.args if with_hidden or definition.pod_template is None else ()

@@ -54,4 +54,4 @@ RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
 }
 
 ACTIVE_GROUP_EVENTS: Final = frozenset({runs.RunStopping, runs.RunSucceeded, runs.RunFailed, runs.RunDeleted})
-"""What may follow for an admitted group, which is never bound. `groups` has its whole life."""
+"""The events that may follow for an admitted group, which is never bound. `groups` shows all events of a group."""

@@ -105,8 +105,9 @@ def set_due(state: State, run: RunId, numbers: QueuedNumbers, queued: QueuedRun,
     state.queued[run] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
 
 
-# At the end of the queue, the runs of a steady stream would never get past a backlog. The versions in a band must stay
-# in order (see `visibility`), so a place is not passed on to a run of a newer one.
+# A replacement takes over the place of the run that it replaces. If it joined the end of the queue, a steady stream of
+# triggers would never get past a backlog. The versions in a band must stay in order (see `visibility`), so a run of a
+# newer version does not take over the place.
 def pass_place(state: State, old: RunId, new: RunId) -> None:
     """Swaps the places of a queued run and its replacement, if that moves the replacement forward in its band."""
     rows = [(run, queued_numbers(state.queued[run]), unpack_queued(state.queued[run])) for run in (old, new)]
@@ -131,7 +132,7 @@ def pass_place(state: State, old: RunId, new: RunId) -> None:
 
 
 def take_input(run: Run) -> bytes:
-    """Removes the input from a whole run, and returns it packed."""
+    """Strips a run of its path and all but its `scheduling_overrides`. Returns the full input, packed."""
     if packed := pack_input(run.overrides, run.path):
         run.set_input(scheduling_overrides(run.overrides), "")
     return packed

@@ -64,7 +64,7 @@ def _version_at(state: State, queue: Queue, place: int) -> int:
 
 
 def _of_first_version(state: State, queue: Queue, places: range) -> range:
-    """These places of one band, up to the last run that has the same version as the first."""
+    """Cuts a range of one band's places after the last run that has the same version as the first run."""
     version = _version_at(state, queue, places.start)
 
     def is_past(place: int) -> bool:

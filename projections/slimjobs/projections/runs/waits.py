@@ -17,7 +17,7 @@ MAX_INSPECTED: Final = 100
 # A run without `NotBefore` has waited longer than all runs of its priority behind it, so the search ends there. A run
 # with `NotBefore` may have become due later than those behind it.
 def wait_starts(state: State, queue: Queue, hidden: Sequence[range] = ()) -> Iterator[int]:
-    """Since when the first due runs of each priority wait, except those in the `hidden` places."""
+    """Yields the times since which the first due runs of each priority have waited. The `hidden` places are skipped."""
     for band in queue.order.bands:
         places = merge(*(places_outside(lane, (band << ORDINAL_BITS) - 1, hidden) for lane in queue.lanes.values()))
         for place in islice(places, MAX_INSPECTED):

@@ -8,7 +8,7 @@ from slimjobs.eventlog.events.runs import RunEnqueued
 
 
 def input_of(overrides: Overrides) -> tuple[object, ...]:
-    """Equal for overrides that ask for the same work."""
+    """The overrides that determine a run's work: arguments, image, variables and parameters."""
     return overrides.args, overrides.image or None, overrides.environments or None, overrides.parameters or None
 
 
@@ -18,7 +18,7 @@ def encoded_input(overrides: Overrides) -> bytes:
 
 
 def has_input(scheduled: Overrides, run: RunEnqueued, default_args: tuple[str, ...]) -> bool:
-    """Whether a run has a schedule's input. Either may inherit the definition's arguments, or repeat them."""
+    """Whether a run has the same input as a schedule. Omitted arguments count as the definition's `default_args`."""
     own = run.overrides
     if (default_args if scheduled.args is None else scheduled.args) != (default_args if own.args is None else own.args):
         return False
@@ -26,6 +26,9 @@ def has_input(scheduled: Overrides, run: RunEnqueued, default_args: tuple[str, .
 
 
 def is_by_hand(run: RunEnqueued) -> bool:
-    """Whether a caller wants this run now. One for a scheduled or a later time, or a requeue, does not count."""
+    """Whether a caller triggered this run to start now.
+
+    Runs for a schedule's instant or for a later time do not count, nor do tries of `Requeue`.
+    """
     is_for_later = run.overrides.not_before is not None and run.debounce_until is None
     return run.scheduled_at is None and not run.requeues and not is_for_later

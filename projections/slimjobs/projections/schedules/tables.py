@@ -52,7 +52,10 @@ SKIPS: Final[Mapping[schedules.SkipReason, LedgerOutcome]] = {
 
 
 class LedgerRow(msgspec.Struct, frozen=True):
-    """One instant that got this run, `late_ms` late; or `count` skipped ones from `first` to `last`."""
+    """A row of a ledger.
+
+    It is either one instant whose `run` was fired `late_ms` late, or `count` skipped instants from `first` to `last`.
+    """
 
     first: int
     last: int
@@ -85,7 +88,8 @@ _NO_OVERRIDES: Final = Overrides()
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
-    `private`: the definition of its job has been removed, and either that was private or the schedule has an `owner`.
+    `private` is set when its job's definition is removed, if that definition was private or the schedule has an
+    `owner`.
     `author`, `owner`, `administrator`: see `ScheduleAdded`.
     `needs_retiming`: after a clock reset, `next_due` is only a lower bound. The next instant needs a calendar, so the
     leader records it when that bound is due.
@@ -107,9 +111,15 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     owner: str = ""
     administrator: str = ""
     missed_at: int = NEVER
-    """The latest instant, if an outage, its deadline or a refusal has skipped it, and it has not been run since."""
+    """The latest instant, if it was missed and has not been run since.
+
+    An instant is missed if it is skipped for an outage, its deadline or a refusal.
+    """
     was_run_by_hand: bool = False
-    """The latest instant was skipped, but it is settled, or a run with the schedule's input has been enqueued since."""
+    """The latest instant was skipped, but is no longer reported.
+
+    It was settled, or a run with the schedule's input has been enqueued since.
+    """
 
     @property
     def added_by(self) -> str:
@@ -315,7 +325,7 @@ class Schedules:
             schedule.missed_at, schedule.was_run_by_hand = event.last if is_missed else NEVER, False
 
     def record_trigger(self, event: RunEnqueued, default_args: tuple[str, ...], level: int) -> None:
-        """Marks the skipped schedules whose work a run by hand does."""
+        """Settles the skipped instant of each schedule that has the same job and input as a run triggered by hand."""
         if not self._skipped_work or level < SKIPS_LEVEL or event.job not in self.by_job or not is_by_hand(event):
             return
         forms = (
@@ -341,7 +351,7 @@ class Schedules:
 
     @contextmanager
     def _changing(self, schedule: Schedule) -> Iterator[None]:
-        """Keeps the index right while the block changes `skipped_at`."""
+        """Keeps `_skipped_work` up to date while the block changes the schedule's `skipped_at`."""
         self._count_skipped(schedule, -1)
         yield
         self._count_skipped(schedule, 1)
@@ -385,8 +395,8 @@ class Schedules:
         heapq.heappop(self._due)
         self._drop_stale()
 
-    # A schedule that leaves, is paused or fires leaves a stale entry in the heap until that is at the top, or most are
-    # stale.
+    # When a schedule is removed, is paused or fires, its entry in the heap becomes stale. The entry stays until it
+    # reaches the top, or until most entries are stale.
     def _drop_stale(self) -> None:
         while self._due and not self._is_due(*self._due[0]):
             heapq.heappop(self._due)

@@ -42,13 +42,16 @@ def failed_schedules(state: State, job: str) -> Iterator[tuple[Schedule, Unmet]]
 
 
 def note_run_for(state: State, schedule: ScheduleId, pending: Pending) -> None:
-    """A schedule has fired, or a time is made up for. A state without runs keeps nothing."""
+    """Marks a time as pending, because its schedule has fired or it is made up for.
+
+    This does nothing in a state that is folded without runs (`apply_without_runs`).
+    """
     if state.level >= WORK_LEVEL and pending.run in state.queued:
         state.owed.add_pending(schedule, pending)
 
 
 def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
-    """The skipped times are owed, unless they were paused or may have run before a restore."""
+    """Marks skipped times as unmet, unless the schedule was paused or they may have run before a restore."""
     is_owed = event.reason is not schedules.SkipReason.PAUSED and event.detail != schedules.RESTORE_DETAIL
     if state.level >= WORK_LEVEL and is_owed:
         for instant in sorted({event.first, event.last}):
@@ -56,7 +59,10 @@ def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
 
 
 def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
-    """What a schedule owes goes to its successor, or ends with it. Call it while the schedule is in force."""
+    """Passes the owed times of a removed schedule to its successor, or drops them if it has none.
+
+    Call it while the schedule is still in force.
+    """
     owed, schedule = state.owed.leave(event.schedule), state.schedules.by_id[event.schedule]
     if event.successor is not None:
         if owed is not None:
@@ -75,7 +81,7 @@ def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
 
 
 def note_resumed_schedule(state: State, schedule: Schedule) -> None:
-    """Call it while the schedule is still paused."""
+    """Records the pause that ends now, if the schedule owes a time. Call it while the schedule is still paused."""
     if (owed := state.owed.by_id.get(schedule.schedule)) is not None:
         owed.last_pause = schedule.paused_since, state.at
 
@@ -124,7 +130,7 @@ def note_enqueued(state: State, event: runs.RunEnqueued, default_args: tuple[str
             state.owed.add_pending(repeated, Pending(event.scheduled_at, Claim.REPEAT, event.run))
 
 
-# The run that is repeated may have left the state long ago, and it may itself have been a retry.
+# The original run cannot be asked for its schedule: it may have left the state long ago, or be a retry itself.
 def _schedule_of_retry(state: State, event: runs.RunEnqueued, default_args: tuple[str, ...]) -> ScheduleId | None:
     same_work, original = None, bytes(event.retry_of or event.run)
     for schedule, owed in owing(state, event.job):
@@ -137,7 +143,10 @@ def _schedule_of_retry(state: State, event: runs.RunEnqueued, default_args: tupl
 
 
 def note_end(state: State, run: Run) -> None:
-    """A run has succeeded, failed or was cancelled. Call it while it has its input, and its schedule tracks it."""
+    """Updates outcomes and owed times after a run has succeeded, failed or was cancelled.
+
+    Call it while the state still has the run's input, and its schedule still tracks the run.
+    """
     if state.level < WORK_LEVEL:
         return
     if run.reason != runs.CANCELLED:
@@ -149,7 +158,7 @@ def note_end(state: State, run: Run) -> None:
 
 
 def note_late_warning(state: State, run: Run, warning: str) -> None:
-    """A run that has ended gets a warning."""
+    """Adds a warning to the outcome of a run that has already ended."""
     state.work.of(state.versions[run.definition].name).warn(run.run, warning[:MAX_WARNING_LENGTH])
 
 
@@ -175,9 +184,13 @@ def _add_outcome(state: State, run: Run) -> None:
         work.private_until = state.at
 
 
-# The run's own times would include an outage of the service, and so make the job seem slow for its next five runs.
+# The time from admission to end would include any outage of the service. One outage would then make the job seem slow
+# for its next five runs.
 def _duration(run: Run) -> int:
-    """How long a successful run took: its wait for the first attempt, and each attempt as long as the last one."""
+    """How long a successful run took, without outages.
+
+    That is its wait for the first attempt, plus the duration of the last attempt times the number of attempts.
+    """
     starts = [(each.at, each.event) for each in run.events if isinstance(each.event, runs.AttemptStarted)]
     ends = [each.event for each in run.events if isinstance(each.event, runs.AttemptEnded)]
     held_ms = run.ended_at - run.admitted_at
@@ -188,7 +201,7 @@ def _duration(run: Run) -> int:
 
 
 def settle_overlaps(state: State, run: RunId) -> None:
-    """Settles the times that a run has blocked under `Forbid`, now that it has succeeded."""
+    """Settles the times that were skipped under `Forbid` while this run was active, now that it has succeeded."""
     if state.level >= WORK_LEVEL and (blocked := state.schedules.waiting_for(run)) is not None:
         state.owed.drop_unmet(blocked.schedule, lambda each: each.cause is Cause.OVERLAP)
         if blocked.latest_outcome is LedgerOutcome.OVERLAP:
@@ -222,7 +235,7 @@ def _note_failure(state: State, run: Run, event: runs.RunFailed) -> None:
 
 
 def _unmet(state: State, schedule: ScheduleId, pending: Pending, cause: Cause, run: Run | None) -> Unmet:
-    """`run` is None if it is still in its queue."""
+    """Builds the `Unmet` for a pending time whose run has ended without success. `run` is None if it is queued."""
     if run is None:
         definition = queued_numbers(packed := state.queued[pending.run]).definition
         enqueued = unpack_queued(packed).enqueued(pending.run, definition)
@@ -240,7 +253,7 @@ def _enqueued(state: State, run: Run) -> runs.RunEnqueued:
 
 
 def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
-    """A run is cancelled or deleted. Call it before the run changes."""
+    """Updates the owed times when a run is cancelled or deleted. Call it before the run changes in the state."""
     if event.stays_owed:
         _abandon(state, event.run, state.active.get(event.run))
     elif event.run not in state.finished:
@@ -253,7 +266,7 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
 
 
 def _abandon(state: State, run_id: RunId, run: Run | None) -> None:
-    """A run is ended, but its time stays owed. If the time was unmet before, it keeps its cause."""
+    """Keeps the time of a stopped run owed. If the time was unmet before, it keeps its earlier cause."""
     if (taken := state.owed.take_pending(run_id)) is None:
         return
     schedule, pending = taken

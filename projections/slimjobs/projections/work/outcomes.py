@@ -21,7 +21,7 @@ Interval = tuple[int, int]
 
 
 def clamped(interval: Interval | None, at: int) -> Interval | None:
-    """The interval after a reset of the clock to this time."""
+    """Clamps an interval to `at`, after a clock reset."""
     return interval and (min(interval[0], at), min(interval[1], at))
 
 
@@ -52,16 +52,19 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
     ended_last: Outcome | None = None
     started_last: Outcome | None = None
     due_last: Outcome | None = None
-    """The late success of a slow run, or of the retry of an old one, must not hide the failure of newer work."""
+    """The runs that ended last, started last and were due last.
+
+    A late success of old work must not hide a newer failure.
+    """
     durations: tuple[int, ...] = ()
     """How long its last successes took (ms), the latest last."""
     private_until: int | None = None
-    """The end of its last private run. External callers learn only of later outcomes."""
+    """When its last private run ended. External callers see only later outcomes."""
     last_pause: Interval | None = None
-    """The last limit, or pause of its queue or pool, that has ended."""
+    """The period of the latest restriction that has ended: a limit of the queue, or a pause of the queue or a pool."""
     dismissed_at: int | None = None
     pause_lost_at: int | None = None
-    """When a paused schedule was last removed from its declaration without a successor."""
+    """When a declared schedule was last removed while it was paused, without a successor that keeps the pause."""
     failures_in_a_row: int = 0
     """How many of its runs have failed since the last success, in the order of their ends."""
 
@@ -76,14 +79,17 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def failure(self) -> Outcome | None:
-        """The first of its outcomes that is a failure. Due times are compared only among scheduled runs."""
+        """The first failure among `ended_last`, `started_last` and `due_last`.
+
+        `due_last` counts only if both it and `ended_last` were scheduled runs.
+        """
         if self.ended_last is None or self.due_last is None:
             return None
         counted = 3 if self.ended_last.is_scheduled and self.due_last.is_scheduled else 2
         return next((each for each in self.outcomes[:counted] if each.has_failed), None)
 
     def add(self, outcome: Outcome) -> None:
-        """Note that a run has ended. Of several runs for one time, a success counts."""
+        """Note that a run has ended. If several runs were due at the same time, `due_last` prefers a success."""
         self.ended_last, due = outcome, self.due_last
         self.failures_in_a_row = self.failures_in_a_row + 1 if outcome.has_failed else 0
         if self.started_last is None or self.started_last.admission < outcome.admission:
@@ -92,7 +98,7 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
             self.due_last = outcome
 
     def warn(self, run: RunId, warning: str) -> None:
-        """Report this warning for a run that has ended, unless it has one."""
+        """Add a warning to the outcome of an ended run, unless it has a warning already."""
         self._change(lambda each: replace(each, warning=each.warning or warning) if each.run == run else each)
 
     def settle(self, run: RunId) -> None:
@@ -115,12 +121,12 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
 
 
 class WorkTable(dict[str, JobWork]):
-    """By the name of the definition."""
+    """The `JobWork` of each definition, by its name."""
 
     def of(self, name: str) -> JobWork:
-        """For reading: the row, or an empty one that is not kept."""
+        """The row of a definition, for reading. If it has none, the result is an empty row that is not stored."""
         return self.get(name) or JobWork()
 
     def row(self, name: str) -> JobWork:
-        """For a fold: the row, which is added if it is missing."""
+        """The row of a definition, for a fold to change. It is added if it is missing."""
         return self.get(name) or self.setdefault(name, JobWork())

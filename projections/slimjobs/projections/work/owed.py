@@ -30,7 +30,7 @@ from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval, clamped
 
 ROW_BYTES: Final = 200
-"""The memory of a schedule whose times keep failing or being skipped."""
+"""The memory that one row takes when its schedule keeps failing or being skipped."""
 
 _INSTANT: Final = struct.Struct(">Q")  # big-endian, so that packed rows sort by time
 _PENDING: Final = struct.Struct(">QB10s")
@@ -46,8 +46,8 @@ class Cause(enum.IntEnum):
     DEADLINE = 2
     REFUSED = 3
     OVERLAP = 4  # skipped under `Forbid`
-    STOPPED = 5  # replaced, or ended by an external caller, before its program ran
-    INTERRUPTED = 6  # the same while its program ran
+    STOPPED = 5  # its run was replaced, or ended by an external caller, before the program started
+    INTERRUPTED = 6  # like `STOPPED`, but the program was running
 
 
 MISSED: Final = frozenset({Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED})
@@ -59,7 +59,7 @@ _CLASSES: Final = {each.value: (each is Cause.FAILED, each in MISSED) for each i
 class Claim(enum.IntEnum):
     """What a schedule expects of an unfinished run. Snapshots have the numbers, so they must never change."""
 
-    DUE = 0  # it owes the run's time
+    DUE = 0  # the schedule owes the run's time
     REPEAT = 1  # a retry, a make-up or a dismissed run. If it fails, the time is unmet
     SETTLED = 2  # a later success has done its work. It is kept only to know the run's schedule
 
@@ -82,10 +82,13 @@ class Unmet(NamedTuple):
     """Its last run; None if it never had one."""
     ended_at: int = 0
     is_outdated: bool = False
-    """That run has another input than the schedule has now."""
+    """The schedule's input has been edited since that run, so a retry would repeat the old input."""
 
     def run_to_retry(self, kept_since: int) -> RunId | None:
-        """None if the time needs a new run instead. `kept_since`: the history has the runs that ended since then."""
+        """The run to retry for this time, or None if the time needs a new run.
+
+        `kept_since` is the time from which the history has the runs that ended.
+        """
         return None if self.is_outdated or self.ended_at < kept_since else self.run
 
 
@@ -135,7 +138,8 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
 class OwedTable:
     """The rows by schedule, and an index of their pending runs.
 
-    `edited`: the former input of each successor that the current record has yet to add. It is empty between records.
+    `edited` maps the new id of an edited schedule to its former overrides. An entry lasts from `ScheduleRemoved` to the
+    `ScheduleAdded` of the same record, so it is empty between records.
     """
 
     def __init__(self) -> None:
@@ -148,7 +152,10 @@ class OwedTable:
         return ScheduleId(self._schedule_of[run]) if run in self._schedule_of else None
 
     def growth(self, schedules: int) -> int:
-        """The bytes that this number of schedules may still take here, without a request that could be refused."""
+        """The bytes by which the table may still grow for this number of schedules.
+
+        Rows are added without a request that could be refused, so this memory is set aside.
+        """
         return ROW_BYTES * max(schedules - len(self.by_id), 0)
 
     def latest_unmet(self, schedule: ScheduleId) -> Unmet | None:
@@ -227,7 +234,7 @@ class OwedTable:
             self.drop_unmet(schedule, lambda _: True)
 
     def mark_outdated(self, schedule: ScheduleId) -> None:
-        """An edit has changed the schedule's input."""
+        """Marks the unmet times as outdated, after an edit has changed the schedule's input."""
         owed = self.by_id[schedule]
         owed.packed_unmet = _pack_unmet([each._replace(is_outdated=True) for each in owed.unmet()])
 

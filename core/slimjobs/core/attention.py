@@ -53,7 +53,10 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     text: str
     """A sentence without a final period. With a `job`, it continues the words "JOB: ", and begins in lower case."""
     remedy: str
-    """A command, or a clause in lower case. It is empty for one of the `Problems`, whose text has the advice."""
+    """What to do: a command, or a clause in lower case.
+
+    It is empty for one of the `Problems`, whose text has the advice.
+    """
     job: str = ""
     """Empty if it is about the service or a pool."""
     subject: str = ""

@@ -1,6 +1,6 @@
 """The environment variables that tell a job about its run.
 
-A job's own variable of the same name takes precedence. That is not so for the run's id, path and result file.
+A job's own variable of the same name takes precedence, except over those for the run's id, path and result file.
 """
 
 from __future__ import annotations

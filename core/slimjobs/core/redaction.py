@@ -1,4 +1,4 @@
-"""Keeps the names of Secrets and ConfigMaps in an orchestrator's messages from all but administrators.
+"""Hides an orchestrator's messages that name a Secret or ConfigMap from every caller but administrators.
 
 `wait_detail` does the same for a reason to wait, which can also have an operator's note or the counts of a pool.
 
@@ -42,7 +42,10 @@ def redacted(message: str, viewer: Rights) -> str:
 
 
 def wait_detail(kind: WhyKind, detail: str, viewer: Rights) -> str:
-    """A reason to wait, as this caller may see it. A retry quotes the orchestrator, and a restriction an operator."""
+    """A reason to wait, as this caller may see it.
+
+    The reason for a retry quotes the orchestrator, and the reason for a pause or limit may contain an operator's note.
+    """
     if viewer.is_admin:
         return detail
     match kind:

@@ -46,5 +46,8 @@ def describe_interruption(cause: str = "") -> str:
 
 
 def without_only_attempt(detail: str) -> str:
-    """A text of `describe_exhausted` without the claim of a single attempt. Runners store and send only the text."""
+    """Remove "the only attempt failed: " from a text of `describe_exhausted`.
+
+    This works on the text because runners store and send only the text.
+    """
     return detail.removeprefix(f"{ONLY_ATTEMPT_FAILED}: ")

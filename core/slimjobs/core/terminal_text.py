@@ -14,7 +14,7 @@ _CONTROL_CHARACTERS: Final = r"[\0-\x08\x0e-\x1f\x7f]"
 
 
 def visible_line(line: str) -> str:
-    """A line without colours, and of a progress bar only its last state. Other control characters stay."""
+    """Remove the colours from a line, and keep only the last state of a progress bar. Other control characters stay."""
     states = re.sub(_ESCAPE_SEQUENCES, "", line).split("\r")
     return next((state for state in reversed(states) if state.strip()), "")
 

@@ -19,7 +19,10 @@ from typing import BinaryIO, Final
 from slimjobs.core.json.characters import to_utf8
 
 _MARKED_OR_WIDE: Final = re.compile(rb"\A(?:\xef\xbb\xbf|\xff\xfe|(?:\0\0)?\xfe\xff)|\0[\n:]")
-"""A byte order mark, or a line end or colon in UTF-16. NULs alone prove nothing: they may separate a list's entries."""
+"""Detects a file that needs converting: it has a byte order mark, or a line end or colon in UTF-16.
+
+NUL bytes alone are no sign of UTF-16, because they may separate the entries of a list.
+"""
 
 
 class TextFileError(Exception):

@@ -1,4 +1,4 @@
-"""The encodings in which editors save text, and the characters that a message must spell out."""
+"""Converts text files to UTF-8, and spells out invisible or misleading characters for error messages."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ TYPOGRAPHIC_QUOTES: Final = "\u00ab\u00bb\u2018\u2019\u201a\u201c\u201d\u201e"
 
 
 class EncodingError(ValueError):
-    """The bytes begin like UTF-16 or UTF-32, but do not go on like that."""
+    """The bytes begin like UTF-16 or UTF-32, but are not valid in that encoding."""
 
 
 def to_utf8(content: bytes) -> bytes:
-    """The text without a byte order mark, and converted if it is UTF-16, as Windows PowerShell writes it, or UTF-32.
+    """Remove a byte order mark, and convert UTF-16 (which Windows PowerShell writes) and UTF-32 to UTF-8.
 
     Anything else is returned as it is, whether it is valid UTF-8 or not. Raises EncodingError.
     """

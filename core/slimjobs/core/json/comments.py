@@ -18,12 +18,12 @@ _TO_SPACES: Final = bytes(byte if byte in b"\r\n" else ord(" ") for byte in rang
 
 
 def without_comments(body: bytes) -> bytes:
-    """The body with spaces for its `#`, `//` and `/* */` comments. An unterminated one stays, as an error."""
+    """Replace `#`, `//` and `/* */` comments with spaces. An unterminated one stays, so that the parser reports it."""
     return _blank(body, _COMMENT) if b"#" in body or b"//" in body or b"/*" in body else body
 
 
 def without_trailing_commas(body: bytes) -> bytes:
-    """A body without comments, with a space for each comma between a value and a closing bracket."""
+    """Replace each comma between a value and a closing bracket with a space. The body must have no comments."""
     return _blank(body, _TRAILING_COMMA)
 
 

@@ -39,5 +39,5 @@ def shown_path(path: Sequence[str | int]) -> list[str | int]:
 
 
 def without_credentials(text: str) -> str:
-    """Cut short whatever has the form of a credential, at any path."""
+    """Hide URLs and webhook secrets in any text: `https://host/path` becomes `https://...`."""
     return re.sub(_CREDENTIAL, r"\1...", text)

@@ -16,19 +16,22 @@ from slimjobs.core.json.sizes import count_contents
 VALUE_BYTES: Final = 65
 OBJECT_BYTES: Final = 200
 DECODED_COPIES: Final = 2
-"""Data is parsed and then read into structs. The machine and the history may also decode a record at the same time."""
+"""The decoded copies that can exist at once.
+
+Data is parsed and then read into structs. The machine and the history may also decode a record at the same time.
+"""
 
 ENCODED_COPIES: Final = 6
-"""Data becomes a record, an entry, a batch for the disk, a part of the state, and a message for each peer."""
+"""The encoded copies: a record, an entry, a batch for the disk, a part of the state, and a message for each peer."""
 
 PEER_COPIES: Final = 2
-"""Those of the encoded copies that a node without peers does not make."""
+"""How many of the `ENCODED_COPIES` are messages to peers. A single node does not make these."""
 
 JSON_COPIES: Final = 4
-"""JSON is encoded into a growing buffer, and then becomes part of a row or a request."""
+"""The copies of data that is written as JSON: it fills a growing buffer, and becomes part of a row or a request."""
 
 SMALL_COST: Final = 64 * 1024
-"""What any connection, request or effect may take. Their number is limited, so they need no reservation for it."""
+"""The memory that a connection, request or effect may take without a reservation, since their number is limited."""
 
 SMALL_SIZE: Final = 500
 """Data of this size is not worth inspecting: whatever it contains, it costs about `SMALL_COST` at most."""
@@ -42,9 +45,9 @@ class Shape(NamedTuple):
     widening: int = 0
     """The bytes that wide characters add to its decoded strings."""
     values: int = 0
-    """Its keys, values and containers."""
+    """The number of its keys, values and containers."""
     objects: int = 0
-    """Its JSON objects, each of which may become a run or a definition."""
+    """The number of its JSON objects. Each may become a run or a definition."""
     escaping: int = 0
     """The bytes that control characters add when its strings are written as JSON."""
 
@@ -78,7 +81,7 @@ _WIDTHS: Final = (
 
 
 def widening(text: bytes) -> int:
-    """By how many bytes this UTF-8 grows when it becomes one string."""
+    """The bytes that UTF-8 text gains as a Python string, where all characters have the width of the widest."""
     is_ascii = text.isascii()
     for width, first_byte, escape in _WIDTHS:
         if (not is_ascii and first_byte.search(text)) or escape.search(text):

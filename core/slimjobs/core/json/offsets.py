@@ -1,4 +1,4 @@
-"""Where the values of a parsed text begin. Only errors need that, so it is kept small.
+"""The offsets at which the values of a parsed text begin. Only errors need them, so they are stored compactly.
 
 As objects, the offsets would take more memory than the values. So when a container has been parsed, the offsets of its
 content are packed into one array for the whole text.

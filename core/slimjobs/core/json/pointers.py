@@ -48,7 +48,10 @@ def select(document: bytes | bytearray, pointers: Collection[str]) -> dict[str, 
 
 
 def _replace_lone_surrogates(document: bytes | bytearray) -> bytearray:
-    """JSON allows them, and senders make them by cutting a text. msgspec refuses them. A bytearray is not copied."""
+    """Replace unpaired surrogate escapes with U+FFFD. A bytearray is changed in place.
+
+    JSON allows them, and senders produce them by cutting a text, but msgspec refuses them.
+    """
     repaired = document if isinstance(document, bytearray) else bytearray(document)
     for found in _ESCAPE.finditer(repaired):
         if found.lastgroup == "lone":

@@ -1,4 +1,4 @@
-"""What a JSON text contains, counted without parsing it, and the bound on the errors that are listed for one.
+"""Counts the values of a JSON text without parsing it, and limits the size of the list of its errors.
 
 Length says little about memory: a value can take two bytes as text, and more than a hundred when it is parsed.
 """
@@ -20,7 +20,7 @@ _STRING: Final = re.compile(rb'"[^"\r\n]*"')
 
 
 class Contents(NamedTuple):
-    """The counts of a text."""
+    """The numbers of values, objects and commas in a text."""
 
     values: int
     """About the number of its keys and values, at any depth."""

@@ -30,7 +30,10 @@ class JsonNumber(str):
 
     @property
     def range_error(self) -> str | None:
-        """The error if the number does not fit an int64 or a float64, else None. Ignore it for a use as text."""
+        """The error if an integer does not fit an int64, or another number a float64; else None.
+
+        Ignore it if the number is used as text.
+        """
         if len(self) > MAX_NUMBER_CHARACTERS:
             return f"a number must have at most {MAX_NUMBER_CHARACTERS} characters"
         if self.is_integer:
@@ -66,7 +69,7 @@ class JsonDocument(ABC):
         """Report that this value is not what was expected."""
 
     def count_value(self) -> None:  # noqa: B027 - a body's memory is reserved in advance
-        """The parser or a reader is about to keep another value."""
+        """Called before the parser or a reader keeps another value, so that a subclass can watch the memory."""
 
     def typed_value(self, location: JsonLocation) -> JsonValue:
         """The value with the types that kubectl would give it. In YAML, numbers and booleans are strings until then."""

@@ -21,7 +21,10 @@ from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_DEPTH, RelaxedDocumen
 from slimjobs.core.json.yaml_scalars import NULLS, kubectl_value
 
 MIN_VALUE_SIZE: Final = 16
-"""The characters that a value in an alias counts for at least. Short values take memory and time too."""
+"""When an alias is expanded, each value counts as at least this many characters.
+
+Short values take memory and time too.
+"""
 
 _LOADER: Final = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
 _MERGE: Final = "<<"
@@ -91,7 +94,7 @@ class _Builder:
         self.path: list[str | int] = []
 
     def build(self) -> _Node:
-        """The only document that is not empty, or null. Raises `StopParsing`."""
+        """Build the text's one document, or null if it has none. Empty documents are ignored. Raises `StopParsing`."""
         root = _Node(None, Offsets())
         try:
             for event in self.events:

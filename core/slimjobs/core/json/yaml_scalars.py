@@ -41,7 +41,7 @@ def kubectl_scalar(text: str) -> bool | int | float | str:
 
 
 def kubectl_value(text: str) -> bool | JsonNumber | str:
-    """`kubectl_scalar` for a JSON tree. Numbers that it cannot hold stay strings."""
+    """`kubectl_scalar` as a value of the JSON tree. A number that is too long or not finite stays a string."""
     if len(text) > MAX_NUMBER_CHARACTERS:
         return text
     value = kubectl_scalar(text)

@@ -28,9 +28,11 @@ from slimjobs.eventlog.events.runs import RunId
 @added(5, "has_built_in_resources", optional=True)
 @added(5, "gates_pods")
 class Job(msgspec.Struct, frozen=True):
-    """What to create for one run. `definition` has the run's overrides merged in. `chosen` are those that a caller
-    wrote: their text is taken literally, without expansion. `context` are variables that it gets unless it defines them
-    itself. A shared runner of release 0.1.0 ignores them.
+    """The object to create for one run.
+
+    `definition` has the run's overrides merged in. `chosen` are the overrides that a caller wrote: their text is taken
+    literally, without expansion. `context` are variables that the job gets unless it defines them itself. A shared
+    runner of release 0.1.0 ignores `context`.
     """
 
     name: str
@@ -42,9 +44,9 @@ class Job(msgspec.Struct, frozen=True):
     chosen: Overrides = Overrides()
     context: tuple[tuple[str, str], ...] = ()
     store_output_days: int = 0
-    """For how long after the run's end a runner keeps its output. Those up to 0.3.0 ignore it."""
+    """How many days after the run's end a runner keeps its output. Runners up to release 0.3.0 ignore this field."""
     has_built_in_resources: bool | None = None
-    """Whether it is a run of a `Default` without `Resources` of its own. Nodes up to 0.4.0 do not say."""
+    """Whether the run belongs to a `Default` without its own `Resources`. None from nodes up to release 0.4.0."""
     gates_pods: bool = False
     """Each of its pods waits for a `LiftGate`. Only for Kubernetes."""
 
@@ -68,7 +70,10 @@ class Release(msgspec.Struct, frozen=True, tag="Release"):
 
 @added(5)
 class LiftGate(msgspec.Struct, frozen=True, tag="LiftGate"):
-    """Let the chosen pod of the object start. It is also `Accepted` if that pod is gone, since the object may exist."""
+    """Let the chosen pod of the object start.
+
+    If that pod is gone, the outcome is still `Accepted`, because the object itself may exist.
+    """
 
     run: RunId
     name: str
@@ -97,7 +102,7 @@ class Delete(msgspec.Struct, frozen=True, tag="Delete"):
     name: str
     uid: str
     has_expired: bool = False
-    """Nobody deleted the run, so a runner may store its output."""
+    """The run has expired and was not deleted, so a runner may keep its output."""
 
 
 class GiveUp(msgspec.Struct, frozen=True, tag="GiveUp"):
@@ -168,7 +173,7 @@ class ObservedAttempt(msgspec.Struct, frozen=True, gc=False):
 
 
 END_NOT_OBSERVED: Final = "EndNotObserved"
-"""The reason of an object that has succeeded, but cannot show that its last attempt was not interrupted."""
+"""The reason of an object that has succeeded, if it is unknown whether its last attempt was interrupted."""
 
 MAX_RESULT_BYTES: Final = 4096
 
@@ -189,7 +194,7 @@ class ObservedResult(msgspec.Struct, frozen=True, gc=False):
 
 
 class PodState(enum.StrEnum):
-    """What matters of a pod for choosing the next one."""
+    """The state of a pod, as far as the leader needs it to choose the next pod to start."""
 
     GATED = "Gated"  # it waits for a `LiftGate`
     ACTIVE = "Active"  # it may run, or the Job controller has yet to act on its end
@@ -205,11 +210,17 @@ class ObservedPod(msgspec.Struct, frozen=True, gc=False):
 
 
 class ObservedGates(msgspec.Struct, frozen=True, gc=False):
-    """The pods of a Job that still wants a pod to run, and has a gated one. Pods that have ended are left out."""
+    """The unfinished pods of a Job.
+
+    They are reported only while the Job still needs a pod to run, and one of them is gated.
+    """
 
     pods: tuple[ObservedPod, ...]
     max_starts: int | None = None
-    """How many pods `BackoffLimit` allows. None if a failure policy exempts some, which only the controller counts."""
+    """How many pods `BackoffLimit` allows.
+
+    None if a pod failure policy exempts some failures, because then only the Job controller can count them.
+    """
 
     def gated(self, uid: str) -> ObservedPod | None:
         """The pod of this uid, if it still waits."""
@@ -250,7 +261,7 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     next_attempt_at_ms: int | None = None
     """When the pause after a failed attempt ends. None outside such a pause, or if the orchestrator cannot tell."""
     kill_at_ms: int | None = None
-    """When the grace period of a pod ends that is being deleted and has not terminated. None if there is none."""
+    """If a pod is being deleted and has not terminated yet, when its grace period ends. Otherwise None."""
     gates: ObservedGates | None = None
     warning: str = ""  # a line for each `RunWarned`. One may be added after the final phase
 
@@ -344,7 +355,7 @@ class ServiceVanished(msgspec.Struct, frozen=True, tag="ServiceVanished"):
 
 
 NOTE_SUFFIX: Final = " (no action needed)"
-"""Ends a harmless one of `FoundDefinition.problems`. The log stores it, so it must not be reworded."""
+"""The suffix that marks one of `FoundDefinition.problems` as harmless. The log stores it, so it must not change."""
 
 
 def is_marked_harmless(stored_problem: str) -> bool:
@@ -410,8 +421,9 @@ class Accepted(msgspec.Struct, frozen=True, tag="Accepted"):
 
 @added(5)
 class MayStillStart(msgspec.Struct, frozen=True, tag="MayStillStart"):
-    """A deletion or stop was accepted, but a machine may start a container before it learns of that. Only the end of
-    the object rules this out. A runner never responds with it.
+    """A deletion or stop was accepted, but a kubelet may start a container before it learns of that.
+
+    Only the end of the object rules this out. A runner never returns this outcome.
     """
 
 

@@ -25,7 +25,7 @@ _MARKER: Final = re.compile(rb"\n\[\.\.\. ([0-9]{1,18}) bytes left out \.\.\.\]\
 
 @added(4)
 class OutputPosition(msgspec.Struct, frozen=True):
-    """A count of the job's bytes, whether they are still there or not."""
+    """A position in an output: the number of bytes that the job wrote before it, including bytes that are lost."""
 
     offset: int
     since_ns: int = 0
@@ -83,7 +83,7 @@ class OutputPart(msgspec.Struct, frozen=True, tag="Part"):
 
     content: bytes
     position: OutputPosition | None
-    """Of the next part. None if the source cannot tell."""
+    """The position of the next part. None if the source cannot tell."""
     gap: OutputGap | None = None
 
 
@@ -92,7 +92,10 @@ OutputItem = OutputSummary | OutputPart
 
 @runtime_checkable
 class OutputPort(Protocol):
-    """What the built-in orchestrators offer beyond `Orchestrator`, which others may have implemented as released."""
+    """The output methods of the built-in orchestrators.
+
+    They are not part of `Orchestrator`, because third parties may have implemented that protocol as it was released.
+    """
 
     def read_output(self, query: OutputQuery) -> AsyncIterator[OutputItem]:
         """The parts, after a summary if there is one. Errors and cancellation are as for `Orchestrator.output`."""

@@ -18,12 +18,12 @@ class StorageCondition(msgspec.Struct, frozen=True):
     """Completes "The runner's disk ...", as in "is full". Empty if it can be written."""
     was_output_damaged: bool = False
     jobs_with_dropped_output: tuple[str, ...] = ()
-    """The few jobs that most recently lost output before its time."""
+    """The last few jobs whose output was dropped earlier than its retention allows."""
 
 
 @added(5)
 class StoredObject(msgspec.Struct, frozen=True):
-    """An object of which output is stored."""
+    """An object whose output the runner has stored."""
 
     uid: str
     last_attempt: int
@@ -34,7 +34,7 @@ class RunnerStorage(Protocol):
     """Implemented by the built-in runners. A shared runner up to release 0.4.0 reports nothing, and finds nothing."""
 
     def storage_condition(self) -> StorageCondition:
-        """The latest known condition. That of a shared runner is known only while this node observes it."""
+        """The latest known condition of the disk. For a shared runner, it is known only while this node observes it."""
 
     async def find_stored(self, run: RunId) -> tuple[StoredObject, ...]:
         """The objects of a run, oldest first. After a restore there may be several. Raises `OutputUnavailable`."""

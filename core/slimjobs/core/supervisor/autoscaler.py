@@ -31,11 +31,12 @@ LATE_REQUEST_NS: Final = 60 * SECOND_NS
 
 
 class _Progress(msgspec.Struct):
-    """The progress with one service.
+    """The state of the requests to scale one service.
 
-    `handled_version`: the version for which no other request is needed. `scaled_down`: the version that was scaled to
-    zero, or soon is. `scaled_up`: how often it was scaled up since a run needs it. `may_have_woken`: false if it is
-    certain that its replicas are not from our request. `seen_awake`: it had replicas after our last request for them.
+    `handled_version` is the version of the service that needs no further request. `scaled_down` is the version for
+    which zero replicas were requested. `scaled_up` counts the scale-ups since a run began to need the service.
+    `may_have_woken` is false if its replicas are certainly not from our request. `seen_awake` is true if it had
+    replicas after our last request for them.
     """
 
     needed_ns: int
@@ -67,7 +68,7 @@ class Autoscaler:
         self._next_number = 1
 
     def on_elected(self, woken: Collection[str] = ()) -> None:
-        """Start idle times again. Requests from an earlier leadership may still end here, without effect."""
+        """Start to lead: restart all idle times. The outcomes of requests from an earlier leadership are ignored."""
         self.woken = set(woken)
         self._progress.clear()
         self._in_flight.clear()
@@ -79,7 +80,7 @@ class Autoscaler:
 
     @property
     def persistent_errors(self) -> dict[str, str]:
-        """For each service for which requests keep failing, why they do."""
+        """The last error of each service whose requests keep failing."""
         return {name: each.error for name, each in self._progress.items() if each.failures >= FAILURES_TO_REPORT}
 
     def cannot_wake(self, name: str) -> bool:

@@ -20,7 +20,7 @@ class PackedCreate(msgspec.Struct, frozen=True):
     job: ports.Job
     """The job without the run's input."""
     input: bytes = b""
-    """The same object as in `State.inputs`, so it takes no further memory."""
+    """The run's packed input. It is the same object as in `State.inputs`, so it takes no further memory."""
     is_declared: bool = False
     """The input is that of a declared schedule, not of a caller."""
     has_owner: bool = False
@@ -31,9 +31,10 @@ class PackedCreate(msgspec.Struct, frozen=True):
         definition = effective(self.job.definition, overrides)
         chosen = Overrides() if self.is_declared else overrides
         if self.has_owner and not self.is_declared and (path or has_input(overrides)):
-            # Its pod is then untrusted, or the owner could act through it with the rights of the pod's address.
+            # Marking the job as public makes its pod untrusted. Otherwise the owner could use its input to act with the
+            # rights that the pod's address has.
             definition = replace(definition, visibility=Visibility.PUBLIC)
-        # They come first, so that other variables can refer to them. They are literal, whoever wrote them.
+        # Parameters come first, so that other variables can refer to them. They are never expanded, whoever wrote them.
         if variables := parameter_variables(definition, overrides):
             definition = replace(definition, environments=(*variables, *definition.environments))
             chosen = replace(chosen, environments=(*variables, *(chosen.environments or ())))

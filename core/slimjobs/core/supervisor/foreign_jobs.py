@@ -24,13 +24,13 @@ from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.runs import job_object_name
 
 ABANDONED_AFTER_SECONDS: Final = 3600
-"""A live cluster sets the TTL of its Job within a minute of the end."""
+"""A Job without a TTL counts as abandoned this long after its end. A live cluster sets the TTL within a minute."""
 
 ABANDONED_TTL_SECONDS: Final = 24 * 3600
 """The TTL for an abandoned Job, counted from its end. Until then, its own cluster can return and read the outcome."""
 
 MAX_LISTED_CLUSTERS: Final = 5
-"""A pod without a volume founds a cluster at every start. Further clusters are summed up."""
+"""Clusters beyond this number are summed up in one row. A pod without a volume founds a new one at every start."""
 
 SCAN_INTERVAL_NS: Final = 60_000_000_000
 EXPIRIES_PER_SCAN: Final = 100
@@ -156,7 +156,7 @@ class ForeignJobs:
             self._by_uid[job.uid] = job
 
 
-# Only its own cluster would lift a gate, too.
+# A Job whose pods are all gated holds no slot either, because only its own cluster would lift a gate.
 def _holds_slot(job: ports.ObservedJob) -> bool:
     is_gated = job.gates is not None and all(pod.state is not ports.PodState.ACTIVE for pod in job.gates.pods)
     return job.phase not in _HOLD_NO_SLOT and not is_gated

@@ -3,9 +3,10 @@
 A list shows the moment at which it began, so an object that was created later may be missing from it. Objects that
 appeared since the list began are therefore kept.
 
-A response may be ahead of the watch. Another object of the same name proves that the cached one is gone only if it is
-newer. So until the watch has reported the object from a response, any other that it reports is taken as older. Pods of
-the older one may still run, if somebody deleted a Job and created it again without waiting for them.
+A response may be ahead of the watch, which can then still report an older object of the same name. Only a newer object
+proves that the cached one is gone. So until the watch has reported the object from the response, any other object of
+that name counts as older. Pods of an older object may still run, if somebody deleted a Job and created it again without
+waiting for them.
 """
 
 from __future__ import annotations

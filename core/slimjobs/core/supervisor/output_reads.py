@@ -22,7 +22,7 @@ MAX_READ_ATTEMPTS: Final = 3
 RETRY_SECONDS: Final = 2
 
 QUEUE_SECONDS: Final = 120
-"""A read that has not started by then is given up. This bounds the queue, and the delay of an object's expiry."""
+"""A read that has waited this long is given up. That bounds the queue, and the delay of an object's expiry."""
 
 MAX_HELD_RESULT_BYTES: Final = 2 << 20
 """An object keeps its run's result in memory until its output is read. Beyond this total, reads are given up."""
@@ -40,7 +40,7 @@ class ReadOutput(msgspec.Struct, frozen=True, gc=False):
     attempt: int
     max_bytes: int
     is_followed: bool = False
-    """The attempt has ended, and the node holds its output since a `FollowOutput`."""
+    """The attempt has ended, and the node already has its output from an earlier `FollowOutput`."""
 
 
 class FollowOutput(msgspec.Struct, frozen=True, gc=False):
@@ -107,7 +107,10 @@ class OutputReads:
         self._waiting.append(read)
 
     def hold_result(self, run: RunId, size: int) -> None:
-        """Count the run's result, which waits for its pending read. Gives up that read if too many bytes wait."""
+        """Count the memory of a run's result, which is held until the run's output is read.
+
+        If the total would exceed `MAX_HELD_RESULT_BYTES`, the read is given up unless it has started.
+        """
         read = self._pending[run]
         if read.held_bytes:
             return
@@ -129,7 +132,10 @@ class OutputReads:
             yield read.request
 
     def ended(self, result: OutputRead, now_ns: int) -> None:
-        """Handle a result. One from an earlier leadership only frees its capacity."""
+        """Handle the result of a read.
+
+        If the read is from an earlier leadership, this only frees its place among the concurrent reads.
+        """
         self._reading -= 1
         read = self._pending.get(result.request.run)
         if read is None or read.request is not result.request:

@@ -35,15 +35,15 @@ EXPIRY_GRACE_SECONDS = 5
 """How long after its run has left the lists an object may take to expire by itself."""
 
 OUTPUT_WAIT_SECONDS = 10
-"""How long stopping an object waits for its output to be kept, which may disappear with it."""
+"""How long a stop waits for the object's output to be kept. The output may disappear when the object is stopped."""
 
 SIDECAR_CHECK_SECONDS = 2
-"""How long the watch may take to show that sidecars are being stopped, before that is requested again."""
+"""`StopSidecars` is requested again if the watch has not shown its effect after this time."""
 
 INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS = 1, 30
 
 FAILURES_TO_REPORT = 3
-"""An effect that has failed so often in a row, which takes three seconds, is a problem of the service."""
+"""After this many failures in a row, which take three seconds, an effect is reported as a problem of the service."""
 
 _STEPS: Final = {
     PackedCreate: Step.CREATE,
@@ -56,13 +56,13 @@ _STEPS: Final = {
 
 
 class EffectProgress(msgspec.Struct, gc=False):
-    """The progress with one run's object. `error` is why the last try failed."""
+    """The state of the effects for one run's object. `error` is why the last request failed."""
 
     in_flight: int | None = None
     accepted: Step | None = None
     accepted_uid: str = ""
     may_still_start: bool = False
-    """The accepted deletion or stop takes effect for certain only when the object is gone."""
+    """The deletion or stop was accepted, but a container may still start until the object is gone."""
     failures: int = 0
     retry_at_ns: int = 0
     error: str = ""
@@ -70,7 +70,7 @@ class EffectProgress(msgspec.Struct, gc=False):
     rejected: str = ""
     stop_by_ns: int | None = None
     deleted_uid: str = ""
-    """The object whose deletion the orchestrator has answered, even if it was missing."""
+    """The uid of the object for which a `Delete` has been answered, even if the answer was `Missing`."""
 
 
 _NO_PROGRESS = EffectProgress()
@@ -250,8 +250,8 @@ class Supervisor:
     def due(self, now_ns: int) -> Iterator[RunId]:
         """The runs to reconcile now, each once; then, while there is capacity, those that waited for it.
 
-        None before the first list, or existing objects would be requested again. Start the effect of each run before
-        you take the next.
+        It yields nothing before the first list, because existing objects would be created again. Start the effect of
+        each run before you take the next.
         """
         if not self.cache.listed:
             return
@@ -275,7 +275,7 @@ class Supervisor:
         self._dirty[run] = None
 
     def hold_back(self, runs: Mapping[RunId, Why]) -> None:
-        """Create no objects for exactly these runs. Those that were held back before are reconciled."""
+        """Replace the set of runs that get no object for now. Runs that are no longer in it are reconciled."""
         for run in self.held_back:
             if run not in runs:
                 self._dirty[run] = None
@@ -340,7 +340,10 @@ class Supervisor:
         return is_accepted and not progress.may_still_start
 
     def may_have_stored_output(self, run: RunId) -> bool:
-        """Whether the run's object went without a `Delete`, as by its TTL. Only a `Delete` then removes its output."""
+        """Whether the runner may still store output of the run's vanished object.
+
+        An object that expires by its TTL leaves its output behind, and only a `Delete` removes that.
+        """
         desired, progress = self.desired.runs.get(run), self._progress.get(run, _NO_PROGRESS)
         is_gone = self._stores_output and self.cache.get(run).gone
         return is_gone and desired is not None and desired.uid != progress.deleted_uid

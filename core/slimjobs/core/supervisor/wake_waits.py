@@ -16,7 +16,7 @@ from slimjobs.core.supervisor.service_cache import ServiceCache
 WAKE_WAIT_MINUTES: Final = 15
 
 _WAIT_MS: Final = WAKE_WAIT_MINUTES * 60_000 - 5_000
-"""The wait ends a little early, so that every node has seen its end before it would list the wait as a problem."""
+"""The wait ends 5 s early, so that every node learns of its end before it would report the wait as a problem."""
 
 _MILLISECOND_NS: Final = 1_000_000
 
@@ -30,8 +30,8 @@ class WakeWaits:
         self._deadlines_ns = {
             name: now_ns + (_WAIT_MS - age) * _MILLISECOND_NS for name, age in ages_ms.items() if age < _WAIT_MS
         }
-        # These get no second wait while runs need them. Otherwise somebody who keeps scaling a service to zero, such
-        # as a GitOps controller, would block the runs for ever.
+        # The services whose wait has begun. They get no second wait while runs need them. Otherwise somebody who keeps
+        # scaling a service to zero, such as a GitOps controller, would block the runs for ever.
         self._begun = set(self._deadlines_ns)
 
     def is_awaited(self, name: str) -> bool:
@@ -42,7 +42,7 @@ class WakeWaits:
         return has_time and not self._autoscaler.cannot_wake(name)
 
     def begin(self, needed: Collection[str], now_ns: int) -> set[str]:
-        """Start the time of the needed services that have to be woken, and return their names."""
+        """Start the wait for each needed service that is asleep and has had no wait yet. Returns their names."""
         names = {name for name in needed if name not in self._begun and self._is_asleep(name)}
         self._begun |= names
         self._deadlines_ns |= dict.fromkeys(names, now_ns + _WAIT_MS * _MILLISECOND_NS)

@@ -12,7 +12,10 @@ from typing import Final
 from slimjobs.core.work.pieces import ReadRun, RunRecord, earlier_runs, has_succeeded, runs_of_piece
 
 BATCH_RUNS: Final = 100
-"""The link to a batch's next page repeats its ids, and must fit the 4 KiB that nginx allows for all headers."""
+"""The most runs in one request.
+
+The link to the next page repeats their ids, and must fit the 4 KiB that nginx allows for all headers.
+"""
 
 ReadBatch = Callable[[Sequence[str]], Iterable[RunRecord]]
 """Finds some or all of these runs, newest first. They have `Result` and `Retries`, but no `Definition`."""
@@ -25,9 +28,10 @@ class ResultsMissing(Exception):
 def result_runs(
     group: RunRecord, read: ReadRun, read_batch: ReadBatch, list_items: Callable[[str], Sequence[str]]
 ) -> Iterator[RunRecord]:
-    """One run for each item of the group as it was first triggered. Raises `ResultsMissing` at the end.
+    """Yield the run that has the result of each item. For a group's retry, that covers all original items.
 
-    `list_items` gives the ids of the last tries of a group's items, newest first.
+    Raises `ResultsMissing` after the last run if any is missing. `list_items` gives the ids of the last tries of a
+    group's items, newest first.
     """
     first = group
     for earlier in earlier_runs(group, read):
@@ -65,7 +69,7 @@ class _Prefetched:
                 self._runs.setdefault(run["Id"], run)
 
     def fetch_pieces(self, ids: Sequence[str]) -> None:
-        """Fetch these runs, and all others of their pieces of work unless they have succeeded."""
+        """Fetch these runs. For those that have not succeeded, also fetch their originals and retries, recursively."""
         while ids:
             self.fetch(ids)
             failed = [run for run in map(self._runs.get, ids) if run is not None and not has_succeeded(run)]
@@ -73,7 +77,11 @@ class _Prefetched:
             ids = sorted(each for each in related if each and each not in self._runs)
 
     def read(self, run_id: str) -> RunRecord | None:
-        """A `ReadRun`. A partial run without a result is read alone: only its definition tells whether one was lost."""
+        """Find a run, like a `ReadRun`.
+
+        A partial run without a result is read again on its own. Batches lack the definition, which says whether the run
+        should have a result.
+        """
         run = self._runs.get(run_id)
         return self._read(run_id) if run is None or (run["Partial"] and run.get("Result") is None) else run
 
@@ -83,7 +91,10 @@ def _batches(ids: Sequence[str]) -> Iterator[Sequence[str]]:
 
 
 def _repetition(item: RunRecord, group: RunRecord, read: ReadRun) -> RunRecord | None:
-    """The run that repeated a failed item in this later group, or else the retry that made that unnecessary."""
+    """The run that repeated a failed item in this later group.
+
+    If the group did not repeat it, because a retry had already succeeded, the result is that retry.
+    """
     successes = []
     for run in runs_of_piece(item, read):
         if run.get("Group") == group["Id"] and not run.get("RequeuedAs"):

@@ -99,7 +99,11 @@ class PeriodRuns:
 
 
 def _scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
-    """The runs of schedules, with their retries. A retry names no schedule, so it is held until its original comes."""
+    """The runs of schedules, with their retries.
+
+    A retry does not name its schedule. Rows come newest first, so it is kept until the row of its original supplies
+    one.
+    """
     retries: dict[str, list[InstantRun]] = defaultdict(list)
     for age, row in enumerate(rows):
         if (instant := row.get("ScheduledTimestamp", -1)) < 0:

@@ -1,7 +1,8 @@
 """The definition of a piece of work.
 
 A *piece of work* is a run with all its tries and retries, also those in a retry of its group. They form a tree by
-`RetryOf`, whose root is the *first run*. Whoever retries a success wants it done again, so that begins a new piece.
+`RetryOf`, whose root is the *first run*. The retry of a successful run begins a new piece, because its caller wants the
+work done again.
 
 `slimjobs.core.node.history.queries.retries` walks the same trees in SQL, for thousands of runs at once.
 """
@@ -20,7 +21,7 @@ ReadRun = Callable[[str], RunRecord | None]
 
 
 class WorkOutcome(enum.StrEnum):
-    """What has become of some work. `slimjobs schedule run --json` prints these values."""
+    """The outcome of a piece of work. `slimjobs schedule run --json` prints these values."""
 
     MISSED = "Missed"
     """It has no run."""
@@ -34,7 +35,7 @@ class WorkOutcome(enum.StrEnum):
 
 
 def outcome_of(run: RunRecord) -> WorkOutcome:
-    """What this one run has made of its work."""
+    """The outcome of this run alone, without its tries and retries."""
     if run["Status"] == "Succeeded":
         return WorkOutcome.SUCCEEDED
     if run["Reason"] == "OutcomeUnknown" or (run["Reason"] == "ClusterRecovered" and not run.get("Retried")):

@@ -94,7 +94,7 @@ class HistoryQueries(HistoryLookups, Protocol):
         """A page of `runs`, with the fields that `extras` asks for. No wait is explained."""
 
     def comparison(self, run: RunId) -> views.HistoryResult[ComparisonJson | None]:
-        """A run beside the last success before it. Raises `HistoryUnavailable` without the memory for both."""
+        """Compare a run with the last success before it. Raises `HistoryUnavailable` if the node lacks the memory."""
 
     def last_try(self, run: RunId) -> StoredRun | None:
         """The `row` of the last automatic try of a run, which may be the run itself."""
@@ -108,13 +108,17 @@ class HistoryQueries(HistoryLookups, Protocol):
     def retry_sources(
         self, where: views.RunFilter, skips: views.RetrySkips, limit: int, max_bytes: int
     ) -> views.HistoryResult[views.RetrySelection]:
-        """The runs to retry. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths.
+        """The runs to retry. Raises `HistoryTooLarge` for more than `limit`, or if several together exceed `max_bytes`.
 
-        Raises `HistoryUnavailable` if the node lacks the memory for them, as does `items_to_retry`.
+        `max_bytes` counts their overrides and paths. Raises `HistoryUnavailable` if the node lacks the memory for them,
+        as does `items_to_retry`.
         """
 
     def items_to_retry(self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
-        """The items of each group that did not succeed, also hidden ones. Raises `HistoryTooLarge` for several."""
+        """The items of each group that did not succeed, including those that the caller may not see.
+
+        Raises `HistoryTooLarge` if there are several groups, and their items' overrides together exceed `max_bytes`.
+        """
 
     def result(self, run: RunId) -> views.HistoryResult[dict[str, Any]]:
         """The fields `result` and `result_truncated` for a response about the run; empty if it has no result."""
@@ -126,9 +130,9 @@ class HistoryQueries(HistoryLookups, Protocol):
         """For each definition, its last runs that succeeded or failed, latest first, without cancelled ones."""
 
     def last_failures(self) -> dict[str, OutcomeJson]:
-        """By definition, the first failure among the runs that ended last, started last and were scheduled last.
+        """For each definition, a failure among its runs that ended last, started last and were due last.
 
-        Only the runs of `recent` count.
+        They are checked in that order. As in `recent`, only runs that succeeded or failed count, and no cancelled ones.
         """
 
     def loads(self, at: int, job: str | None = None) -> views.HistoryResult[list[views.JobLoad]]:

@@ -40,7 +40,7 @@ from slimjobs.projections.runs.why import MAX_IDS
 from slimjobs.projections.views import WhyKind
 
 MAX_DEPENDENCY_CHANGES: Final = 200
-"""For each dependency of a run, the last changes during its wait that are considered."""
+"""How many changes of each dependency are read to explain a run's wait. The latest ones count."""
 
 MAX_RETRIES_SHOWN: Final = 100
 
@@ -194,7 +194,7 @@ def _waits_when_due(
 
 
 def _changes(tables: Tables, row: StoredRun, names: set[str]) -> dict[str, list[StoredDependency]]:
-    """For each name, its last change before a run was queued and those while it was, oldest first."""
+    """For each name, its last change before the run was queued, and its changes during the wait, oldest first."""
     left = waiting.queue_exit(row)
     first, end = row.index + 1 << POSITION_BITS, LAST_SEQ if left is None else left[0] + 1 << POSITION_BITS
     select = """SELECT body FROM json_each(?1) AS wanted CROSS JOIN dependencies WHERE seq IN (

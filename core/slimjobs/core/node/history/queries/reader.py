@@ -156,7 +156,10 @@ class HistoryReader:
     def _page_of_runs(
         self, where: views.RunFilter, limit: int, before: int | None, further_size: str
     ) -> tuple[list[history_rows.StoredRun], views.HistoryResult[list[rendering.HistoryRunJson]]]:
-        """A page as it is stored and as it is shown. `further_size` is SQL for the bytes that a row will gain."""
+        """Read a page of runs, and return both its stored rows and their JSON.
+
+        `further_size` is SQL for the bytes that the caller will add to a row.
+        """
         size = f"""{further_size} + length(body) + coalesce(
             (SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0
         ) + coalesce((SELECT length(args) FROM definitions WHERE number = definition), 0)"""
@@ -303,7 +306,7 @@ class HistoryReader:
 
     # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.
     def _require_rows(self, selected: views.RunFilter) -> None:
-        """Raise `HistoryIncomplete` if the copy may bring further runs, or details, that the filter concerns."""
+        """Raise `HistoryIncomplete` if runs or details that match the filter may still have to be copied from peers."""
         if not self._is_copying:
             return
         since = max(selected.from_ms or 0, selected.active_at or 0, selected.queued_at or 0)

@@ -119,12 +119,15 @@ class RunFilter(msgspec.Struct, frozen=True):
 
 
 class WorkState(enum.IntEnum):
-    """What the other tries and retries of an unsuccessful run have made of its work. The highest value counts."""
+    """Whether other tries or retries have done the work of an unsuccessful run.
+
+    If several values apply, the highest one counts.
+    """
 
     UNDONE = 0
     FAILED_AGAIN = 1
     UNKNOWN = 2
-    """A later one ended in a gap of the history, and may have succeeded."""
+    """A later try or retry ended in a gap of the history, and may have succeeded."""
     DONE = 3
     UNDER_WAY = 4
 
@@ -150,29 +153,33 @@ class RetrySource(msgspec.Struct, frozen=True, gc=False):
     is_group: bool = False
     failed_items: int | None = None
     first_run: RunId | None = None
-    """The run with which its work began, if that is another."""
+    """The first run of its piece of work, unless that is this run itself."""
     group_state: WorkState = WorkState.UNDONE
-    """For a group, the state of its work and that of its items."""
+    """For a group, how far retries have done its work. Retries of its items count too."""
     scheduled_date: str = ""
 
 
 class RetrySkips(msgspec.Struct, frozen=True):
-    """Which matching runs a retry leaves out: unsuccessful ones that were `retried` before, and `cancelled` ones.
+    """Selects the matching runs that a retry leaves out.
 
-    `by_group`: groups without failed items, and the items of groups that it takes. These are not counted.
+    `retried` leaves out unsuccessful runs that were retried before, and `cancelled` the cancelled ones. `by_group`
+    leaves out groups without failed items, and items whose group is retried too. Runs that `by_group` leaves out are
+    not counted.
     """
 
     retried: bool = False
     cancelled: bool = False
     by_group: bool = False
     done_items: bool = False
-    """Items whose work has succeeded since, and groups whose work has succeeded or is partly under way."""
+    """Leave out items whose work has succeeded since, and groups whose work has succeeded or is partly under way."""
     repaired_groups: bool = False
-    """Groups of which `done_items` leaves nothing."""
+    """Leave out groups whose failed items have all succeeded in a retry since."""
 
     @property
     def superseded(self) -> bool:
-        """Whether failures count as retried once a newer run of their `ReplaceQueued` key has their work."""
+        """Whether a failure counts as retried once a newer run with the same `ReplaceQueued` key has taken over its
+        work.
+        """
         return self.retried and self.by_group
 
 

@@ -142,7 +142,8 @@ class Route(msgspec.Struct, frozen=True):
         refusal = missing_right(grant, self.right, job or "")
         if context.caller.credential is not None or self.external_error:
             return refusal_response(refusal, context.path)
-        # A caller can leave out its token, but not its address. So it keeps what any external caller may do.
+        # A caller could leave out its token, but it cannot leave out its address. So a role that comes with the
+        # address must not take away what any external caller may do.
         external = msgspec.structs.replace(context, caller=msgspec.structs.replace(context.caller, rights=EXTERNAL))
         return with_reason(await self._respond(api, external, request), refusal.detail)
 

@@ -21,7 +21,7 @@ MAX_UNKNOWN: Final = 10  # each one reported is compared with every known one
 MAX_CURSOR_CHARACTERS: Final = 1000
 
 JOB_NAME: Final = "^[A-Za-z0-9][A-Za-z0-9-]{1,28}[A-Za-z0-9]$|^[A-Za-z0-9]([A-Za-z0-9._-]{0,50}[A-Za-z0-9])?$"
-"""Two alternatives: a name that may fall back to Default, and that of a declared job."""
+"""The pattern of a job's name: either a name that may fall back to Default, or the name of a declared job."""
 ID: Final = "^[a-z2-7]{16}$"
 
 Id = Annotated[str, msgspec.Meta(pattern=ID)]

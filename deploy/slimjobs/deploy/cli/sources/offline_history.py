@@ -82,7 +82,7 @@ class OfflineHistory(HistorySource):
         yield last_lines(kept.output, tail)
 
     def check_search(self, where: HistoryFilter) -> None:
-        """A data directory has all values."""
+        """Nothing to warn about: a data directory has all values, so every field can be searched."""
 
     def _find(self, query: Callable[[RunId], views.HistoryResult[_T | None]], run_id: str) -> _T | None:
         parsed = parse_run_id(run_id)

@@ -177,9 +177,7 @@ class RetrySkips(msgspec.Struct, frozen=True):
 
     @property
     def superseded(self) -> bool:
-        """Whether a failure counts as retried once a newer run with the same `ReplaceQueued` key has taken over its
-        work.
-        """
+        """Whether a failure counts as retried once a newer run of its `ReplaceQueued` key has taken over its work."""
         return self.retried and self.by_group
 
 

@@ -53,6 +53,19 @@ def test_form_follows_from_the_parameters(page, served, failing_requests):
     expect(form.get_by_label("DRY")).to_have_value("false")
 
 
+def test_run_that_leaves_the_lists_between_two_reads_is_shown(page, served, failing_requests):
+    run = served.client.wait(served.client.trigger("bill", parameters={"CUSTOMER": "acme"}))
+
+    def delete_first(route):
+        served.client.delete(run)
+        route.continue_()
+
+    page.route(f"**/job/{run.ref}", delete_first, times=1)
+    visit(page, f"{served.url}/#/{run.ref}")
+    assert page.get_by_role("button", name="Delete", exact=True).count() == 0
+    assert "acme" in fact(card(page, "Details"), "Parameters").inner_text()
+
+
 def test_group_shows_progress_and_failed_items(page, served, job, failing_requests):
     visit(page, f"{served.url}/#/album")
     press(page, "Trigger")

@@ -46,8 +46,8 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     `Priority` and `NotBeforeTimestamp` are absent unless the trigger had them. `EstimatedStartTimestamp` is absent
     unless the run is queued and its start can be estimated, and `RetryOf` unless it repeats another run.
     `Retried` is absent unless another run repeats this one.
-    `Requeues` counts the earlier tries of a requeued run, `RequeuedAs` is its next try, and `ReplacedBy` the run for
-    which it was cancelled; each is absent if there is none.
+    `Requeues` counts the earlier tries of a requeued run, `RequeuedAs` is its next try, and `ReplacedBy` the newer
+    run that replaced it; each is absent if there is none.
     Only a group has `Progress`, and only its items have `Group`. Only administrators get `ConcurrencyKey`.
     `ExitCode` is that of the last attempt, and absent unless that has exited.
     """

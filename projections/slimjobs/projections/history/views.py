@@ -228,7 +228,10 @@ class RunExtras(msgspec.Struct, frozen=True):
 
 
 class HistoryOutput(msgspec.Struct, frozen=True):
-    """The end of the output of a failed attempt. `truncated`: there was more. `error`: why it could not be read."""
+    """The kept end of an attempt's output, or the run's result (see `RESULT_ATTEMPT`).
+
+    `truncated`: there was more. `error`: why it could not be read.
+    """
 
     attempt: int
     output: bytes

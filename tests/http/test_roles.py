@@ -233,3 +233,14 @@ async def test_change_of_a_role_ends_its_streams(clients, tmp_path, nursery, mon
         with pytest.raises((h11.RemoteProtocolError, trio.BrokenResourceError)):
             await stream.event()
     assert (await clients.read.get("/events?job=smoke")).status == 403
+
+
+async def test_hidden_run_is_not_denied_and_looks_like_a_missing_one(clients):
+    hidden, missing = await trigger(clients.admin, "smoke"), "a" * 16
+    for path in ("/runs/{}", "/runs/{}/logs", "/job/smoke/{}", "/job/smoke/{}/logs"):
+        first, second = [
+            (await clients.trigger.get(path.format(run))).json["detail"].replace(run, "ID") for run in (hidden, missing)
+        ]
+        assert first == second
+        assert "no run ID that this caller may see" in first
+        assert "may see" not in (await clients.operate_all.get(path.format(missing))).json["detail"]

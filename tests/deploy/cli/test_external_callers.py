@@ -9,7 +9,7 @@ from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
 
-READER = secrets.token_hex(32)
+READER, PARTIAL, STARTER = (secrets.token_hex(32) for _ in range(3))
 DEFINITIONS = {
     "open": {"Command": ["true"], "Visibility": "Public"},
     "secret": {"Command": ["true"], "Visibility": "Private"},
@@ -21,7 +21,7 @@ UNKNOWN_ID = "a" * 16
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
     folder = tmp_path_factory.mktemp("external")
-    (folder / "tokens").write_text(f"reader:{READER} read\n")
+    (folder / "tokens").write_text(f"reader:{READER} read\npartial:{PARTIAL} read op*\nstarter:{STARTER} trigger\n")
     settings = {"SlimFaas__AccessTokenFile": str(folder / "tokens"), "SlimFaas__TrustedNetworks": "none"}
     with node(folder / "data", DEFINITIONS, **settings) as running:
         yield running.ready()
@@ -61,6 +61,13 @@ def test_empty_result_says_that_only_public_jobs_were_searched(command, monkeypa
     monkeypatch.setenv("SLIMJOBS_TOKEN", READER)
     with_role = command(line, code)
     assert (with_role.out, NOTE in with_role.err) == (external.out, False)
+
+
+def test_empty_result_names_the_limit_of_a_role(command, monkeypatch):
+    for token, note in ((PARTIAL, "were searched: op*"), (STARTER, "only its own runs")):
+        monkeypatch.setenv("SLIMJOBS_TOKEN", token)
+        assert note in command("history --failed").err
+        assert note in command(f"explain {UNKNOWN_ID}", 1).err
 
 
 def test_result_with_rows_has_no_note(command):

@@ -189,6 +189,7 @@ async def test_responses_are_not_stored_and_streams_not_buffered(clients):
 async def test_reads_of_output_and_exports_name_their_caller(clients):
     run = await started(clients.admin, "smoke")
     logged = [f"/job/smoke/{run}/logs", f"/runs/{run}/logs", "/runs?format=csv", "/changes?format=ndjson", "/events"]
+    logged.append("/runs?tail=1")
     with capture_logs() as messages:
         for path in (*logged, "/runs", "/cluster/backup"):
             await clients.users.read.get(path)

@@ -47,11 +47,16 @@ def connect(url: str) -> client.Client:
         raise
 
 
-def warn_if_external(service: client.Client) -> None:
-    """After a search that found nothing, say if it could not see private jobs."""
+def warn_if_restricted(service: client.Client) -> None:
+    """After a search that found nothing, say if it could not see all jobs or all runs."""
     with suppress(client.ClientError):  # 0.1.0 lacks the route, and a proxy may forbid it
-        if not service.request("GET", "/whoami").body["Internal"]:
+        caller = service.request("GET", "/whoami").body
+        if not caller["Internal"]:
             print_warning(f"only public jobs were searched; for the others, set {TOKEN_VARIABLE}")
+        elif caller.get("Role") == "trigger":
+            print_warning("the role trigger sees only its own runs")
+        elif patterns := caller.get("Jobs"):
+            print_warning(f"only the jobs of this caller's role were searched: {' '.join(patterns)}")
 
 
 def print_warnings(response: JsonObject) -> None:

@@ -433,7 +433,6 @@ def invalid_id(text: str, context: RequestContext) -> HttpResponse:
 
 def no_such_run(run: RunId, start: views.HistoryStart, index: int, context: RequestContext) -> HttpResponse:
     """The 404 for a run that the history does not have, or not for this caller."""
-    response = problem(
-        PROBLEM_TYPES[UnknownRun], rendering.why_no_run(run, start), context.path, {}, start_headers(start)
-    )
+    detail = rendering.why_no_run(run, start, context.rights)
+    response = problem(PROBLEM_TYPES[UnknownRun], detail, context.path, {}, start_headers(start))
     return msgspec.structs.replace(response, index=index)

@@ -251,6 +251,10 @@ async def run_refusal(api: ApiContext, reply: Reply, context: RequestContext) ->
                 {"History": path},
             )
             return msgspec.structs.replace(response, index=reply.index)
+        if not context.rights.has_role or context.rights.only_owner is not None:  # a hidden run gets this text too
+            detail = f"The job '{unknown.job}' has no run {run_id_text(unknown.run)} that this caller may see."
+            response = problem(PROBLEM_TYPES[UnknownRun], detail, context.path, {})
+            return msgspec.structs.replace(response, index=reply.index)
     return api.refusal(reply, context)
 
 

@@ -406,12 +406,14 @@ def describe_gaps(gaps: Sequence[views.HistoryGap]) -> str:
     )
 
 
-def why_no_run(run: run_events.RunId, start: views.HistoryStart) -> str:
-    """The error for a run that the history does not have."""
+def why_no_run(run: run_events.RunId, start: views.HistoryStart, viewer: Rights) -> str:
+    """The error for a run that the history does not have, or hides from this caller. Both get the same text."""
+    sees_all = viewer.sees_all_jobs and viewer.only_owner is None
+    missing = f"The history has no run {run_events.run_id_text(run)}{'' if sees_all else ' that this caller may see'}."
     if start.gaps:
-        return f"The history has no run {run_events.run_id_text(run)}. It lacks {describe_gaps(gaps_of(start))}."
+        return f"{missing} It lacks {describe_gaps(gaps_of(start))}."
     begins = f" It begins at {utc_millis(start.at)}; runs that ended before are not kept." if start.at else ""
-    return f"The history has no run {run_events.run_id_text(run)}.{begins}"
+    return f"{missing}{begins}"
 
 
 def why_no_output(

@@ -6,7 +6,7 @@ import click
 
 from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.arguments.options import TimeParameter, client_options
-from slimjobs.deploy.cli.client import connect, warn_if_external
+from slimjobs.deploy.cli.client import connect, warn_if_restricted
 from slimjobs.deploy.cli.printing.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -57,6 +57,6 @@ def print_events(
         print_line(format_event(event.raw, as_json=as_json))
         is_empty = False
     if is_empty:
-        warn_if_external(client)
+        warn_if_restricted(client)
     if has_gap and (since is not None or (until is not None and is_empty)):
         raise CommandError(ExitCode.FAILED, "the events of this node do not cover the requested period")

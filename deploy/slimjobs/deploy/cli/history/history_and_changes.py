@@ -10,8 +10,6 @@ from typing import Final, Unpack
 
 import click
 
-from slimjobs.client import JobRun
-from slimjobs.core.terminal_text import visible_line
 from slimjobs.deploy.cli.arguments.filters import (
     TIMES,
     HistoryFilter,
@@ -27,14 +25,14 @@ from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.printing.run_text import (
     actor_text,
     input_text,
-    is_for_terminal,
     reason_text,
     run_notes,
     status_text,
 )
-from slimjobs.deploy.cli.printing.tables import duration_text, local_time, print_line, print_table, truncate
+from slimjobs.deploy.cli.printing.tables import local_time, print_line, print_table, truncate
+from slimjobs.deploy.cli.reports.failures import duration_between, failure_blocks, with_outputs
 from slimjobs.deploy.cli.sources.history_location import open_source
-from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing, OutputNotFound
+from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 
@@ -42,7 +40,6 @@ DEFAULT_ROWS: Final = 50
 """The limit for text output without --since."""
 
 DEFAULT_TAIL_LINES: Final = 10
-MAX_TAIL_BYTES: Final = 64 * 1024
 CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Pool", "Member", "Cluster")
 EPILOG: Final = f"{TIMES} Exits with 1 if the history lacks a part of the period."
 
@@ -104,10 +101,10 @@ def history(
 
     def print_runs(source: HistorySource, runs: Iterator[Row]) -> None:
         if as_json:
-            print_array(runs if tail is None else (_with_output(source, run, tail) for run in runs))
+            print_array(runs if tail is None else with_outputs(source, runs, tail))
         elif failed:
             lines = DEFAULT_TAIL_LINES if tail is None else tail
-            _print_blocks((_failure(source, run, lines) for run in runs), "no failed runs found")
+            _print_blocks(failure_blocks(source, runs, lines), "no failed runs found")
         else:
             header = ("RUN", "STATUS", "QUEUED", "WAITED", "RAN", "REASON", "CALLER", "ARGS", "NOTE")
             print_table(header, map(_run_columns, runs), "no runs found", optional_last=True)
@@ -184,7 +181,7 @@ def _print_listing(
         else:
             print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
     if not has_rows:
-        source.warn_if_external()
+        source.warn_if_restricted()
     source.check_search(where)
     begins = f"the history {source.describe_extent()}"
     if source.partial:
@@ -240,61 +237,13 @@ def _run_columns(run: Row) -> tuple[str, ...]:
         f"{run['Job']}/{run['Id']}",
         status_text(run),
         local_time(queued, dated=True),
-        _duration(queued, started if started >= 0 else ended),
-        _duration(started, ended),
+        duration_between(queued, started if started >= 0 else ended),
+        duration_between(started, ended),
         reason_text(run),
         actor_text(run),
         truncate(input_text(run), 60),
         ", ".join(run_notes(run)),
     )
-
-
-def _duration(from_ms: int, to_ms: int) -> str:
-    return "" if from_ms < 0 or to_ms < 0 else duration_text(max(0, to_ms - from_ms))
-
-
-def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
-    """A failed run with its reason, its caller and the end of its output."""
-    detail = JobRun(source.run_without_waits(run["Id"]) or run)
-    ran = _duration(run["StartTimestamp"], run["FinishTimestamp"])
-    ended = local_time(run["FinishTimestamp"], dated=True)
-    outcome = status_text(run).lower() if is_for_terminal() else "failed"
-    lines = [f"{run['Job']}/{run['Id']} {outcome} at {ended}{ran and f', after {ran}'}"]
-    fields = {
-        "reason": detail.failure,
-        "caller": actor_text(run),
-        "image": run["Image"],
-        "args": input_text(run),
-    }
-    fields["about"] = ", ".join(run_notes(detail.raw))
-    lines += (f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)
-    if tail and run["Attempts"]:
-        try:
-            text = _tail(source, run, tail)
-        except OutputNotFound as missing:
-            return [*lines, f"  output: not available. {missing}"]
-        if note := source.earlier_attempt_note(run):
-            lines.append(f"  note:   {note}")
-        lines += (
-            [f"  | {visible_line(line).expandtabs()}" for line in text.removesuffix("\n").split("\n")]
-            if text
-            else ["  output: empty"]
-        )
-    return lines
-
-
-def _with_output(source: HistorySource, run: Row, tail: int) -> Row:
-    try:
-        return {**run, "Output": _tail(source, run, tail), "OutputAttempt": source.kept_attempt or run["Attempts"]}
-    except OutputNotFound:
-        return {**run, "Output": None, "OutputAttempt": None}
-
-
-def _tail(source: HistorySource, run: Row, lines: int) -> str:
-    output = b""
-    for block in source.output(run["Id"], None, lines):
-        output = (output + block)[-MAX_TAIL_BYTES:]
-    return output.decode(errors="replace")
 
 
 def _change(change: Row) -> list[str]:

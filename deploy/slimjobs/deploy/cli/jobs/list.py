@@ -7,7 +7,7 @@ import click
 from slimjobs.client.transport import quote_segment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.arguments.options import client_options
-from slimjobs.deploy.cli.client import connect, warn_if_external
+from slimjobs.deploy.cli.client import connect, warn_if_restricted
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.reports.lists import print_runs, print_status
 from slimjobs.deploy.cli.sources.service_status import job_names
@@ -26,7 +26,7 @@ def list_command(name: str | None, status: str | None, url: str, as_json: bool) 
         client = connect(url)
         with client.transport.read_json("/jobs/status") as reader:
             if not print_status(reader, as_json):
-                warn_if_external(client)
+                warn_if_restricted(client)
     else:
         list_runs(url, name, status, as_json)
 
@@ -39,9 +39,9 @@ def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
     )
     if as_json:
         if not print_array(rows):
-            warn_if_external(client)
+            warn_if_restricted(client)
     elif not print_runs(name, rows, "" if status is None else f" with the status {status}"):
-        warn_if_external(client)
+        warn_if_restricted(client)
         defined = job_names(client)
         if name.lower() in defined:
             print_stderr(

@@ -23,7 +23,7 @@ def open_source(url: str, directory: LogLocation | None) -> Iterator[HistorySour
         try:
             yield remote
         except NotFound:  # a private run gets the same response as an unknown one
-            remote.warn_if_external()
+            remote.warn_if_restricted()
             raise
         return
     if isinstance(directory, ArchiveLocation):

@@ -67,8 +67,8 @@ class HistorySource(ABC):
     def check_search(self, where: HistoryFilter) -> None:
         """Warn about the fields that a search for runs could not look at. An archive may raise an error instead."""
 
-    def warn_if_external(self) -> None:  # noqa: B027
-        """After a search that found nothing, say if it could not see private jobs. A directory hides none."""
+    def warn_if_restricted(self) -> None:  # noqa: B027
+        """After a search that found nothing, say if it could not see all runs. A directory hides none."""
 
     def run_without_waits(self, run_id: str) -> Row | None:
         """Like `run`, but `Waits` is not valid. This saves an archive from reading the whole period of each wait."""
@@ -76,6 +76,10 @@ class HistorySource(ABC):
 
     def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
         """Up to 100 runs as `GET /runs?results` lists them, newest first. An archive and an older node yield none."""
+        return iter(())
+
+    def runs_with_failures(self, run_ids: Sequence[str], tail: int) -> Iterator[Row]:
+        """Up to 100 runs as `GET /runs?tail` lists them. This saves requests, so only a current node yields any."""
         return iter(())
 
     def comparison(self, run_id: str) -> Row | None:
@@ -105,7 +109,7 @@ class HistorySource(ABC):
             return run
         if run is not None:
             raise CommandError(ExitCode.FAILED, f"there is no run {name}; did you mean {run['Job']}/{run_id}?")
-        self.warn_if_external()
+        self.warn_if_restricted()
         begins = f"; it {self.describe_extent()}" if self.begins_at else ""
         raise CommandError(ExitCode.FAILED, f"the history at {self.location} has no run {name}{begins}")
 

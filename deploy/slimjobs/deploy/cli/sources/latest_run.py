@@ -29,7 +29,7 @@ def run_or_latest(source: HistorySource, text: str, *, for_output: bool = False)
         return run
     if is_like_id:
         return text
-    source.warn_if_external()
+    source.warn_if_restricted()
     names = job_names(connect(source.location)) if isinstance(source, RemoteHistory) else set()
     if text.lower() in names:
         raise CommandError(ExitCode.FAILED, f"no runs of '{text}'")

@@ -10,7 +10,7 @@ from email.message import Message
 from slimjobs.client import Client, RequestRefused
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
-from slimjobs.deploy.cli.client import Row, warn_if_external
+from slimjobs.deploy.cli.client import Row, warn_if_restricted
 from slimjobs.deploy.cli.sources.history_source import PAGE_ROWS, HistorySource, Listing, OutputNotFound
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -48,7 +48,13 @@ class RemoteHistory(HistorySource):
             return None
 
     def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
-        path = with_query("/runs", {"id": ",".join(run_ids), "results": "true", "limit": PAGE_ROWS})
+        return self._extended_runs(run_ids, results="true")
+
+    def runs_with_failures(self, run_ids: Sequence[str], tail: int) -> Iterator[Row]:
+        return self._extended_runs(run_ids, tail=str(tail))
+
+    def _extended_runs(self, run_ids: Sequence[str], **extras: str) -> Iterator[Row]:
+        path = with_query("/runs", {"id": ",".join(run_ids), **extras, "limit": PAGE_ROWS})
         try:
             yield from self._client.transport.pages(path)
         except RequestRefused as refused:
@@ -84,10 +90,10 @@ class RemoteHistory(HistorySource):
             fields = "parameters, or arguments from pod templates"
             print_stderr(f"slimjobs: could not search {fields}: only administrators see their values")
 
-    def warn_if_external(self) -> None:
+    def warn_if_restricted(self) -> None:
         if not self._has_checked_caller:  # a command may look for one run in several places
             self._has_checked_caller = True
-            warn_if_external(self._client)
+            warn_if_restricted(self._client)
 
     def _read_headers(self, headers: Message) -> None:
         # The next page may come from another node, or after retention has dropped more.

@@ -14,7 +14,7 @@ from slimjobs.client import Client, RequestRefused, ServerTooOld
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments import options
-from slimjobs.deploy.cli.client import Row, connect, print_warnings, warn_if_external
+from slimjobs.deploy.cli.client import Row, connect, print_warnings, warn_if_restricted
 from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
 from slimjobs.deploy.cli.jobs.schedule.make_up_requests import RemoteSchedule, trigger_schedule
 from slimjobs.deploy.cli.printing.json_stream import print_array
@@ -48,7 +48,7 @@ def list_schedules(url: str, name: str | None, as_json: bool) -> None:
             nothing = "no schedules" if name is None else f"no schedules of '{name}'"
             has_rows = print_table(COLUMNS, map(_columns, rows), nothing, optional_last=True)
     if not has_rows:
-        warn_if_external(client)
+        warn_if_restricted(client)
 
 
 def _schedules_in_status(reader: JsonReader) -> Iterator[Row]:

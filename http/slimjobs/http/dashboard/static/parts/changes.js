@@ -4,6 +4,7 @@ import { h } from "../lib/dom.js";
 import { count, fullTime, shorten } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
 import { may } from "../lib/service.js";
+import { absence } from "./absence.js";
 import { callerName, jobLink, joined, quiet, table, time } from "./widgets.js";
 
 const MAX_OPEN_FIELDS = 3;
@@ -50,5 +51,5 @@ export const changesTable = (changes, showsWhatChanged) =>
     ],
     changes,
     (change) => `${change.Index} ${change.Name}`,
-    "No changes.",
+    absence("No changes."),
   );

@@ -4,6 +4,7 @@ import { bodyOf, read } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
+import { absence } from "../parts/absence.js";
 import { eventSentence } from "../parts/sentences.js";
 import { jobLink, pageHeader, runLink, table, time } from "../parts/widgets.js";
 
@@ -53,7 +54,7 @@ export function eventsView() {
     h(
       "section",
       { class: "card", "aria-label": "Latest events" },
-      table(COLUMNS, source.value, (event) => event.Index, "No recent events."),
+      table(COLUMNS, source.value, (event) => event.Index, absence("No recent events.")),
     ),
   ];
 

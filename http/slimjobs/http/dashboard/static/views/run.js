@@ -9,6 +9,7 @@ import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
 import { isExternal, may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runUrl, runsUrl } from "../lib/urls.js";
+import { explainMissingRun } from "../parts/absence.js";
 import { comparisonCard } from "../parts/comparison.js";
 import { definitionFacts } from "../parts/definition.js";
 import { failedItemsCard, loadFailedItems, progressCard } from "../parts/groups.js";
@@ -227,7 +228,9 @@ const eventsTable = (run) =>
   );
 
 export function runView(query, job, id) {
-  const source = new Source(() => loadRun(id, job, source.value));
+  const source = new Source(() =>
+    loadRun(id, job, source.value).catch((error) => Promise.reject(explainMissingRun(id, error))),
+  );
   const comparison = new Source(() => getJson(`runs/${id}/comparison`), 4 * SECOND);
   const output = new OutputCard(query);
 

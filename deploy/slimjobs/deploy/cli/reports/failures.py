@@ -1,0 +1,94 @@
+"""What `history --failed` adds to each run: the cause of its failure, and the end of its output.
+
+A service lists both for many runs at once. A run is read alone only if that list lacks something: its kept output is
+missing or too short, and the live or stored one may have more, or the source has no such list.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from slimjobs.client import JobRun
+from slimjobs.core.terminal_text import visible_line
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.printing.run_text import actor_text, input_text, is_for_terminal, run_notes, status_text
+from slimjobs.deploy.cli.printing.tables import duration_text, local_time, truncate
+from slimjobs.deploy.cli.sources.history_source import HistorySource, OutputNotFound
+
+BATCH_RUNS: Final = 100
+MAX_TAIL_BYTES: Final = 64 * 1024
+
+
+def failure_blocks(source: HistorySource, runs: Iterator[Row], tail: int) -> Iterator[list[str]]:
+    """For each failed run, the lines with its reason, its caller and the end of its output."""
+    for run, listed in _with_listed(source, runs, tail):
+        lines = _facts(run, listed or source.run_without_waits(run["Id"]) or run)
+        yield [*lines, *_output_lines(source, run, listed, tail)] if tail and run["Attempts"] else lines
+
+
+def with_outputs(source: HistorySource, runs: Iterator[Row], tail: int) -> Iterator[Row]:
+    """The failed runs with `Output` and `OutputAttempt`, which are null if there is no output."""
+    for run, listed in _with_listed(source, runs, tail):
+        try:
+            if (text := _whole_tail(listed)) is not None:
+                yield {**run, "Output": text, "OutputAttempt": run["Attempts"]}
+            else:
+                text = _read_tail(source, run, tail)
+                yield {**run, "Output": text, "OutputAttempt": source.kept_attempt or run["Attempts"]}
+        except OutputNotFound:
+            yield {**run, "Output": None, "OutputAttempt": None}
+
+
+def duration_between(from_ms: int, to_ms: int) -> str:
+    """The time between two timestamps of a run; empty if it lacks one of them."""
+    return "" if from_ms < 0 or to_ms < 0 else duration_text(max(0, to_ms - from_ms))
+
+
+def _with_listed(source: HistorySource, runs: Iterator[Row], tail: int) -> Iterator[tuple[Row, Row | None]]:
+    """Each run, and its row in `runs_with_failures` if it has one."""
+    while batch := list(islice(runs, BATCH_RUNS)):
+        listed = {row["Id"]: row for row in source.runs_with_failures([run["Id"] for run in batch], tail)}
+        yield from ((run, listed.get(run["Id"])) for run in batch)
+
+
+def _facts(run: Row, detail: Row) -> list[str]:
+    ran = duration_between(run["StartTimestamp"], run["FinishTimestamp"])
+    ended = local_time(run["FinishTimestamp"], dated=True)
+    outcome = status_text(run).lower() if is_for_terminal() else "failed"
+    fields = {
+        "reason": detail.get("Failure") or JobRun(detail).failure,
+        "caller": actor_text(run),
+        "image": run["Image"],
+        "args": input_text(run),
+        "about": ", ".join(run_notes(detail)),
+    }
+    title = f"{run['Job']}/{run['Id']} {outcome} at {ended}{ran and f', after {ran}'}"
+    return [title, *(f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)]
+
+
+def _output_lines(source: HistorySource, run: Row, listed: Row | None, tail: int) -> list[str]:
+    notes = []
+    if (text := _whole_tail(listed)) is None:
+        try:
+            text = _read_tail(source, run, tail)
+        except OutputNotFound as missing:
+            return [f"  output: not available. {missing}"]
+        if note := source.earlier_attempt_note(run):
+            notes.append(f"  note:   {note}")
+    if not text:
+        return [*notes, "  output: empty"]
+    return [*notes, *(f"  | {visible_line(line).expandtabs()}" for line in text.removesuffix("\n").split("\n"))]
+
+
+def _whole_tail(listed: Row | None) -> str | None:
+    """The listed end of the output, if it has all the lines that were asked for."""
+    return None if listed is None or listed.get("OutputTruncated") else listed.get("Output")
+
+
+def _read_tail(source: HistorySource, run: Row, lines: int) -> str:
+    output = b""
+    for block in source.output(run["Id"], None, lines):
+        output = (output + block)[-MAX_TAIL_BYTES:]
+    return output.decode(errors="replace")

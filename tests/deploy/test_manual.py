@@ -20,7 +20,7 @@ from tests.support.clocks import seconds_to_midday, shifted_clock
 from tests.support.documents import REPOSITORY, blocks, read
 from tests.support.ports import free_ports
 from tests.support.processes import environment
-from tests.support.transcripts import Transcript, saved_files
+from tests.support.transcripts import Transcript, matches, saved_files
 from tests.timing import HANG_SECONDS
 
 pytestmark = pytest.mark.slow
@@ -107,6 +107,26 @@ def test_readme_runs_replays_and_simulates(tmp_path):
     grace, ada = re.search(r'"Id":"(\w+)".*greet/(\w+) succeeded', rest, re.S).groups()
     assert (grace in replay, ada in replay) == (True, False)
     assert "greet skipped an instant 15 times" in simulation
+
+
+def test_readme_shows_the_mail_of_its_failed_dump(tmp_path):
+    [jobs], [mail] = blocks("README.md", "yaml"), blocks("README.md", "text")
+    files = {
+        "jobs.yaml": jobs.replace("/backups/", "/tmp/").replace("//localhost", "//localhost:5001"),
+        "inbox.py": saved_files("docs/recipes/alert-by-mail.md")["inbox.py"],
+        "pg_dump": f"#!/bin/sh\necho '{mail.splitlines()[-1]}' >&2; exit 1\n",
+    }
+    script = """
+        set -e; chmod +x pg_dump
+        slimjobs check --strict jobs.yaml > /dev/null
+        PATH=$PWD:$PATH slimjobs serve jobs.yaml 2> node.log &
+        curl -fs --retry 30 --retry-delay 1 --retry-connrefused 127.0.0.1:5000/ready > /dev/null
+        slimjobs run dump > /dev/null
+        python3 inbox.py
+        kill $!; wait $!
+    """
+    printed = run_in_shell(script, tmp_path, files, SlimFaas__BackoffSeconds="1", **shifted_clock(seconds_to_midday()))
+    assert matches(mail.replace("db1", "..."), printed), printed
 
 
 @pytest.mark.parametrize("name", ["getting-started", *RECIPES])

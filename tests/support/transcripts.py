@@ -40,7 +40,7 @@ class Transcript:
         assert len(results) == len(self._steps), output
         failed, differences = [], []
         for (command, shown), (printed, code) in zip(self._steps, results, strict=True):
-            if not _matches(shown, printed):
+            if not matches(shown, printed):
                 differences.append(f"$ {command}\n{printed}")
             if code != "0":
                 failed.append(command)
@@ -48,7 +48,8 @@ class Transcript:
         assert failed == list(failing), f"these failed: {failed}\n{output}"
 
 
-def _matches(shown, printed):
+def matches(shown, printed):
+    """Whether `printed` is the text that a page shows."""
     pattern = "".join(
         r"(?:.*\n)*" if line == "...\n" else ".*".join(map(re.escape, line.split("..."))) for line in _lines(shown)
     )

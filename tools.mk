@@ -134,9 +134,12 @@ $(VENV)/compose/.installed: $(VENV)/.locked
 	@$(CONDA) $(abspath $(@D)) docker-compose==5.5.1
 	@touch $@
 
-# For the recipe for signing in. This nginx has other defaults than Debian's.
-$(VENV)/proxies/.installed: $(VENV)/.locked
-	@$(CONDA) $(abspath $(@D)) oauth2-proxy==7.15.1 nginx==1.31.1
+# For the recipe for signing in. This nginx has other defaults than Debian's. oauth2-proxy is compiled, because
+# conda-forge has only 7.15.1, which is older than the recipe allows.
+$(VENV)/proxies/.installed: $(VENV)/.locked $(VENV)/.go
+	@$(CONDA) $(abspath $(@D)) nginx==1.31.1
+	@CGO_ENABLED=0 GOTOOLCHAIN=local GOBIN=$(abspath $(@D))/bin $(BIN)/go install -trimpath -gcflags='all=-dwarf=false -c=1' \
+		github.com/oauth2-proxy/oauth2-proxy/v7@v7.15.6
 	@touch $@
 
 # axe-core, ESLint and TypeScript, for the dashboard's tests. They go beside the Python packages, to keep the sources clean.

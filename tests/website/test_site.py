@@ -10,6 +10,7 @@ import pytest
 from slimjobs.http.routes.table import ROUTES
 from tests.e2e.dashboard.support.browser import NARROW, WIDE, chromium
 from tests.support.documents import REPOSITORY, read
+from tests.website.searches import SEARCHES
 
 SITE = REPOSITORY / "build/docs"
 
@@ -64,6 +65,19 @@ def test_search_finds_forms_of_a_word_in_the_users_manual(page, query, word):
     best = search(page, query).first
     assert word in best.inner_text().lower()
     assert not best.get_by_role("link").get_attribute("href").startswith("docs/development/")
+
+
+def test_first_three_results_answer_a_newcomers_search(page):
+    search(page, "job")
+    missed = {}
+    for query, answers in SEARCHES.items():
+        # Loading the page again for each search would be much slower.
+        page.evaluate("query => { document.getElementById('passages').replaceChildren(); showResults(query) }", query)
+        links = page.locator("#passages a").evaluate_all("links => links.map(link => link.getAttribute('href'))")
+        found = [link.removeprefix("docs/").replace(".html", "") for link in links[:3]]
+        if not any(each in answers or each.partition("#")[0] in answers for each in found):
+            missed[query] = found
+    assert missed == {}
 
 
 def test_search_says_when_nothing_matches(page):

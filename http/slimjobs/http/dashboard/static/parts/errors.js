@@ -31,7 +31,7 @@ const remembered = new Map();
 /** @param {FailedRun} run */
 function errorOf({ Reason: reason, Failure: failure = reason, Output: output = "" }) {
   const detail = failure.startsWith(`${reason}: `) ? failure.slice(reason.length + 2) : failure;
-  const cause = detail.replace(/^the only attempt failed: /, "");
+  const cause = detail.replace(/^(the only attempt|attempt 1) failed: /, "");
   return { line: shorten(lastLine(output), MAX_CHARACTERS), cause: shorten(cause, MAX_CHARACTERS) };
 }
 

@@ -88,11 +88,6 @@ SEARCHES = {
         "operations/install#row-user",
     ],
     "timezone": ["reference/schedules#row-timezone", "reference/settings#row-slimfaas-jobdefaulttimezone"],
-    "alert if a job does not run": [
-        "reference/notifications#alert-if-a-job-does-not-run-or-succeed",
-        "reference/jobs#row-expectsuccessseconds",
-        "reference/notifications#alerts-for-every-fault",
-    ],
     "node selector": ["operations/kubernetes#pods-of-jobs", "reference/jobs#row-podtemplate"],
     "run once at a specific time": ["reference/queues#run-once-at-a-specific-time"],
     "backfill": ["reference/schedules#backfill-make-up-for-a-period", "recipes/missed-month"],

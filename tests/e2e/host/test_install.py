@@ -230,7 +230,7 @@ def test_removal_by_the_manual(host, alice):
     alice.install("sudo slimjobs install jobs.json")
     host.sh("cp -a /opt/slimjobs /opt/kept")
     try:
-        alice.sh(*manual_blocks("Remove it"))
+        alice.sh(*manual_blocks("Uninstall"))
         assert traces(host) == ""
         assert host.sh("find /etc /opt /usr/local /var/lib -name '*slimjobs*' -not -path '/opt/kept/*'") == ""
         assert host.sh("pgrep -f '/opt/[s]limjobs/bin/slimjobs' || true") == ""

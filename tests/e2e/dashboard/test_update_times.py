@@ -30,6 +30,28 @@ NEVER_RESPOND = """() => {
     signal.addEventListener("abort", reject);
   });
 }"""
+# Holds back each response, or each body, until `release`. Notes every text that blames the service.
+HOLD_BACK = """(part) => {
+  const real = window.fetch;
+  let resume;
+  const resumed = new Promise((resolve) => (resume = resolve));
+  Object.assign(window, { held: [], blames: [] });
+  window.release = (isConnectionAlive) => ((window.fetch = real), isConnectionAlive && resume());
+  const hold = (url, signal) => new Promise((resolve, reject) => {
+    held.push(url);
+    resumed.then(resolve);
+    signal.throwIfAborted();
+    signal.addEventListener("abort", () => reject(new DOMException("", "AbortError")));
+  });
+  window.fetch = async (url, options) => {
+    if (part === "response") return hold(url, options.signal).then(() => real(url, options));
+    const response = await real(url, { ...options, headers: {} });
+    const text = await response.text();
+    return Object.assign(response, { text: () => hold(url, options.signal).then(() => text) });
+  };
+  new MutationObserver(() => blames.push(...(document.body.textContent.match(/not respond|out of date/) ?? [])))
+    .observe(document.body, { subtree: true, childList: true, characterData: true });
+}"""
 
 
 class Tab:
@@ -89,6 +111,40 @@ def test_chart_is_read_every_ten_seconds_while_things_change(tab, page, served):
 def test_silent_node_is_reported_within_fifteen_seconds(tab, page):
     page.evaluate(NEVER_RESPOND)
     tab.within(15, page.get_by_role("alert").filter(has_text="does not respond").is_visible)
+
+
+@pytest.mark.parametrize(
+    ("part", "waited_ms", "is_connection_alive"),
+    [("body", 7000, True), ("response", 0, False)],
+    ids=["busy-at-the-last-moment", "connection-lost-in-sleep"],
+)
+def test_stopped_browser_does_not_blame_the_node(tab, page, served, part, waited_ms, is_connection_alive):
+    page.evaluate(HOLD_BACK, part)
+    run = served.trigger("waits")
+    tab.within(6, lambda: page.evaluate("held.some((url) => url.startsWith('log/index'))"))
+    page.evaluate("location.hash = '#/waits?period=1h'")  # the view reads too
+    until(lambda: page.evaluate("held.some((url) => url.startsWith('jobs/status'))"), "the view reads")
+    page.clock.run_for(waited_ms)
+    page.clock.fast_forward(60_000)  # each timer fires once, late, as after a blocked thread or a closed lid
+    page.evaluate("release", is_connection_alive)
+    tab.within(15, row(card(page, "Runs"), run).is_visible)
+    run = served.trigger("waits")
+    tab.within(20, row(card(page, "Runs"), run).is_visible)
+    assert page.evaluate("blames") == []
+
+
+def test_silent_node_is_reported_within_fifteen_seconds_after_the_browser_has_stopped(tab, page, served):
+    page.evaluate(HOLD_BACK, "response")
+    served.trigger("waits")
+    tab.within(6, lambda: page.evaluate("held.some((url) => url.startsWith('log/index'))"))
+    page.clock.fast_forward(60_000)
+    tab.within(15, page.get_by_role("alert").filter(has_text="does not respond").is_visible)
+
+
+def test_invalid_body_is_not_called_silence(tab, page):
+    page.route("**/changes?*", lambda route: route.fulfill(body="<html>"))
+    page.evaluate("location.hash = '#changes'")
+    tab.within(2, page.get_by_text("The response is not valid JSON.").is_visible)
 
 
 @pytest.mark.usefixtures("failing_requests")

@@ -1,5 +1,6 @@
 // Requests to the REST API. Paths are relative to the page, so it works behind a path prefix.
 
+import { INTERRUPTED, timeoutSignal } from "./timeout.js";
 import { storedToken } from "./token.js";
 import { queryString } from "./urls.js";
 
@@ -35,7 +36,19 @@ export class SignedOutError extends ApiError {
   }
 }
 
-const noResponse = () => new ApiError(0, "The service does not respond.");
+/** A request timed out while the page was blocked or suspended. */
+export class InterruptedError extends ApiError {
+  constructor() {
+    super(0, "The browser was busy or asleep, and did not get the response.");
+  }
+}
+
+/** The error for a request that ended without its whole response. */
+const unanswered = (signal, message) =>
+  signal?.reason === INTERRUPTED ? new InterruptedError() : new ApiError(0, message);
+
+/** The signal of each response, which also ends the reading of its body. */
+const signalOf = new WeakMap();
 
 let readsAreStale = false;
 
@@ -46,6 +59,7 @@ export function allowStaleReads(isAllowed) {
 
 /** The response if it is a success. Throws ApiError. A `signal` of null means no timeout. */
 export async function request(method, path, { query, body, headers, token = storedToken(), signal, redirect } = {}) {
+  const limit = signal === undefined ? timeoutSignal(READ_TIMEOUT_MS) : signal;
   let response;
   try {
     response = await fetch(path + queryString(query), {
@@ -54,11 +68,12 @@ export async function request(method, path, { query, body, headers, token = stor
       headers: { ...headers, ...(token && { Authorization: `Bearer ${token}` }) },
       cache: "no-store",
       redirect,
-      signal: signal === undefined ? AbortSignal.timeout(READ_TIMEOUT_MS) : signal,
+      signal: limit,
     });
   } catch {
-    throw noResponse();
+    throw unanswered(limit, "The service does not respond.");
   }
+  signalOf.set(response, limit);
   if (response.ok || response.status === NOT_MODIFIED) return response;
   const problem = await response.json().catch(() => null);
   if (response.type === "opaqueredirect" || (!problem?.detail && [401, 403].includes(response.status)))
@@ -77,14 +92,15 @@ export const read = (path, query, signal, headers) =>
 const keepDigits = (_, value, context) =>
   Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
 
-/** The body of a response as "json", "text" or "blob". Throws ApiError if it breaks off. */
+/** The body of a response as "json", "text" or "blob". Throws ApiError if it breaks off or is invalid. */
 export async function bodyOf(response, form = "json") {
+  const body = await response[form === "json" ? "text" : form]().catch(() => {
+    throw unanswered(signalOf.get(response), "The response broke off, or took too long to arrive.");
+  });
   try {
-    if (form !== "json") return await response[form]();
-    const text = await response.text();
-    return JSON.parse(text, /\d{16}/.test(text) ? keepDigits : undefined);
+    return form === "json" ? JSON.parse(body, /\d{16}/.test(body) ? keepDigits : undefined) : body;
   } catch {
-    throw noResponse();
+    throw new ApiError(0, "The response is not valid JSON.");
   }
 }
 
@@ -126,7 +142,7 @@ const write = (method, path, { query, body, headers } = {}) =>
     query,
     body: body && JSON.stringify(body),
     headers: { ...headers, ...(body && { "Content-Type": "application/json" }) },
-    signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
+    signal: timeoutSignal(WRITE_TIMEOUT_MS),
   });
 
 /** A request that changes something. Returns its JSON, if it has any. */

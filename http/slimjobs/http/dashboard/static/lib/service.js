@@ -1,6 +1,6 @@
 // What the page knows about the service as a whole: whether it responds, how far its log goes, and who the viewer is.
 
-import { ApiError, allowStaleReads, bodyOf, getJson, request } from "./api.js";
+import { ApiError, InterruptedError, allowStaleReads, bodyOf, getJson, request } from "./api.js";
 import { adjustClock, intervalNumber, now } from "./format.js";
 import { forgetToken, storedToken } from "./token.js";
 import { LogWatch } from "./watch.js";
@@ -95,7 +95,7 @@ async function updateCluster() {
   checked.clusterInterval = intervalNumber(CLUSTER_INTERVAL_MS);
   service.cluster = await getJson("cluster").catch((error) => {
     if (error.isRefusal) doubtCaller();
-    return error.retryAfterMs ? service.cluster : undefined;
+    return error.retryAfterMs || error instanceof InterruptedError ? service.cluster : undefined;
   });
   redraw();
 }

@@ -1,6 +1,6 @@
 // Data that a view shows, and when it is read again.
 
-import { ApiError } from "./api.js";
+import { ApiError, InterruptedError } from "./api.js";
 import { intervalNumber } from "./format.js";
 
 /**
@@ -71,6 +71,10 @@ export class Source {
       [this.value, this.error] = [await this.#load(), undefined];
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
+      if (error instanceof InterruptedError) {
+        this.invalidate();
+        return false;
+      }
       if (!this.error) this.#failingSince = began;
       this.error = error;
       if (error.isRefusal) this.value = undefined;

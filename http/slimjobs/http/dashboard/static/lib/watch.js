@@ -8,9 +8,11 @@
 
 import { ApiError, SignedOutError, bodyOf, request } from "./api.js";
 import { intervalNumber } from "./format.js";
+import { EXPIRED, timeoutSignal } from "./timeout.js";
 
 const WAIT_SECONDS = 4;
 const TIMEOUT_MS = 8000;
+const SECOND_TRY_MS = 5000;
 
 /** However fast the log grows, a tab asks once in each such interval. */
 const INTERVAL_MS = 2000;
@@ -85,14 +87,16 @@ export class LogWatch {
     const number = (this.#number = Math.max(Date.now(), this.#number + 1) + Math.random());
     this.#othersAskUntil = 0;
     this.#channel.postMessage({ number });
-    const timer = setTimeout(() => own.abort(), TIMEOUT_MS);
     const query = this.#report?.state === "live" ? { after: this.#report.index, wait: WAIT_SECONDS } : {};
-    // One failure says little: a proxy or the node may have closed the connection.
+    const timeout = timeoutSignal(TIMEOUT_MS);
+    // One failure says little: a proxy or the node may have closed the connection, or the computer may have slept.
     // The second try follows no redirect, because one to a page for signing in fails like a broken connection.
-    const report = await this.#read(query, own.signal)
-      .catch(() => this.#read({}, own.signal, "manual"))
+    const report = await this.#read(query, AbortSignal.any([own.signal, timeout]))
+      .catch((error) => {
+        if (timeout.reason === EXPIRED) throw error;
+        return this.#read({}, AbortSignal.any([own.signal, timeoutSignal(SECOND_TRY_MS)]), "manual");
+      })
       .catch((error) => ({ state: error instanceof SignedOutError ? "signedOut" : "lost" }));
-    clearTimeout(timer);
     if (own !== this.#request) return;
     this.#request = undefined;
     if (!report) return;

@@ -26,24 +26,11 @@ def test_charts_of_many_hourly_jobs(page):
         expect(card(page, "Outcomes")).to_contain_text(
             f"{len(runs) - failures.total():,} succeeded, {failures.total():,} failed."
         )
-        expect(card(page, "Jobs").locator("tbody tr")).to_have_count(100)
+        expect(card(page, "Jobs").locator("tbody tr")).to_have_count(20)
         job, failed = max(failures.items())  # the last by name, which only the search shows
         page.get_by_label("Find a job").fill(job)
         link = page.locator(f"[data-label^=Failed] a[href*='job={job}&']")
         expect(link).to_have_attribute("data-tip", f"{failed} of {len(runs) // 400} runs")
-        page.goto("about:blank")
-
-
-def test_overview_lists_a_hundred_jobs_until_asked_for_all(page, tmp_path):
-    with node(tmp_path, {f"job-{number:03}": SUCCEEDS for number in range(101)}) as served:
-        visit(page, f"{served.url}/#/")
-        names = card(page, "Jobs").locator("td.name")
-        expect(names.last).to_have_text("job-099")
-        page.get_by_label("Find a job").fill("job-100")
-        expect(names).to_have_text(["job-100"])
-        page.get_by_label("Find a job").fill("")
-        page.get_by_text("Show all 101 jobs").click()
-        expect(names).to_have_count(101)
         page.goto("about:blank")
 
 

@@ -56,7 +56,8 @@ class Past:
             self.add(at, run_events.AttemptEnded(run, attempt, at, *((3, "Error") if errors else (0, "Completed"))))
             if errors:
                 self.add(at, run_events.OutputKept(run, job, attempt, errors[attempt - 1]))
-        detail = f"attempt {len(errors)} failed: Error with exit code 3"
+        last = "the only attempt" if len(errors) == 1 else f"attempt {len(errors)}"
+        detail = f"{last} failed: Error with exit code 3"
         self.add(
             at, run_events.RunFailed(run, "BackoffLimitExceeded", detail) if errors else run_events.RunSucceeded(run)
         )

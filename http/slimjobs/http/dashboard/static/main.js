@@ -11,7 +11,7 @@ import { currentUrl } from "./lib/urls.js";
 import { drawFrame } from "./parts/frame.js";
 import { toast } from "./parts/toasts.js";
 import { enableTooltips } from "./parts/tooltip.js";
-import { button, note, notice, pageHeader } from "./parts/widgets.js";
+import { button, note, notice, pageHeader, updateTimes } from "./parts/widgets.js";
 import { createView, replaceReleasedUrl } from "./routes.js";
 
 const TICK_DELAY_MS = 10; // after the full second, since a timer may fire early
@@ -60,6 +60,7 @@ function draw() {
       content,
     ),
   );
+  updateTimes(main);
   if (failed) view.pause?.();
   else if (!document.hidden) view.afterDraw?.(main);
   if (visit.isShown) return;

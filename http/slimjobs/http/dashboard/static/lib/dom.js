@@ -2,11 +2,17 @@
 //
 // A view builds all its elements anew whenever something changes. `patch` then copies only the differences into the
 // document, so that focus, selection, scroll positions and typed text survive. Strings become text, never markup.
+// Large parts are `lazy`: they are built only if their data has changed.
+
+import { now } from "./format.js";
 
 const HANDLED_EVENTS = ["click", "change", "input", "submit"];
 
 /** @type {WeakMap<Element, Record<string, Function>>} */
 const handlers = new WeakMap();
+
+/** @type {WeakMap<Element, {version: string, children?: () => unknown}>} */
+const lazyParts = new WeakMap();
 
 const isPresent = (value) => value != null && value !== false;
 
@@ -30,6 +36,30 @@ export const h = (name, attributes, ...children) => build(document.createElement
 export const svg = (name, attributes, ...children) =>
   build(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
 
+/**
+ * Gives an element further children, which are built only when `render` needs them. It does not if the element in the
+ * document was made from inputs with the same JSON, on the same day. So `inputs` must have all that the children show,
+ * except the text of `ago`, which is updated in place.
+ */
+export function lazy(element, inputs, children) {
+  lazyParts.set(element, { version: JSON.stringify([inputs, new Date(now()).toDateString()]), children });
+  return element;
+}
+
+function addLazyChildren(element) {
+  const { version, children } = lazyParts.get(element) ?? {};
+  if (!children) return;
+  build(element, null, [children()]);
+  lazyParts.set(element, { version });
+}
+
+/** Builds all lazy parts of a node that is new in the document. */
+function completed(node) {
+  addLazyChildren(node);
+  for (let child = node.firstElementChild; child; child = child.nextElementSibling) completed(child);
+  return node;
+}
+
 /** Makes these the children of an element in the document. */
 export const render = (element, ...children) => patchChildren(element, h("div", null, children));
 
@@ -38,6 +68,10 @@ function patch(current, wanted) {
     if (current.data !== wanted.data) current.data = wanted.data;
     return;
   }
+  const version = lazyParts.get(wanted)?.version;
+  if (version && version === lazyParts.get(current)?.version) return;
+  lazyParts.set(current, version && { version });
+  addLazyChildren(wanted);
   handlers.set(current, handlers.get(wanted));
   const hasNewValue = current.dataset.value !== wanted.dataset.value || current.defaultValue !== wanted.defaultValue;
   for (const { name } of [...current.attributes]) {
@@ -80,7 +114,7 @@ function patchChildren(current, wanted) {
       displaced.remove();
     }
     if (kept && kept === next) next = next.nextSibling;
-    else current.insertBefore(kept ?? child, next);
+    else current.insertBefore(kept ?? completed(child), next);
   }
 }
 

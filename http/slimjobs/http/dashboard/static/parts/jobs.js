@@ -2,7 +2,7 @@
 
 import { h, svg } from "../lib/dom.js";
 import { count, elapsed, now, number, percent } from "../lib/format.js";
-import { mayUse } from "../lib/service.js";
+import { isExternal, mayUse } from "../lib/service.js";
 import { runsUrl } from "../lib/urls.js";
 import { isGroup } from "./definition.js";
 import { totals } from "./period.js";
@@ -45,7 +45,25 @@ export const jobBadges = (job) => [
   job.Removed && badge("Removed"),
 ];
 
-export const slotsMeter = ({ Occupied: held, NumberParallelJob: all }) =>
+/** The pool that has every job. */
+export const ALL_POOL = "all";
+
+const isGroupJob = (job) => isGroup(job.Definition);
+
+/** How many runs of these jobs can be active at once, within their limits and pools. A group is in no pool. */
+export function usableSlots(jobs, pools = []) {
+  const ownSlots = (some) =>
+    some.reduce((total, job) => total + Math.min(job.NumberParallelJob, job.Limit?.Limit ?? Infinity), 0);
+  const within = (name, slots) => Math.min(slots, pools.find((pool) => pool.Name === name)?.Slots || Infinity);
+  const byPool = Map.groupBy(
+    jobs.filter((job) => !isGroupJob(job)),
+    (job) => job.Definition.Pool,
+  );
+  const pooled = [...byPool].reduce((total, [name, members]) => total + within(name, ownSlots(members)), 0);
+  return within(ALL_POOL, pooled) + ownSlots(jobs.filter(isGroupJob));
+}
+
+export const slotsMeter = (held, all) =>
   h(
     "span",
     { class: "meter" },
@@ -72,20 +90,29 @@ export const describeLapse = ({ OverdueSinceTimestamp: since, LastSuccessTimesta
   last >= 0 ? [". The last one was at ", time(last), "."] : ".",
 ];
 
+/** Beside other jobs, groups are counted separately, since their items hold the slots. */
+function runningFigure(jobs, pools) {
+  const groups = jobs.every(isGroupJob) ? [] : jobs.filter(isGroupJob);
+  const others = jobs.filter((job) => !groups.includes(job));
+  // An external caller does not see the pools, which may allow fewer.
+  const slots = `of ${isExternal() ? "at most " : ""}${count(usableSlots(others, pools), "slot")}`;
+  const activeGroups = sum(groups, "Occupied");
+  return {
+    label: "Running",
+    value: number(sum(others, "Occupied")),
+    detail: activeGroups ? `${slots}, and ${count(activeGroups, "group")}` : slots,
+  };
+}
+
 /** The figures of these jobs. With a `name`, they lead to the runs of that job only. */
-export function summary(jobs, stats, period, name) {
+export function summary(jobs, stats, period, name, pools) {
   const { succeeded, failed } = totals(stats?.rows ?? []);
   const [longest] = jobs
     .filter((job) => job.OldestQueuedTimestamp >= 0)
     .sort((one, other) => one.OldestQueuedTimestamp - other.OldestQueuedTimestamp);
   const list = (status, from) => runsUrl({ job: name, status, from });
   return figures([
-    {
-      label: "Running",
-      value: number(sum(jobs, "Occupied")),
-      detail: `of ${count(sum(jobs, "NumberParallelJob"), "slot")}`,
-      href: list(ACTIVE),
-    },
+    { ...runningFigure(jobs, pools), href: list(ACTIVE) },
     {
       label: "Queued",
       value: number(sum(jobs, "Queued")),

@@ -1,10 +1,15 @@
 // The pools, as `GET /jobs/status` has them.
 
 import { openPoolPause, resumePool } from "../dialogs/queues.js";
+import { lazy } from "../lib/dom.js";
 import { count, duration, number, SECOND } from "../lib/format.js";
 import { may } from "../lib/service.js";
-import { describeRestriction, slotsMeter } from "./jobs.js";
+import { ALL_POOL, describeRestriction, slotsMeter } from "./jobs.js";
+import { pageButtons, pageOf } from "./paging.js";
 import { badge, button, card, jobLink, joined, quiet, table } from "./widgets.js";
+
+const PAGE_SIZE = 10;
+const MAX_NAMED_JOBS = 10;
 
 export const describePoolPause = (pool) => [`The pool ${pool.Name} `, describeRestriction(pool.Pause)];
 
@@ -14,35 +19,38 @@ function pauseButton(pool) {
 }
 
 const slots = ({ Slots: all, Occupied }) =>
-  all ? slotsMeter({ Occupied, NumberParallelJob: all }) : [number(Occupied), quiet(" in use, no limit")];
+  all ? slotsMeter(Occupied, all) : [number(Occupied), quiet(" in use, no limit")];
 
 /** The slots that ended runs still hold, and the rate that this keeps. */
 const holds = ({ Slots: all, MinHoldSeconds: seconds, Holds: held }) =>
-  seconds && [
+  seconds > 0 && [
     held !== undefined && `${number(held)} `,
     quiet(`(at most ${count(all, "start")} in ${duration(seconds * SECOND)})`),
   ];
 
-/** Nothing unless a pool is declared or paused. */
-export const poolsCard = (pools = []) =>
-  pools.some((pool) => pool.Slots || pool.Pause) &&
-  card(
-    "Pools",
-    null,
-    table(
-      [
-        { title: "Pool", kind: "lead name", cell: (pool) => [pool.Name, pool.Pause && badge("Paused", "waiting")] },
-        { title: "Slots", cell: slots },
-        pools.some((pool) => pool.MinHoldSeconds) && { title: "On hold", cell: holds },
-        { title: "Queued", kind: "number", cell: (pool) => pool.Queued > 0 && number(pool.Queued) },
-        {
-          title: "Jobs",
-          kind: "text wide",
-          cell: (pool) => (pool.Name === "all" ? quiet("every job") : joined(pool.Jobs.map(jobLink), ", ")),
-        },
-        may("admin") && { title: "Actions", kind: "controls corner", cell: pauseButton },
-      ],
-      pools,
-      (pool) => pool.Name,
-    ),
+function members({ Name: name, Jobs: jobs }) {
+  if (name === ALL_POOL) return quiet("every job");
+  const further = jobs.length - MAX_NAMED_JOBS;
+  return [joined(jobs.slice(0, MAX_NAMED_JOBS).map(jobLink), ", "), further > 0 && ` and ${number(further)} more`];
+}
+
+const poolsTable = (pools) =>
+  table(
+    [
+      { title: "Pool", kind: "lead name", cell: (pool) => [pool.Name, pool.Pause && badge("Paused", "waiting")] },
+      { title: "Slots", cell: slots },
+      { title: "On hold", cell: holds },
+      { title: "Queued", kind: "number", cell: (pool) => pool.Queued > 0 && number(pool.Queued) },
+      { title: "Jobs", kind: "text wide", cell: members },
+      may("admin") && { title: "Actions", kind: "controls corner", cell: pauseButton },
+    ],
+    pools,
+    (pool) => pool.Name,
   );
+
+/** Nothing unless a pool is declared or paused. */
+export function poolsCard(pools = []) {
+  if (!pools.some((pool) => pool.Slots || pool.Pause)) return null;
+  const page = pageOf(pools, PAGE_SIZE, "poolPage");
+  return lazy(card("Pools"), page, () => [poolsTable(page.items), pageButtons(page, "pools")]);
+}

@@ -2,18 +2,20 @@
 
 import { openDismissal, resume } from "../dialogs/queues.js";
 import { getJson } from "../lib/api.js";
-import { h } from "../lib/dom.js";
-import { count } from "../lib/format.js";
+import { h, lazy } from "../lib/dom.js";
+import { count, number } from "../lib/format.js";
 import { isUnreachable, may, service } from "../lib/service.js";
 import { changesUrl, runUrl, runsUrl } from "../lib/urls.js";
 import { MAX_IDS, errorText, loadErrors } from "./errors.js";
 import { describeLapse, describeRestriction } from "./jobs.js";
+import { pageButtons, pageOf } from "./paging.js";
 import { describePoolPause } from "./pools.js";
 import { isDelayed } from "./runs.js";
-import { ago, button, hasEnded, icon, jobLink, link, quiet, withLocalTimes } from "./widgets.js";
+import { ago, button, card, hasEnded, icon, jobLink, link, quiet, withLocalTimes } from "./widgets.js";
 
 /** Further lines of one kind are folded away. No kind takes the place of another. */
 const MAX_OPEN = 5;
+const FOLDED_PER_PAGE = 20;
 
 const item = (key, tone, text, control) =>
   h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
@@ -55,12 +57,11 @@ function progressOf(run) {
 const nextTryOf = (entry, nextTries) =>
   entry.Kind === "RunFailed" && nextTries.find((run) => run.RetryOf === entry.Subject);
 
-function failing(entry, recent, next) {
+function failing(entry, name, next) {
   const outlook = next && [" Its ", link(runUrl(next.Job, next.Id), "next try"), " ", progressOf(next), "."];
   // The last line alone would mislead about a run that was killed or took too long.
   const cause = entry.error?.line && [" ", quiet(`(${entry.error.cause})`)];
   const text = [jobLink(entry.Job), " failed ", ago(entry.Timestamp), cause, ".", outlook, " ", errorText(entry.error)];
-  const { Job: name } = recent.find((run) => run.Id === entry.Subject) ?? entry;
   const control = opens(runUrl(name, entry.Subject), "Open failure", `Open failure of ${entry.Job}`);
   return item(`failing ${entry.Job} ${entry.Subject}`, next ? "waiting" : "bad", text, [control, dismissal(entry)]);
 }
@@ -89,8 +90,8 @@ const pausedPool = (pool) =>
   pool.Pause &&
   item(`pool ${pool.Name}`, "waiting", describePoolPause(pool), opens(runsUrl({ status: "Queued" }), "Queued runs"));
 
-const lostNode = ({ Name }) =>
-  item(`node ${Name}`, "bad", `The node ${Name} is unreachable.`, opens(changesUrl({ kind: "Member" }), "Changes"));
+const lostNode = (name) =>
+  item(`node ${name}`, "bad", `The node ${name} is unreachable.`, opens(changesUrl({ kind: "Member" }), "Changes"));
 
 // The subject of WorkLate is a schedule if no run is unfinished. Only the remedy tells the two apart.
 const isAboutRun = ({ Kind, Remedy }) =>
@@ -129,33 +130,58 @@ const ORDER = ["PoolPaused", "JobOverdue", "ImageNotPulled", "RunFailed", "Queue
 
 const rank = (entry) => (entry.Severity === "Fault" ? ORDER.indexOf(entry.Kind) : ORDER.length);
 
-/** @param {(job: string) => object[]} recentOf the latest ended runs of a job */
-export function problemList(attention, state, recentOf, nextTries = []) {
-  const jobs = new Map(state.Definitions.map((job) => [job.Name, job]));
-  const lost = service.cluster?.Leader ? service.cluster.Members.filter(isUnreachable) : [];
-  const hasOwnLine = ({ Kind, Subject }) => Kind === "MemberUnreachable" && lost.some(({ Name }) => Name === Subject);
-  const hasNextTry = (entry) => Boolean(nextTryOf(entry, nextTries));
-  function line(entry) {
-    if (entry.Kind === "RunFailed") return failing(entry, recentOf(entry.Job), nextTryOf(entry, nextTries));
-    const pool = entry.Kind === "PoolPaused" && state.Pools?.find((each) => each.Name === entry.Subject);
-    const job = jobs.get(entry.Job);
-    return (pool && pausedPool(pool)) || (job && JOB_LINES[entry.Kind]?.(job)) || plain(entry);
+/** An entry with all else that its line shows. */
+function withDetails(entry, state, recent, nextTries) {
+  if (entry.Kind === "RunFailed") {
+    const { Job: name } = recent?.get(entry.Job)?.find((run) => run.Id === entry.Subject) ?? entry;
+    const next = nextTryOf(entry, nextTries);
+    return { entry, name, next, isNextDelayed: next && isDelayed(next) };
   }
+  const pool = entry.Kind === "PoolPaused" && state.Pools?.find((each) => each.Name === entry.Subject);
+  return { entry, pool, job: JOB_LINES[entry.Kind] && state.Definitions.find((each) => each.Name === entry.Job) };
+}
+
+function line({ entry, name, next, pool, job }) {
+  if (entry.Kind === "RunFailed") return failing(entry, name, next);
+  return (pool && pausedPool(pool)) || (job && JOB_LINES[entry.Kind](job)) || plain(entry);
+}
+
+const lines = (...items) => h("ul", { class: "problems" }, items);
+
+/**
+ * The card "Needs attention", or null if nothing does.
+ *
+ * @param {Map<string, object[]>} [recent] the latest ended runs of each job
+ */
+export function problemsCard(attention, state, recent, nextTries = []) {
+  const lost = service.cluster?.Leader ? service.cluster.Members.filter(isUnreachable).map(({ Name }) => Name) : [];
+  const hasOwnLine = ({ Kind, Subject }) => Kind === "MemberUnreachable" && lost.includes(Subject);
+  const requeued = new Set(nextTries.map((run) => run.RetryOf));
+  const hasNextTry = (entry) => entry.Kind === "RunFailed" && requeued.has(entry.Subject);
   const entries = (attention.value ?? [])
     .filter((entry) => !hasOwnLine(entry))
     .toSorted((one, other) => rank(one) - rank(other) || hasNextTry(one) - hasNextTry(other));
-  const isUnknown = attention.error && !attention.value;
-  const kinds = [
-    lost.map(lostNode),
-    isUnknown ? [item("unknown", "bad", `This list cannot be read: ${attention.error.message}`)] : [],
-    ...[...Map.groupBy(entries, (entry) => `${entry.Severity} ${entry.Kind}`).values()].map((same) => same.map(line)),
-  ];
-  const shown = kinds.flatMap((items) => items.slice(0, MAX_OPEN));
-  if (!shown.length) return null;
-  const rest = kinds.flatMap((items) => items.slice(MAX_OPEN));
-  return [
-    h("ul", { class: "problems" }, shown),
+  const whyUnknown = !attention.value && attention.error?.message;
+  if (!lost.length && !whyUnknown && !entries.length) return null;
+  const kinds = [...Map.groupBy(entries, (entry) => `${entry.Severity} ${entry.Kind}`).values()];
+  const rest = kinds.flatMap((same) => same.slice(MAX_OPEN));
+  const page = pageOf(rest, FOLDED_PER_PAGE, "attentionPage");
+  const [open, folded] = [kinds.flatMap((same) => same.slice(0, MAX_OPEN)), page.items].map((some) =>
+    some.map((entry) => withDetails(entry, state, recent, nextTries)),
+  );
+  return lazy(card("Needs attention"), [lost, whyUnknown, open, folded, page], () => [
+    lines(
+      lost.map(lostNode),
+      whyUnknown && item("unknown", "bad", `This list cannot be read: ${whyUnknown}`),
+      open.map(line),
+    ),
     rest.length > 0 &&
-      h("details", null, h("summary", null, `${rest.length} more`), h("ul", { class: "problems" }, rest)),
-  ];
+      h(
+        "details",
+        null,
+        h("summary", null, `${number(rest.length)} more`),
+        lines(folded.map(line)),
+        pageButtons(page, "what needs attention"),
+      ),
+  ]);
 }

@@ -1,6 +1,6 @@
 // The elements that all views are made of.
 
-import { h, svg } from "../lib/dom.js";
+import { h, lazy, svg } from "../lib/dom.js";
 import { fullTime, relative, shortTime, shorten } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
 import { jobUrl, navigate, runUrl, scheduleUrl } from "../lib/urls.js";
@@ -63,7 +63,19 @@ export const command = (words, length = Infinity) =>
 export const time = (ms, format = shortTime) =>
   ms >= 0 ? h("time", { datetime: new Date(ms).toISOString(), "data-tip": fullTime(ms) }, format(ms)) : null;
 
-export const ago = (ms) => time(ms, relative);
+export function ago(ms) {
+  const element = time(ms, relative);
+  element?.toggleAttribute("data-ago");
+  return element;
+}
+
+/** Updates the text of each `ago`, also in lazy parts that were not drawn again. */
+export function updateTimes(root) {
+  for (const { dateTime, firstChild: text } of root.querySelectorAll("time[data-ago]")) {
+    const wanted = relative(Date.parse(dateTime));
+    if (text.data !== wanted) text.data = wanted;
+  }
+}
 
 /** A message of the service, with its times in the viewer's zone. The value of a command's option stays as it is. */
 export const withLocalTimes = (message) =>
@@ -159,6 +171,19 @@ function opening(url) {
   return { class: "linked", on: { click } };
 }
 
+const cellOf = ({ title, kind, cell }, row) => h("td", { key: title, class: kind, "data-label": title }, cell(row));
+
+function tableOf(shownColumns, rowElements) {
+  const heads = shownColumns.map(({ title, kind, head }) =>
+    h(
+      "th",
+      { key: title, class: kind, scope: "col" },
+      head ?? (kind?.includes("controls") ? hiddenText(title) : title),
+    ),
+  );
+  return h("table", null, h("thead", null, h("tr", null, heads)), h("tbody", null, rowElements));
+}
+
 /**
  * A table. On a narrow screen each row becomes a block, in which the cells have their titles as labels.
  *
@@ -176,28 +201,22 @@ export function table(allColumns, rows, keyOf, emptyText, urlOf) {
   if (!rows.length) return note(emptyText);
   const shown = allColumns
     .filter(Boolean)
-    .map(({ title, kind, head, cell }) => {
-      const cells = rows.map((row) => h("td", { key: title, class: kind, "data-label": title }, cell(row)));
-      return { title, kind, head, cells };
-    })
+    .map((column) => ({ ...column, cells: rows.map((row) => cellOf(column, row)) }))
     .filter(({ cells }) => cells.some((cell) => cell.hasChildNodes()));
-  const heads = shown.map(({ title, kind, head }) =>
-    h(
-      "th",
-      { key: title, class: kind, scope: "col" },
-      head ?? (kind?.includes("controls") ? hiddenText(title) : title),
-    ),
-  );
   const cellsAt = (index) => shown.map(({ cells }) => cells[index]);
-  return h(
-    "table",
-    null,
-    h("thead", null, h("tr", null, heads)),
-    h(
-      "tbody",
-      null,
-      rows.map((row, index) => h("tr", { key: keyOf(row), ...(urlOf && opening(urlOf(row))) }, cellsAt(index))),
-    ),
+  return tableOf(
+    shown,
+    rows.map((row, index) => h("tr", { key: keyOf(row), ...(urlOf && opening(urlOf(row))) }, cellsAt(index))),
+  );
+}
+
+/** A table that builds only the rows whose data has changed; see `lazy`. The caller leaves out empty columns. */
+export function lazyTable(allColumns, rows, keyOf) {
+  const shown = allColumns.filter(Boolean);
+  const cells = (row) => () => shown.map((column) => cellOf(column, row));
+  return tableOf(
+    shown,
+    rows.map((row) => lazy(h("tr", { key: keyOf(row) }), [shown, row], cells(row))),
   );
 }
 

@@ -5,11 +5,13 @@ import { getJson } from "../lib/api.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
 import { withErrors } from "../parts/errors.js";
-import { canTrigger, jobBadges, slotsMeter } from "../parts/jobs.js";
+import { canTrigger, jobBadges, slotsMeter, usableSlots } from "../parts/jobs.js";
+import { pageButtons, pageOf } from "../parts/paging.js";
 import { RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { button, card, jobLink, link, loaded, pageHeader, table } from "../parts/widgets.js";
 
 const MAX_RUNS = 20;
+const JOBS_PER_PAGE = 20;
 
 /** @param {string} [name] the only job to show */
 export function ownRunsView(name) {
@@ -23,18 +25,20 @@ export function ownRunsView(name) {
     });
   const jobColumns = [
     { title: "Job", kind: "lead name", cell: (job) => [jobLink(job.Name), jobBadges(job)] },
-    { title: "Slots", cell: slotsMeter },
+    { title: "Slots", cell: (job) => slotsMeter(job.Occupied, usableSlots([job], state.value.Pools)) },
     { title: "Actions", kind: "controls corner", cell: trigger },
   ];
 
   function draw() {
     const { run, job, status, error, args, triggered, waited, ran } = RUN_COLUMNS;
+    const page = pageOf(state.value.Definitions, JOBS_PER_PAGE, "page");
     return [
       pageHeader(name ?? "Overview"),
       card(
         "Jobs",
         null,
-        table(jobColumns, state.value.Definitions, (each) => each.Name, "There are no jobs that you may trigger."),
+        table(jobColumns, page.items, (each) => each.Name, "There are no jobs that you may trigger."),
+        pageButtons(page, "jobs"),
       ),
       card(
         "Your runs",

@@ -1,0 +1,135 @@
+"""The overview of 200 jobs that have all failed: its order, its bounded lists, and what it draws again."""
+
+import csv
+from collections import Counter
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.e2e.dashboard.support.browser import NARROW, card, keep_signed_in, press, visit
+from tests.e2e.dashboard.support.cron_jobs import cron_jobs, kinds_by_name
+from tests.e2e.dashboard.support.jobs import post
+from tests.e2e.dashboard.support.past import DAY, START_MS, TOKEN
+
+NAMES = sorted(kinds_by_name(200))
+RECOVERED = NAMES[0]
+
+# Counts the elements that are made, by name. Hides the node's time, to which the page would adjust its own.
+COUNT_ELEMENTS = """{
+  window.built = {};
+  for (const name of ["createElement", "createElementNS"]) {
+    const real = document[name];
+    document[name] = (...given) => {
+      built[given.at(-1)] = (built[given.at(-1)] ?? 0) + 1;
+      return real.apply(document, given);
+    };
+  }
+  const header = Headers.prototype.get;
+  Headers.prototype.get = function (name) { return name === "Date" ? null : header.call(this, name) };
+}"""
+READ_ALL_PAGES = """(list, selector) => {
+  const pages = [];
+  for (let next; next?.ariaDisabled !== "true"; ) {
+    next?.click();
+    pages.push([...list.querySelectorAll(selector)].map((each) => each.textContent));
+    next = list.querySelector(".pager [data-key=Next]");
+  }
+  return pages;
+}"""
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    with cron_jobs(tmp_path_factory.mktemp("cron"), len(NAMES), all_failing=True, past_ms=DAY) as node:
+        node.until_status(RECOVERED, node.trigger(RECOVERED), "Succeeded")
+        node.settle()
+        yield node
+
+
+@pytest.fixture
+def page(page):
+    keep_signed_in(page, TOKEN)
+    return page
+
+
+def listed(page):
+    return card(page, "Jobs").locator("a.job")
+
+
+def test_failures_come_first_and_pages_reach_every_job(page, served):
+    page.set_viewport_size(NARROW)
+    visit(page, served.url)
+    headings = page.get_by_role("heading", level=2).all_inner_texts()
+    assert headings[:2] == ["Needs attention", "Latest failures"]
+    attention = card(page, "Needs attention")
+    expect(attention.locator(".run-error").first).to_be_in_viewport()
+    assert page.locator("main tbody tr").count() == 8 + 20 + 1  # failures, jobs and the pool
+
+    entries = served.get("/attention")
+    first = attention.locator("> ul a.job").all_inner_texts()
+    assert len(first) <= 5 * len({(each["Kind"], each["Severity"]) for each in entries})
+    attention.get_by_text(f"{len(entries) - len(first)} more").click()
+    pages = attention.evaluate(READ_ALL_PAGES, "details a.job")
+    assert max(map(len, pages)) == 20
+    named = first + [name for names in pages for name in names]
+    assert sorted(named) == sorted(each["Job"] for each in entries)
+    assert set(named) == set(NAMES[1:])
+
+    press(card(page, "Jobs"), "Next")
+    expect(listed(page).first).to_be_in_viewport()
+    expect(card(page, "Jobs").get_by_role("button", name="Next")).to_be_focused()
+    pages = card(page, "Jobs").evaluate(READ_ALL_PAGES, "a.job")
+    assert pages == [[*NAMES[1:], RECOVERED][start : start + 20] for start in range(20, 200, 20)]
+
+
+def test_order_search_and_page_are_in_the_url(page, served):
+    visit(page, f"{served.url}/#/?period=7d&page=99&sort=constructor")
+    expect(card(page, "Jobs")).to_contain_text("181 to 200 of 200")
+    order = page.get_by_label("Order of the jobs")
+
+    order.select_option("failed")
+    runs = list(csv.DictReader(served.request("GET", "/runs?format=csv").text.splitlines()))
+    ended, failed = Counter(run["Job"] for run in runs), Counter(r["Job"] for r in runs if r["Status"] == "Failed")
+    expect(listed(page)).to_have_text(sorted(NAMES, key=lambda name: -failed[name] / ended[name])[:20])
+
+    order.select_option("ended")
+    expect(listed(page).first).to_have_text(RECOVERED)
+
+    order.select_option("next")
+    page.get_by_label("Find a job").press_sequentially("Dumps the")
+    dumps = [name for name in NAMES if name.startswith("db-dump")]
+    dumps.sort(key=lambda name: served.get(f"/job-schedules/{name}")[0]["NextExecutionTimestamp"])
+    expect(listed(page)).to_have_text(dumps)
+    assert page.url == f"{served.url}/#/?period=7d&sort=next&q=Dumps+the"
+
+    listed(page).first.click()
+    expect(page.get_by_role("heading", level=1)).to_have_text(dumps[0])
+    for come_back in (page.go_back, page.reload):
+        come_back()
+        expect(order).to_have_value("next")
+        expect(page.get_by_label("Find a job")).to_have_value("Dumps the")
+        expect(listed(page)).to_have_text(dumps)
+
+
+def test_only_what_has_changed_is_built(page, served):
+    def built(*names):
+        return page.evaluate("(names) => names.map((name) => built[name] ?? 0)", names)
+
+    page.clock.install(time=START_MS / 1000)
+    page.add_init_script(COUNT_ELEMENTS)
+    visit(page, served.url)
+    row = card(page, "Jobs").locator(f"tr[data-key={NAMES[1]}]")
+    row.locator(".strip .mark").first.wait_for()
+    card(page, "Needs attention").locator(".run-error").first.wait_for()
+    page.evaluate("built = {}")
+    for _ in range(2):
+        next_run = row.locator("[data-label=Next]")
+        before = next_run.inner_text()
+        page.clock.fast_forward(60_000)
+        expect(next_run).not_to_have_text(before)
+    assert built("tr", "td", "rect", "time", "code") == [0, 0, 0, 0, 0]
+
+    post(served, f"/queues/{NAMES[1]}/pause")
+    expect(row).to_contain_text("Paused")
+    assert built("td") == [row.locator("td").count()]
+    post(served, f"/queues/{NAMES[1]}/resume")

@@ -11,7 +11,8 @@ from pathlib import Path
 
 from tests.e2e.dashboard.support.browser import NARROW, WIDE, chromium, keep_signed_in, visit
 from tests.e2e.dashboard.support.dialogs import DIALOGS
-from tests.e2e.dashboard.support.showcase import TOKEN, showcase
+from tests.e2e.dashboard.support.past import TOKEN
+from tests.e2e.dashboard.support.showcase import showcase
 
 IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
@@ -24,6 +25,7 @@ DOCUMENTED = {
     "trigger": ("light", 1280, 1150),
 }
 """The theme and the window's size for each image."""
+VIEW_OF_IMAGE = {"job": "nightly-job"}
 
 
 def show(page, views, name):
@@ -42,7 +44,7 @@ def main():
         page, views = browser.new_page(timezone_id="Europe/Paris"), shown.views()
         keep_signed_in(page, TOKEN)
         for name in [*views, *DIALOGS] if everything else DOCUMENTED:
-            show(page, views, name)
+            show(page, views, name if everything else VIEW_OF_IMAGE.get(name, name))
             if everything:
                 for theme, size in itertools.product(["light", "dark"], [WIDE, NARROW]):
                     page.emulate_media(color_scheme=theme)

@@ -16,11 +16,12 @@ def test_known_amounts_are_shown(page, tmp_path):
         route.fulfill(json=body)
 
     with node(tmp_path, {"twice": {"Command": ["false"]}}, SlimFaas__BackoffSeconds="0.1") as served:
-        run = served.trigger("twice")
-        served.until_status("twice", run, "Failed")
+        for _ in range(2):  # one run alone gets no chart
+            run = served.trigger("twice")
+            served.until_status("twice", run, "Failed")
         visit(page, f"{served.url}/#/twice")
         expect(card(page, "Peak memory")).to_have_count(0)
-        card(page, "CPU time").locator("circle").click()
+        card(page, "CPU time").locator("circle").last.click()
         expect(fact(page, "CPU time")).to_have_text(re.compile(r"s in attempt 1.*s in attempt 2$"))
         expect(fact(page, "Peak memory")).to_have_count(0)
 
@@ -29,7 +30,7 @@ def test_known_amounts_are_shown(page, tmp_path):
         visit(page, f"{served.url}/#/twice")
         expect(card(page, "Peak memory")).to_contain_text("highest 1.5 GiB")
         expect(card(page, "CPU time")).to_contain_text("highest 0 ms")
-        card(page, "Peak memory").locator("circle").click()
+        card(page, "Peak memory").locator("circle").last.click()
         expect(fact(page, "Peak memory")).to_have_text("1.5 GiBIncludes the page cache")
         page.unroute_all(behavior="wait")
         page.goto("about:blank")

@@ -112,8 +112,7 @@ def test_job_shows_definition_charts_and_changes(page, shown):
 
 def test_schedule_shows_instants_and_ledger(page, shown, failing_requests):
     visit(page, shown.views()["scheduled-job"])
-    expect(card(page, "Schedules").locator(".instants li")).to_have_count(4)
-    expect(row(card(page, "Schedules"), "On time").first).to_contain_text("Succeeded")
+    expect(card(page, "Schedules")).to_contain_text("Last 20 due times: 19 succeeded, 1 skipped")
     page.get_by_role("link", name="Every hour (UTC)").first.click()
     expect(card(page, "Next runs").get_by_role("listitem").first).to_contain_text(":30:00 UTC+5:30")
     listed = row(card(page, "Past runs"), "On time").first.get_by_role("link")

@@ -110,6 +110,7 @@ def test_run_shows_progress_colours_and_sentences(page, served, tmp_path):
     )
     expect(page.get_by_role("button", name="Retry")).not_to_have_class("primary")
     page.get_by_role("link", name="steps", exact=True).click()
+    expect(fact(page, "Last run")).to_contain_text("Succeeded")
     expect(page.get_by_role("heading", level=2).first).to_have_text("Runs")
 
 

@@ -2,7 +2,6 @@
 
 import { svg } from "../lib/dom.js";
 import { SECOND, duration, shortTime } from "../lib/format.js";
-import { note } from "../parts/widgets.js";
 import { TIME_STEPS, chart, legend, markLink, roundUp, span, valueAxis } from "./axes.js";
 
 const HEIGHT = 104;
@@ -19,10 +18,13 @@ export const durationsLegend = () =>
     ["busy faint", "Longest"],
   ]);
 
-/** @param {"WaitMilliseconds" | "RunMilliseconds"} key */
+/**
+ * At least one run must have succeeded or failed.
+ *
+ * @param {"WaitMilliseconds" | "RunMilliseconds"} key
+ */
 export function durationsChart(stats, key, urlOf) {
   const rows = stats.rows.filter((row) => row[key]);
-  if (!rows.length) return note("No run ended in this period.");
   const longest = Math.max(...rows.map((row) => row[key].Max));
   const half =
     longest <= SECOND

@@ -4,7 +4,7 @@ import { svg } from "../lib/dom.js";
 import { SECOND, count, duration, now, shortTime, shorten } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
 import { runUrl } from "../lib/urls.js";
-import { note, statusOf, toneOf } from "../parts/widgets.js";
+import { statusOf, toneOf } from "../parts/widgets.js";
 import { chart, markLink, span } from "./axes.js";
 
 const MAX_IDLE_LANES = 8;
@@ -12,12 +12,11 @@ const MAX_HEIGHT = 320;
 const LANE_HEIGHT = 24;
 const LABELLED_HEIGHT = 14;
 
-/** Shows the time from the first of these runs until now, but nothing before `earliest`. */
+/** Shows the time from the first of these runs until now, but nothing before `earliest`. One must have started. */
 export function slotsChart(runs, slots, earliest) {
   const started = runs
     .filter((run) => run.StartTimestamp >= 0)
     .sort((one, other) => one.StartTimestamp - other.StartTimestamp);
-  if (!started.length) return note("No run held a slot in this period.");
   const to = Math.max(now(), ...started.map((run) => run.FinishTimestamp));
   const range = { from: Math.min(to - 10 * SECOND, Math.max(earliest, started[0].StartTimestamp)), to };
   const endOf = (run) => (run.FinishTimestamp < 0 ? Infinity : run.FinishTimestamp);

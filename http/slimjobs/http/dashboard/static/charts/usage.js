@@ -4,7 +4,7 @@ import { svg } from "../lib/dom.js";
 import { MINUTE, SECOND, count, shortTime } from "../lib/format.js";
 import { runUrl } from "../lib/urls.js";
 import { USAGE } from "../parts/usage.js";
-import { card, columns, joined, quiet, statusOf, toneOf } from "../parts/widgets.js";
+import { card, joined, quiet, statusOf, toneOf } from "../parts/widgets.js";
 import { TIME_STEPS, chart, markLink, percentage, positionIn, roundUp, valueAxis } from "./axes.js";
 
 /**
@@ -38,7 +38,7 @@ function usageCard(runs, { key, title, format, remark }) {
     .filter(({ at }) => at >= 0)
     .sort((one, other) => one.at - other.at);
   const latest = points.at(-1);
-  if (!latest) return null;
+  if (!latest || points.length < 2) return null;
   const range = { from: Math.min(latest.at - MINUTE, points[0].at), to: latest.at };
   const highest = Math.max(...points.map(({ value }) => value));
   const top = axisTop(key, highest);
@@ -56,11 +56,8 @@ function usageCard(runs, { key, title, format, remark }) {
 }
 
 /**
- * A chart for each amount that any of these runs has recorded.
+ * A chart for each amount that several of these runs have recorded.
  *
  * @param {Run[]} runs
  */
-export function usageCharts(runs) {
-  const cards = USAGE.map((measure) => usageCard(runs, measure)).filter(Boolean);
-  return cards.length > 1 ? columns(...cards) : cards[0];
-}
+export const usageCards = (runs) => USAGE.map((measure) => usageCard(runs, measure));

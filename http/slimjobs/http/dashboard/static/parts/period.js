@@ -6,7 +6,7 @@ import { Source } from "../lib/source.js";
 import { urlWith } from "../lib/urls.js";
 import { segments } from "./widgets.js";
 
-const STATS_INTERVAL = 10 * SECOND;
+export const STATS_INTERVAL = 10 * SECOND;
 
 const PERIODS = [
   { name: "15m", text: "15 minutes", step: 30 * SECOND, steps: 30 },
@@ -16,7 +16,20 @@ const PERIODS = [
   { name: "30d", text: "30 days", step: DAY, steps: 30 },
 ];
 
-export const periodOf = (query) => PERIODS.find(({ name }) => name === query.period) ?? PERIODS[2];
+const USUAL = 2;
+
+/** The period of a job's page has this many runs, if the longest one does. */
+export const RUNS_WANTED = 5;
+
+export const periodNamed = (wanted) => PERIODS.find(({ name }) => name === wanted);
+export const periodOf = (query) => periodNamed(query.period) ?? PERIODS[USUAL];
+
+/** The usual period, or the shortest longer one that has as many of these times as the longest. */
+export function periodFor(times) {
+  const countIn = ({ step, steps }) => times.filter((at) => at >= now() - step * steps).length;
+  const most = countIn(PERIODS.at(-1));
+  return times.length && !most ? PERIODS.at(-1) : PERIODS.slice(USUAL).find((each) => countIn(each) >= most);
+}
 
 export const periodChoice = (current) =>
   segments(
@@ -40,7 +53,7 @@ async function getStats(query) {
   }
 }
 
-async function loadStats(range, query) {
+export async function loadStats(range, query) {
   const { items: rows, gaps } = await getStats({ ...query, ...range, step: range.step / SECOND });
   return { ...range, rows, gaps };
 }

@@ -1,11 +1,13 @@
 // Schedules in a table, and the next instants and the ledger of one.
 
+import { DUE_TIMES_SHOWN, dueTimesStrip } from "../charts/due-times.js";
 import { instantList, nextInstants, runSchedule, scheduleButtons } from "../dialogs/schedules.js";
-import { getJson } from "../lib/api.js";
 import { describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { count, duration, fullTime } from "../lib/format.js";
 import { may } from "../lib/service.js";
+import { addRuns, latestDueTimes, loadFires } from "./due-times.js";
+import { errorText, loadErrors } from "./errors.js";
 import { inputOf } from "./parameters.js";
 import { reasonText } from "./sentences.js";
 import {
@@ -30,7 +32,17 @@ const OUTCOMES = { Fired: "On time", MadeUp: "Made up" };
 /** Where a schedule comes from. */
 export const sourceName = ({ Source: source }) => (source === "Api" ? "API" : source);
 
-export const schedulesTable = (schedules, hasJob) =>
+/** The schedules, each with its latest `dueTimes`. That takes a request for each, and a few for the runs of all. */
+export async function withDueTimes(schedules) {
+  const all = await Promise.all(
+    schedules.map(async (each) => ({ ...each, dueTimes: latestDueTimes(await loadFires(each), DUE_TIMES_SHOWN) })),
+  );
+  await addRuns(all.flatMap((each) => each.dueTimes));
+  return all;
+}
+
+/** Schedules that have `dueTimes` show them as a strip. */
+export const schedulesTable = (schedules, emptyText, hasJob) =>
   table(
     [
       hasJob && { title: "Job", kind: "lead name", cell: (each) => jobLink(each.Name) },
@@ -43,30 +55,30 @@ export const schedulesTable = (schedules, hasJob) =>
         ],
       },
       { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
+      { title: "Recent due times", kind: "plain", cell: (each) => each.dueTimes && dueTimesStrip(each, each.dueTimes) },
       {
         title: "Next",
         cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))],
       },
-      { title: "Last", cell: (each) => time(each.LastExecutionTimestamp) },
+      { title: "Last", cell: (each) => !each.dueTimes && time(each.LastExecutionTimestamp) },
       { title: "Source", kind: "optional", cell: sourceName },
-      schedules.some((each) => each.Owner) && { title: "Added by", kind: "text optional", cell: (each) => each.Owner },
+      { title: "Added by", kind: "text optional", cell: (each) => each.Owner },
       { title: "Actions", kind: "controls", cell: (each) => buttons(scheduleButtons(each, "small")) },
     ],
     schedules,
     (each) => each.Id,
-    "No schedules.",
+    emptyText,
   );
 
 /** The next instants of a schedule, and its latest ones with the runs that they started. */
-export async function loadInstants(schedule, nextCount, pastCount) {
-  const [next, { Fires: fires }] = await Promise.all([
+export async function loadInstants(schedule, nextCount) {
+  const [next, fires] = await Promise.all([
     nextInstants(schedule.Schedule, schedule.TimeZone, nextCount),
-    getJson(`job-schedules/${schedule.Name}/${schedule.Id}/fires`, { limit: pastCount }),
+    loadFires(schedule),
   ]);
-  const ids = fires.map((fire) => fire.Id).filter(Boolean);
-  // The ledger is worth showing even while the history is unavailable.
-  const runs = ids.length ? await getJson("runs", { id: ids.join() }).catch(() => []) : [];
-  return { schedule, next, fires: fires.map((fire) => ({ ...fire, run: runs.find((run) => run.Id === fire.Id) })) };
+  await addRuns(fires);
+  const failed = fires.filter(({ run }) => run && statusOf(run) === "Failed");
+  return { schedule, next, fires, errors: await loadErrors(failed.map(({ run }) => run.Id)) };
 }
 
 export const nextList = ({ schedule, next }) => [
@@ -91,7 +103,7 @@ function makeUpButton(schedule, fire, fires) {
   return button(text, () => runSchedule(schedule, instant), { kind: "small", label: `${text}: ${fullTime(instant)}` });
 }
 
-export const ledgerTable = ({ schedule, fires }) =>
+export const ledgerTable = ({ schedule, fires, errors }) =>
   table(
     [
       { title: "Due", kind: "plain", cell: (fire) => time(fire.Instant) },
@@ -100,11 +112,17 @@ export const ledgerTable = ({ schedule, fires }) =>
         kind: "text plain",
         cell: (fire) => h("span", null, OUTCOMES[fire.Outcome] ?? fire.Outcome, " ", quiet(fireDetail(fire))),
       },
-      { title: "Status", kind: "plain", cell: (fire) => fire.run && status(statusOf(fire.run)) },
+      {
+        title: "Status",
+        kind: "plain",
+        cell: ({ run, tries }) => run && [status(statusOf(run)), tries > 1 && [" ", quiet(`try ${tries}`)]],
+      },
+      { title: "Error", kind: "text plain wide", cell: (fire) => errorText(errors.get(fire.run?.Id)) },
       {
         title: "Run",
         kind: "plain run-id",
-        cell: (fire) => (fire.Id ? runLink(schedule.Name, fire.Id) : makeUpButton(schedule, fire, fires)),
+        cell: (fire) =>
+          fire.Id ? runLink(schedule.Name, fire.run?.Id ?? fire.Id) : makeUpButton(schedule, fire, fires),
       },
     ],
     fires,

@@ -1,50 +1,46 @@
-// `#/NAME`: one job with its queue, runs, schedules, charts, definition and changes.
+// `#/NAME`: one job with its summary, schedules, runs, charts, definition and changes.
 
-import { durationsChart, durationsLegend } from "../charts/durations.js";
-import { outcomesChart, outcomesLegend } from "../charts/outcomes.js";
-import { slotsChart } from "../charts/slots.js";
-import { usageCharts } from "../charts/usage.js";
+import { dueTimesLegend } from "../charts/due-times.js";
 import { openLimit, openPause, removeLimit, resume } from "../dialogs/queues.js";
 import { openAddSchedule } from "../dialogs/schedules.js";
 import { openTrigger } from "../dialogs/trigger.js";
 import { getJson } from "../lib/api.js";
-import { describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
-import { MINUTE, SECOND } from "../lib/format.js";
+import { MINUTE, SECOND, count } from "../lib/format.js";
 import { may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { changesUrl, runsUrl } from "../lib/urls.js";
+import { changesUrl, queryString, runsUrl } from "../lib/urls.js";
 import { changesTable } from "../parts/changes.js";
 import { definitionFacts } from "../parts/definition.js";
-import { gapNotice } from "../parts/gaps.js";
-import { DEFAULT_JOB, canTrigger, describeLapse, describeRestriction, jobBadges, summary } from "../parts/jobs.js";
-import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
+import { descriptionOf } from "../parts/description.js";
+import { withErrors } from "../parts/errors.js";
+import { jobStatistics } from "../parts/job-statistics.js";
+import { DEFAULT_JOB, canTrigger, describeLapse, describeRestriction, jobBadges } from "../parts/jobs.js";
 import { describePoolPause } from "../parts/pools.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
-import { ledgerTable, loadInstants, nextList, schedulesTable } from "../parts/schedules.js";
+import { schedulesTable, withDueTimes } from "../parts/schedules.js";
 import { startersCard } from "../parts/starters.js";
+import { loadOutcome, summaryCard } from "../parts/summary-card.js";
 import {
   badge,
   button,
   buttons,
   card,
-  columns,
   jobLink,
   link,
   loaded,
   notice,
   pageHeader,
   quiet,
-  scheduleLink,
+  time,
   withAside,
 } from "../parts/widgets.js";
 
 const MAX_RUNS = 10;
 const MAX_QUEUED_RUNS = 5;
-const MAX_TIMELINE_RUNS = 300;
-const MAX_SCHEDULES = 100;
-const MAX_LEDGERS = 2;
-const LEDGER_LENGTH = 4;
+
+/** Each takes a request for its due times, and their runs must fit into one more. */
+const MAX_SCHEDULES = 10;
 
 function controls(name, job) {
   const canSteer = may("operate") && job.Name === name;
@@ -70,38 +66,47 @@ async function loadRuns(name) {
   ]);
   const queued = queue.length ? await getJson("runs", { id: queue.map((run) => run.Id).join(), status: "Queued" }) : [];
   const front = queued.filter((run) => !others.some((other) => other.Id === run.Id));
-  return [...front.sort((one, other) => other.PositionInQueue - one.PositionInQueue), ...others];
+  return withErrors([...front.sort((one, other) => other.PositionInQueue - one.PositionInQueue), ...others]);
 }
 
 async function loadSchedules(name) {
-  const schedules = await getJson(`job-schedules/${name}`);
-  const ledgers = await Promise.all(
-    schedules.slice(0, MAX_LEDGERS).map((each) => loadInstants(each, LEDGER_LENGTH, LEDGER_LENGTH)),
-  );
-  return { schedules, ledgers };
+  const all = await getJson(`job-schedules/${name}`);
+  return { all, shown: await withDueTimes(all.slice(0, MAX_SCHEDULES)) };
 }
 
-function ledgerSection(ledger) {
-  const { Name: job, Id: id } = ledger.schedule;
-  const words = describeSchedule(ledger.schedule);
-  const part = (title, content) => h("div", null, h("h3", null, title, scheduleLink(job, id, words)), content);
-  return h(
-    "div",
-    { class: "columns ledger", key: id },
-    part("Next runs: ", nextList(ledger)),
-    part("Past runs: ", ledgerTable(ledger)),
-  );
+function schedulesCard(name, job, schedules) {
+  const add =
+    mayUse("operate") &&
+    canTrigger(job) &&
+    button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
+  const content = ({ all, shown }) => [
+    schedulesTable(shown, "No schedules."),
+    h(
+      "div",
+      { class: "strip-and-legend" },
+      dueTimesLegend(shown.flatMap((each) => each.dueTimes)),
+      all.length > shown.length &&
+        link(`#schedules${queryString({ job: name })}`, `All ${count(all.length, "schedule")}`),
+    ),
+  ];
+  return card("Schedules", add, loaded(schedules, content));
+}
+
+/** For a name that falls back to the default definition. Its changes tell whether it has had one of its own. */
+function defaultNotice(job, changes = []) {
+  const latest = changes.find((change) => change.Kind === "Definition");
+  const cause =
+    latest?.Action === "Removed"
+      ? ["This job's definition was removed at ", time(latest.At), ". It now uses "]
+      : "This job has no definition of its own. It uses ";
+  return notice("default", "neutral", cause, jobLink(job.Name), ", and shares its queue and slots.");
 }
 
 export function jobView(query, name) {
-  const period = periodOf(query);
   const state = new Source(() => getJson("jobs/status", { job: name, rows: 0 }));
-  const stats = statsSource(period, { job: name });
-  const timeline = new Source(
-    () => getJson("runs", { job: name, started: true, from: rangeOf(period).from, limit: MAX_TIMELINE_RUNS }),
-    4 * SECOND,
-  );
+  const statistics = jobStatistics(name, query);
   const runs = new Source(() => loadRuns(name));
+  const outcome = new Source(() => loadOutcome(name));
   const schedules = new Source(() => loadSchedules(name), 4 * SECOND);
   const changes = new Source(() => getJson("changes", { job: name, limit: 8 }), 4 * SECOND);
   const allJobs = new Source(
@@ -112,16 +117,18 @@ export function jobView(query, name) {
   function draw() {
     const [job] = state.value.Definitions;
     const pausedPools = (state.value.Pools ?? []).filter((pool) => pool.Pause && pool.Jobs.includes(job.Name));
-    const stepUrl = (from, to) => runsUrl({ job: name, from, to });
-    const chart = (show) => loaded(stats, show, "for-chart");
-    const { run, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
-    const addSchedule =
-      mayUse("operate") &&
-      canTrigger(job) &&
-      button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
+    const { run, status, error, args, caller, triggered, waited, ran } = RUN_COLUMNS;
+    const runsCard = card(
+      "Runs",
+      link(runsUrl({ job: name }), "All runs"),
+      loaded(runs, (value) =>
+        runsTable([triggered, args, status, error, may("admin") && caller, waited, ran, run], value, "No runs."),
+      ),
+    );
+    const cards = [schedulesCard(name, job, schedules), runsCard];
     return [
       pageHeader(name, [badge(job.Visibility), jobBadges(job)], buttons(controls(name, job))),
-      job.Definition.Description && h("p", { class: "description", key: "description" }, job.Definition.Description),
+      descriptionOf(job.Definition),
       name === DEFAULT_JOB &&
         notice(
           "shared",
@@ -130,62 +137,15 @@ export function jobView(query, name) {
           link("#runs", "Runs"),
           ".",
         ),
-      job.Name !== name &&
-        notice(
-          "default",
-          "neutral",
-          "This job has no definition of its own. It uses ",
-          jobLink(job.Name),
-          ", and shares its queue and slots.",
-        ),
+      job.Name !== name && defaultNotice(job, changes.value),
       job.OverdueSinceTimestamp >= 0 && notice("overdue", "bad", describeLapse(job)),
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
       ...pausedPools.map((pool) => notice(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
-      card(
-        "Runs",
-        link(runsUrl({ job: name }), "All runs"),
-        loaded(runs, (value) =>
-          runsTable([triggered, args, status, may("admin") && caller, waited, ran, run], value, "No runs."),
-        ),
-      ),
+      summaryCard(job, schedules.value?.all, runs.value, outcome),
       startersCard(name, allJobs.value ?? []),
-      card(
-        "Schedules",
-        addSchedule,
-        loaded(schedules, (value) => [
-          schedulesTable(value.schedules.slice(0, MAX_SCHEDULES)),
-          value.ledgers.map(ledgerSection),
-        ]),
-      ),
-      h("div", { class: "section-header", key: "statistics" }, h("h2", null, "Statistics"), periodChoice(period)),
-      stats.value && gapNotice(stats.value.gaps, stats.value),
-      columns(
-        summary([job], stats.value, period, name),
-        card(
-          "Outcomes",
-          outcomesLegend(),
-          chart((value) => outcomesChart(value, stepUrl)),
-        ),
-      ),
-      columns(
-        card(
-          "Wait time",
-          durationsLegend(),
-          chart((value) => durationsChart(value, "WaitMilliseconds", stepUrl)),
-        ),
-        card(
-          "Run time",
-          durationsLegend(),
-          chart((value) => durationsChart(value, "RunMilliseconds", stepUrl)),
-        ),
-      ),
-      usageCharts(timeline.value ?? []),
-      card(
-        "Slots",
-        timeline.value?.length === MAX_TIMELINE_RUNS && quiet(`The last ${MAX_TIMELINE_RUNS} runs`),
-        loaded(timeline, (value) => slotsChart(value, job.NumberParallelJob, rangeOf(period).from)),
-      ),
+      schedules.value?.all.length ? cards : cards.toReversed(),
+      runs.value?.length !== 0 && statistics.draw(job, state.value.Pools),
       withAside(
         card("Changes", link(changesUrl({ job: name }), "All changes"), loaded(changes, changesTable)),
         card("Definition", quiet(`Source: ${job.Source}`), definitionFacts(job.Definition)),
@@ -193,6 +153,6 @@ export function jobView(query, name) {
     ];
   }
 
-  const awaited = [runs, schedules, allJobs];
-  return { title: name, required: [state], awaited, optional: [stats, timeline, changes], draw };
+  const awaited = [runs, outcome, schedules, allJobs];
+  return { title: name, required: [state], awaited, optional: [...statistics.sources, changes], draw };
 }

@@ -1,5 +1,6 @@
 // `#/NAME/schedules/ID`: one schedule with its next instants and its ledger.
 
+import { DUE_TIMES_SHOWN, dueTimesLegend, dueTimesStrip } from "../charts/due-times.js";
 import { scheduleButtons } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
 import { describeSchedule } from "../lib/cron.js";
@@ -7,16 +8,19 @@ import { h } from "../lib/dom.js";
 import { SECOND, duration } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
+import { latestDueTimes } from "../parts/due-times.js";
 import { parameterValues } from "../parts/parameters.js";
 import { ledgerTable, loadInstants, nextList, sourceName } from "../parts/schedules.js";
 import { badge, card, columns, command, facts, jobLink, link, note, pageHeader, quiet } from "../parts/widgets.js";
 
 export function scheduleView(_, job, id) {
-  const source = new Source(async () => loadInstants(await getJson(`job-schedules/${job}/${id}`), 8, 50));
+  const source = new Source(async () => loadInstants(await getJson(`job-schedules/${job}/${id}`), 8));
   const runs = () => link(runsUrl({ schedule: id }), "All its runs");
 
   function draw() {
-    const { schedule } = source.value;
+    const { schedule, fires } = source.value;
+    const dueTimes = latestDueTimes(fires, DUE_TIMES_SHOWN);
+    const strip = h("div", { class: "strip-and-legend" }, dueTimesStrip(schedule, dueTimes), dueTimesLegend(dueTimes));
     const settings = facts([
       ["Cron", h("code", null, schedule.Schedule)],
       ["Time zone", schedule.TimeZone],
@@ -38,7 +42,7 @@ export function scheduleView(_, job, id) {
         scheduleButtons(schedule),
       ),
       columns(card("Settings", null, settings), card("Next runs", null, nextList(source.value))),
-      card("Past runs", runs(), ledgerTable(source.value)),
+      card("Past runs", runs(), fires.length > 0 && strip, ledgerTable(source.value)),
     ];
   }
 

@@ -1,51 +1,87 @@
-// `#schedules`: the schedules of all jobs.
+// `#schedules`: the schedules of all jobs, filtered and in pages.
 
 import { openAddSchedule } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
-import { h } from "../lib/dom.js";
-import { count } from "../lib/format.js";
+import { h, lazy } from "../lib/dom.js";
+import { SECOND, count, number } from "../lib/format.js";
 import { mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
+import { urlWith } from "../lib/urls.js";
+import { absence } from "../parts/absence.js";
 import { canTrigger } from "../parts/jobs.js";
+import { PAGE_SIZE, choiceFilter, filterForm, textFilter } from "../parts/lists.js";
+import { findSchedules } from "../parts/schedule-search.js";
 import { schedulesTable } from "../parts/schedules.js";
-import { buttons, note, pageHeader, select } from "../parts/widgets.js";
+import { buttons, note, pageHeader, quiet, select } from "../parts/widgets.js";
 
-const MAX_ROWS = 500;
-
-function addForm(jobs) {
+function addForm(jobs, preferred) {
   const submit = (_, form) => {
     const job = jobs.find((each) => each.Name === form.elements.job.value);
     openAddSchedule(job.Name, job.Definition);
   };
-  const choice = () =>
+  const names = jobs.map((job) => job.Name);
+  const controls = () => [
     select(
       { name: "job", "aria-label": "Job of the new schedule" },
-      jobs.map((job) => [job.Name, job.Name]),
-      jobs[0].Name,
-    );
+      names.map((name) => [name, name]),
+      names.includes(preferred) ? preferred : names[0],
+    ),
+    h("button", { class: "primary" }, "Add schedule"),
+  ];
+  return jobs.length > 0 && h("form", { on: { submit } }, lazy(buttons(), [names, preferred], controls));
+}
+
+function filters(query, names) {
+  const choices = names.map((name) => [name, name]);
+  return filterForm([
+    choiceFilter("Job", "job", query, choices),
+    textFilter("Text", "q", query, "Job, time, arguments or “paused”", "search"),
+  ]);
+}
+
+function pages(first, { matches, isComplete }) {
+  const end = Math.min(first + PAGE_SIZE, matches.length);
+  const step = (text, to) => h("a", { key: text, class: "button", href: urlWith({ continue: to || null }) }, text);
+  const total = `${isComplete ? "" : "at least "}${count(matches.length, "schedule")}`;
   return (
-    jobs.length > 0 &&
-    h("form", { on: { submit } }, buttons(choice(), h("button", { class: "primary" }, "Add schedule")))
+    matches.length > PAGE_SIZE &&
+    h(
+      "nav",
+      { class: "pager", "aria-label": "Pages" },
+      quiet(`${number(first + 1)} to ${number(end)} of ${total}`),
+      first > 0 && step("Previous", Math.max(0, first - PAGE_SIZE)),
+      end < matches.length && step("Next", end),
+    )
   );
 }
 
-export function schedulesView() {
-  const state = new Source(() => getJson("jobs/status", { rows: 0 }));
+export function schedulesView(query) {
+  const skipped = /^\d+$/.test(query.continue) ? Number(query.continue) : 0;
+  const source = new Source(async () => {
+    const { Definitions: jobs } = await getJson("jobs/status", { rows: 0 });
+    const names = [...new Set(jobs.flatMap((job) => job.Schedules.map((each) => each.Name)))];
+    return { jobs, names, ...(await findSchedules(jobs, query, skipped + PAGE_SIZE)) };
+  }, 4 * SECOND);
 
   function draw() {
-    // They stay in the order of their jobs. Sorted by their next instants, they would move under the pointer.
-    const schedules = state.value.Definitions.flatMap((job) => job.Schedules);
+    const { jobs, names, matches, lacksUndefinedJobs } = source.value;
+    // If schedules were removed since the link to this page was made, the last page is shown.
+    const lastPage = Math.max(0, Math.ceil(matches.length / PAGE_SIZE) - 1);
+    const first = Math.min(skipped, lastPage * PAGE_SIZE);
+    const emptyText = absence(query.job || query.q ? "No schedule matches." : "No schedules.");
     return [
-      pageHeader("Schedules", null, mayUse("operate") && addForm(state.value.Definitions.filter(canTrigger))),
+      pageHeader("Schedules", null, mayUse("operate") && addForm(jobs.filter(canTrigger), query.job)),
+      lazy(h("div", { key: "filters" }), [query, names], () => filters(query, names)),
       h(
         "section",
         { class: "card", "aria-label": "All schedules" },
-        schedulesTable(schedules.slice(0, MAX_ROWS), true),
-        schedules.length > MAX_ROWS &&
-          note(`These are the first ${MAX_ROWS} of ${count(schedules.length, "schedule")}.`),
+        schedulesTable(matches.slice(first, first + PAGE_SIZE), emptyText, true),
+        pages(first, source.value),
+        lacksUndefinedJobs &&
+          note("Some jobs without a definition may be missing here. Their own pages have their schedules."),
       ),
     ];
   }
 
-  return { title: "Schedules", section: "Schedules", required: [state], draw };
+  return { title: "Schedules", section: "Schedules", required: [source], draw };
 }

@@ -1,0 +1,71 @@
+// Finds schedules among those of all jobs.
+
+import { getJson } from "../lib/api.js";
+import { describeSchedule } from "../lib/cron.js";
+import { DEFAULT_JOB } from "./jobs.js";
+
+/**
+ * @typedef {import("./due-times.js").Schedule & {
+ *   Args: string[] | null, Parameters?: Record<string, string | null>, Owner?: string
+ * }} Schedule
+ * @typedef {{Name: string, Schedules: Schedule[]}} Job
+ */
+
+/** `GET /jobs/status` has at most so many schedules of each definition. */
+const LISTED_PER_JOB = 100;
+
+/**
+ * A test of whether a schedule contains this text, in what its row shows or in its expression or id.
+ *
+ * @param {string} text
+ * @returns {(schedule: Schedule) => boolean}
+ */
+function containing(text) {
+  const wanted = text.trim().toLowerCase();
+  /** @type {Map<string, string>} Putting an expression in words is slow, and many schedules share theirs. */
+  const words = new Map();
+  return (each) => {
+    if (!wanted) return true;
+    const times = `${each.Schedule} ${each.TimeZone}`;
+    if (!words.has(times)) words.set(times, describeSchedule(each));
+    const parameters = Object.entries(each.Parameters ?? {}).map(([name, value]) => `${name}=${value ?? ""}`);
+    const input = [...(each.Args ?? []), ...parameters].join(" ");
+    const texts = [each.Name, words.get(times), times, input, each.Owner, each.Id, each.Paused ? "paused" : ""];
+    return texts.join("\n").toLowerCase().includes(wanted);
+  };
+}
+
+/**
+ * @param {string} job
+ * @returns {Promise<Schedule[]>}
+ */
+const schedulesOf = async (job) => (/^\w[\w.-]*$/.test(job) ? getJson(`job-schedules/${job}`) : []);
+
+/**
+ * The schedules that match, in the order of their jobs. Sorted by their next times, they would move under the pointer.
+ *
+ * A job with more schedules than its status lists takes a request, which is made only until more than `needed` matches
+ * are known. `isComplete` is false if there may be further matches. `lacksUndefinedJobs` is true if the status may
+ * not name all the jobs that have schedules but no definition.
+ *
+ * @param {Job[]} jobs as in `GET /jobs/status`
+ * @param {{job?: string, q?: string}} filter
+ * @param {number} needed
+ */
+export async function findSchedules(jobs, { job: only, q: text = "" }, needed) {
+  const isMatch = containing(text);
+  const found = { matches: /** @type {Schedule[]} */ ([]), isComplete: true, lacksUndefinedJobs: false };
+  if (only) return { ...found, matches: (await schedulesOf(only)).filter(isMatch) };
+  for (const job of jobs) {
+    let schedules = job.Schedules;
+    if (schedules.length >= LISTED_PER_JOB) {
+      // The default definition lists the schedules of several jobs, one job after the other.
+      const { Name: cut } = schedules[schedules.length - 1];
+      found.lacksUndefinedJobs ||= job.Name === DEFAULT_JOB;
+      if (found.matches.length > needed) found.isComplete = false;
+      else schedules = [...schedules.filter((each) => each.Name !== cut), ...(await schedulesOf(cut))];
+    }
+    found.matches.push(...schedules.filter(isMatch));
+  }
+  return found;
+}

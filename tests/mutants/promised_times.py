@@ -243,6 +243,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (f"{UPDATES}::test_silent_node_is_reported_within_fifteen_seconds",),
     ),
     Mutant(
+        "silent-node-is-reported-late-after-a-sleep",
+        f"{STATIC}/lib/watch.js",
+        "SECOND_TRY_MS = 5000",
+        "SECOND_TRY_MS = 30_000",
+        (f"{UPDATES}::test_silent_node_is_reported_within_fifteen_seconds_after_the_browser_has_stopped",),
+    ),
+    Mutant(
         "busy-node-is-reported-late",
         f"{STATIC}/lib/source.js",
         "PATIENCE_MS = 10_000",

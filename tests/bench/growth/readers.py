@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import statistics
 import tempfile
 import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from tests.bench.growth.costs import Costs, NotWorking, cost_of, or_failure, run_command
+from tests.bench.growth.costs import MAX_ROUNDS, Cost, Costs, NotWorking, cost_of, or_failure, run_command
 from tests.bench.growth.installations import hourly_jobs
 from tests.support.builds import Build
 from tests.support.nodes import Node
@@ -47,7 +50,6 @@ COMMANDS: Final = (
 )
 
 PAGES: Final = (
-    "#/",
     "#/?period=1h",
     "#/?period=7d",
     "#/?period=30d",
@@ -90,7 +92,28 @@ def commands(build: Build, jobs: int) -> Costs:
 
 
 def pages(build: Build, jobs: int) -> Costs:
-    """The time of the browser and of the node, until a page shows all its parts.
+    """The time of the browser and of the node for each page."""
+    with _page_costs(build, jobs) as load:
+
+        def seconds(page: str) -> float:
+            return load(page).total
+
+        return {f"`{page}`": or_failure(partial(seconds, page)) for page in PAGES}
+
+
+def overview(build: Build, jobs: int) -> Costs:
+    """The same for the overview, more exactly. The first load does not count, since it includes the browser's start."""
+    with _page_costs(build, jobs) as load:
+        _, *loads = (load("#/") for _ in range(1 + MAX_ROUNDS))
+    return {
+        "the overview, in Chromium and the node": statistics.median(each.total for each in loads),
+        "the overview, in the node": statistics.median(each.node for each in loads),
+    }
+
+
+@contextmanager
+def _page_costs(build: Build, jobs: int) -> Iterator[Callable[[str], Cost]]:
+    """A function that loads a page until it shows all its parts.
 
     The page's clock stands still. Otherwise it would be drawn again every second, and more often on a slow machine.
     """
@@ -110,7 +133,4 @@ def pages(build: Build, jobs: int) -> Costs:
             if refused:
                 raise NotWorking(f"{refused[0].status} for {refused[0].url.removeprefix(node.url)}")
 
-        def seconds(page: str) -> float:
-            return cost_of(node, partial(show, page)).total
-
-        return {f"`{page}`": or_failure(partial(seconds, page)) for page in PAGES}
+        yield lambda page: cost_of(node, partial(show, page))

@@ -34,6 +34,7 @@ PARTS: Final[Mapping[str, Part]] = {
     "clean-up": Part(walls.clean_up, 30, "processes"),
     "simulate": Part(walls.simulate, 100, "jobs"),
     "commands": Part(readers.commands, 100, "jobs"),
+    "overview": Part(readers.overview, 100, "jobs"),
     "pages": Part(readers.pages, 100, "jobs"),
 }
 

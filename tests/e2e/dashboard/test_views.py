@@ -147,7 +147,9 @@ def test_runs_are_filtered(page, shown):
     expected = [run["Id"] for run in shown.node.get("/runs?status=Failed&caller=billing-1&q=north%20%26%20west")]
     expect(listed_ids(page)).to_have_text(expected)
     expect(page.get_by_label("Arguments or id")).to_be_focused()
-    expect(row(page, shown.failed)).to_contain_text("export-invoices--region 'North & West'Failed exit 3billing-1")
+    expect(row(page, shown.failed).locator("td:not(.select, [data-label=Error])")).to_contain_text(
+        ["export-invoices", "--region 'North & West'", "Failed exit 3", "billing-1"]
+    )
     page.get_by_label("From").fill(local(shown.busy_at, "%Y-%m-%dT%H:%M"))
     page.get_by_label("To", exact=True).fill(local(shown.busy_at + 60_000, "%Y-%m-%dT%H:%M"))
     press(page, "Search")

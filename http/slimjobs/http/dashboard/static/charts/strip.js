@@ -3,6 +3,7 @@
 import { h, svg } from "../lib/dom.js";
 import { count, shortTime } from "../lib/format.js";
 import { runUrl } from "../lib/urls.js";
+import { absence } from "../parts/absence.js";
 import { hiddenText, statusOf, toneOf } from "../parts/widgets.js";
 import { markLink } from "./axes.js";
 
@@ -31,7 +32,7 @@ export function outcomeStrip(runs) {
   return h(
     "span",
     { class: "strip" },
-    hiddenText(runs.length ? `${failed} of the last ${count(runs.length, "run")} failed` : "No run has ended"),
+    hiddenText(runs.length ? `${failed} of the last ${count(runs.length, "run")} failed` : absence("No run has ended.")),
     svg("svg", { width: STRIP_LENGTH * PITCH - 2, height: HEIGHT, "aria-hidden": "true" }, cells),
   );
 }

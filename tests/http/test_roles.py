@@ -15,7 +15,7 @@ from slimjobs.projections.runs import listing
 from tests.http.support.event_client import open_event_stream
 from tests.http.support.live_node import node_with_history
 from tests.http.support.roles import TrustRecorder, signed_in, write_tokens
-from tests.http.support.runs import in_status, started, trigger
+from tests.http.support.runs import in_status, started, trigger, until
 
 DEFINITIONS = {
     "default": Definition(image="a:1"),
@@ -244,3 +244,37 @@ async def test_hidden_run_is_not_denied_and_looks_like_a_missing_one(clients):
         assert first == second
         assert "no run ID that this caller may see" in first
         assert "may see" not in (await clients.operate_all.get(path.format(missing))).json["detail"]
+
+
+async def test_tail_shows_each_caller_what_the_routes_of_single_runs_do(clients, node, orchestrator):
+    orchestrator.written = b"it broke\n"
+    of_jobs = [await trigger(clients.admin, job) for job in ("smoke", "deployer", "open")]
+    runs = [*of_jobs, await trigger(clients.trigger, "deploy-web")]
+    for run in runs:
+        await fail(clients, orchestrator, run)
+    [follow_up] = await ids(clients.admin, "/runs?job=deploy-undo")
+    await fail(clients, orchestrator, follow_up)
+    await until(clients.admin, "/runs?tail=1", lambda listed: all("Output" in run for run in listed.json))
+    await configure(node, {"deployer": DEFINITIONS["open"]})
+    assert (await clients.admin.delete(f"/job/smoke/{runs[0]}")).status in (200, 202)
+
+    seen = {}
+    for name in ("admin", "read", "trigger", "other_trigger", "operate", "operate_all", "proxy"):
+        client, expected = getattr(clients, name), {}
+        for run in (*runs, follow_up):
+            detail, output = await client.get(f"/runs/{run}"), await client.get(f"/runs/{run}/logs")
+            if detail.status == output.status == 200:
+                [cause] = [each["Detail"] for each in detail.json["Events"] if each["Type"] == "RunFailed"]
+                expected[run] = cause, output.body.decode(), detail.json["Parent"]
+        listed = (await client.get("/runs?tail=1")).json
+        assert {run["Id"]: (run["Failure"], run["Output"], run.get("Parent", "")) for run in listed} == expected
+        seen[name] = len(listed), sum("Parent" in run for run in listed)
+    assert seen == {
+        "admin": (5, 1),
+        "read": (3, 0),
+        "trigger": (1, 0),
+        "other_trigger": (0, 0),
+        "operate": (3, 0),
+        "operate_all": (5, 0),
+        "proxy": (1, 0),
+    }

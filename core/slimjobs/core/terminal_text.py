@@ -11,6 +11,15 @@ from typing import Final
 
 _ESCAPE_SEQUENCES: Final = r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\(B"
 _CONTROL_CHARACTERS: Final = r"[\0-\x08\x0e-\x1f\x7f]"
+_CONTINUATION_BYTES: Final = bytes(range(0x80, 0xC0))
+
+
+def end_of_output(output: bytes, max_bytes: int) -> bytes:
+    """At most the last `max_bytes` of an output, without the rest of a UTF-8 character that the limit cuts."""
+    if len(output) <= max_bytes:
+        return output
+    end = output[-max_bytes:]
+    return end[:3].lstrip(_CONTINUATION_BYTES) + end[3:]
 
 
 def visible_line(line: str) -> str:

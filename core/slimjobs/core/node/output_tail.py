@@ -13,6 +13,7 @@ import trio
 
 from slimjobs.core.ports import Orchestrator, OutputMissing, OutputUnavailable
 from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
+from slimjobs.core.terminal_text import end_of_output
 
 READ_SECONDS: Final = 10.0
 SHORT_LINE_BYTES: Final = 32
@@ -44,11 +45,8 @@ def usual_lines(max_bytes: int) -> int:
 
 def output_read(request: ReadOutput, tail: bytes, *, lacks_start: bool = False) -> OutputRead:
     """The result for an output that ends with these bytes. It is truncated if they exceed the limit."""
-    if len(tail) <= request.max_bytes:
-        return OutputRead(request, tail, truncated=lacks_start)
-    tail = tail[-request.max_bytes :]
-    # Drop the rest of a UTF-8 character that was cut: up to three continuation bytes.
-    return OutputRead(request, tail[:3].lstrip(bytes(range(0x80, 0xC0))) + tail[3:], truncated=True)
+    is_truncated = lacks_start or len(tail) > request.max_bytes
+    return OutputRead(request, end_of_output(tail, request.max_bytes), truncated=is_truncated)
 
 
 async def _last_bytes(chunks: AsyncIterator[bytes], count: int) -> bytes:

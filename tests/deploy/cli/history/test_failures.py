@@ -20,6 +20,7 @@ SCRIPTS = {
     "head -c 9000 /dev/zero | tr '\\0' x": "partly",
     "echo only live": "unkept",
 }
+CLEANS_UP = "sleep 86400 & trap 'echo cleaned up; exit 7' TERM; echo working; wait"
 
 
 @pytest.fixture(scope="module")
@@ -32,16 +33,20 @@ def served(tmp_path_factory):
         "partly": {**SCRIPT, "OnFailure": ["after"]},
         "after": {**SCRIPT, "Args": ["echo afterwards"]},
         "unkept": {**SCRIPT, "KeepFailedOutputBytes": 0},
+        "cancelled": SCRIPT,
         "all": {"GroupOf": ["brief"]},
     }
     with node(folder / "data", definitions) as running:
         for script, job in SCRIPTS.items():
             running.trigger(job, script)
         running.client.trigger("all", items=[{"Name": "brief", "Args": ["echo item"]}])
+        run = running.trigger("cancelled", CLEANS_UP)
+        running.until(lambda: "working" in str(running.request("GET", f"/runs/{run}/logs").body), "the trap is set")
+        assert running.request("POST", "/runs/cancel?job=cancelled").body == {"Count": 1}
 
         def is_complete():
             failed = running.get("/runs?status=Failed&tail=1")
-            return (len(failed), sum("Output" in run for run in failed)) == (9, 7)
+            return (len(failed), sum("Output" in run for run in failed)) == (10, 8)
 
         running.until(is_complete, "all runs have failed, and their output is kept")
         yield running
@@ -64,7 +69,7 @@ def test_text_is_the_same_as_from_a_node_without_the_parameter(command, monkeypa
     assert command(f"history --failed {options}") == printed
 
 
-def test_only_runs_whose_kept_output_is_too_short_are_read_alone(served, command, monkeypatch):
+def test_only_runs_whose_kept_output_is_incomplete_are_read_alone(served, command, monkeypatch):
     paths, request = [], HttpTransport.request
     read_output = remote_history.RemoteHistory.output
 
@@ -80,9 +85,13 @@ def test_only_runs_whose_kept_output_is_too_short_are_read_alone(served, command
     monkeypatch.setattr(HttpTransport, "request", counted)
     monkeypatch.setattr(remote_history.RemoteHistory, "output", counted_output)
     printed = command("history --failed").out
-    assert sorted(paths) == ["/runs", "/runs", "partly", "unkept"]
+    assert sorted(paths) == ["/runs", "/runs", "cancelled", "partly", "unkept"]
     for text in ("| the password is ***", "| only live", f"| {'x' * 9000}", "follow-up of", "1 of 1 items did not"):
         assert text in printed
+
+
+def test_cancelled_run_shows_what_it_printed_while_it_was_stopped(command):
+    assert command("history cancelled --failed").out.rstrip().endswith("  | working\n  | cleaned up")
 
 
 def test_json_has_no_further_fields(command):

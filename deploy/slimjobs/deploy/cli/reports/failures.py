@@ -1,7 +1,7 @@
 """What `history --failed` adds to each run: the cause of its failure, and the end of its output.
 
 A service lists both for many runs at once. A run is read alone only if that list lacks something: its kept output is
-missing or too short, and the live or stored one may have more, or the source has no such list.
+missing or incomplete, and the live or stored one may have more, or the source has no such list.
 """
 
 from __future__ import annotations

@@ -60,12 +60,13 @@ def pages(log, tail, scope=ALL_ROWS, take_memory=lambda _: True, results=False):
         ([b"a\nb\nc"], {"truncated": True}, ("b\nc", False)),
         ([b"b\nc"], {"truncated": True}, ("b\nc", True)),
         ([b"x" * 65_535 + b"y"], {}, ("x" * 4095 + "y", True)),
+        (["€".encode() * 2000], {}, ("€" * 1365, True)),
         ([b"first\n", b"second\n"], {}, ("second\n", False)),
         ([b"first\n", None], {}, (UNSET, UNSET)),
         ([b""], {"error": "the pod is gone"}, (UNSET, UNSET)),
         ([], {}, (UNSET, UNSET)),
     ],
-    ids=["lines", "short", "cut before", "cut within", "long", "retried", "last lost", "unreadable", "no attempt"],
+    ids=["lines", "short", "cut before", "cut in", "long", "wide", "retried", "last lost", "unreadable", "no attempt"],
 )
 def test_output_is_the_end_of_the_last_attempt(log, outputs, kept, expected):
     fail(log, *outputs, **kept)

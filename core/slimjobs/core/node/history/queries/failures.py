@@ -15,8 +15,9 @@ from slimjobs.core.json.memory_cost import Shape, cost, widening
 from slimjobs.core.node.history.rendering import last_lines
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.core.redaction import redacted
+from slimjobs.core.terminal_text import end_of_output
 from slimjobs.eventlog.events.roles import Rights
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import RunStopping, run_id_text
 from slimjobs.projections.history.rows import RESULT_ATTEMPT, StoredRun
 from slimjobs.projections.history.views import HistoryOutput, HistoryStatus
 from slimjobs.projections.runs.listing import event_detail
@@ -35,10 +36,13 @@ def failure_fields(tables: Tables, row: StoredRun, lines: int, viewer: Rights) -
         fields["parent"] = run_id_text(row.parent)
     select = f"SELECT body FROM outputs WHERE seq = ? AND attempt = ? AND attempt != {RESULT_ATTEMPT} AND NOT failed"
     for kept in tables.bodies(HistoryOutput, select, (row.seq, row.attempts)):
-        end = kept.output[-MAX_TAIL_BYTES:]
+        end = end_of_output(kept.output, MAX_TAIL_BYTES)
         tail = last_lines(end, lines)
         fields["output"] = tail.decode(errors="replace")
-        fields["output_truncated"] = tail == end and (kept.truncated or end != kept.output)
+        may_lack_start = tail == end and (kept.truncated or end != kept.output)
+        # The output of a stopped run is kept before the stop, so what it prints while it cleans up may be missing.
+        may_lack_end = any(isinstance(each.event, RunStopping) for each in row.events)
+        fields["output_truncated"] = may_lack_start or may_lack_end
     return fields
 
 

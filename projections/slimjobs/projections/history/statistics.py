@@ -67,6 +67,8 @@ class Sums(msgspec.Struct, array_like=True, gc=False):
         self.failed += other.failed
         self.deleted += other.deleted
         self.cancelled += other.cancelled
+        if not (other.waited or other.ran):
+            return
         for mine, theirs in ((self.waited, other.waited), (self.ran, other.ran)):
             for duration, runs in theirs.items():
                 if total := mine.get(duration, 0) + runs:

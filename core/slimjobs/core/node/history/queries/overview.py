@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from operator import attrgetter
 from typing import Final
 
 from slimjobs.core.node.history.api import TOO_SLOW, HistoryTimeout, HistoryTooLarge, HistoryUnavailable
@@ -194,12 +195,12 @@ def _stored_sums(
     while True:
         where = next_chunk()
         where.add("key > ? AND key < ?", after, sums_prefix(step, end))
-        select = f"SELECT body FROM sums WHERE {where.sql} ORDER BY key LIMIT 100"
-        rows = {each.key: each for each in tables.bodies(Sums, select, where.parameters)}
-        if not rows:
+        chunk = f"FROM sums WHERE {where.sql} ORDER BY key LIMIT 100"
+        last = tables.value(f"SELECT max(key) FROM (SELECT key {chunk})", where.parameters)
+        if not isinstance(last, str):
             return
-        after = max(rows)
-        yield from (rows[key] for key in sorted(rows))
+        after = last
+        yield from sorted(tables.bodies(Sums, f"SELECT body {chunk}", where.parameters), key=attrgetter("start"))
 
 
 def _sums_of_runs(

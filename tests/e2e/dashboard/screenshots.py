@@ -17,7 +17,7 @@ from tests.e2e.dashboard.support.showcase import showcase
 IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
     "overview": ("light", 1280, 1070),
-    "job": ("dark", 1280, 1003),
+    "job": ("dark", 1280, 948),
     "runs": ("light", 1280, 390),
     "run": ("light", 1280, 662),
     "group": ("light", 1280, 420),

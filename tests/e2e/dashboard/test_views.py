@@ -12,7 +12,8 @@ from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import NARROW, WIDE, card, fact, keep_signed_in, press, row, visit
 from tests.e2e.dashboard.support.dialogs import DIALOGS
-from tests.e2e.dashboard.support.showcase import KEPT_OUTPUT, TOKEN, VIEWS, showcase
+from tests.e2e.dashboard.support.past import TOKEN
+from tests.e2e.dashboard.support.showcase import KEPT_OUTPUT, VIEWS, showcase
 
 AXE = Path(sys.prefix) / "npm" / "node_modules" / "axe-core" / "axe.min.js"
 VIOLATIONS = """async () => (await axe.run({ resultTypes: ["violations"] })).violations

@@ -15,10 +15,9 @@ from slimjobs.eventlog.events.schedules import (
     schedule_id_text,
 )
 from tests.e2e.dashboard.support.jobs import post
-from tests.e2e.dashboard.support.past import DAY, HOUR, MINUTE, SECOND, START_MS, TOKEN, made_up_past, node_at
+from tests.e2e.dashboard.support.past import DAY, HOUR, MINUTE, SECOND, START_MS, made_up_past, node_at
 from tests.support.nodes import Node
 
-__all__ = ["TOKEN"]
 PAST_MS = 26 * HOUR
 NIGHTS = 12
 

@@ -425,7 +425,8 @@ def stranger_hides_skip(author, world):
     yield author.hours(2, 30)
     run = world.clients["stranger"].trigger(job.name, ["orders"])
     yield author.choose(0, 30)
-    world.cancel(job, run.id, "stranger")
+    if not world.clients["admin"].get(run.id).has_ended:  # another story's outage may have killed it
+        world.cancel(job, run.id, "stranger")
     yield author.days(2, 4)
     yield from author.recover(job)
 

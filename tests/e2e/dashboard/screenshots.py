@@ -16,9 +16,9 @@ from tests.e2e.dashboard.support.showcase import showcase
 
 IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
-    "overview": ("light", 1280, 1070),
+    "overview": ("light", 1280, 1092),
     "job": ("dark", 1280, 948),
-    "runs": ("light", 1280, 390),
+    "runs": ("light", 1280, 404),
     "run": ("light", 1280, 662),
     "group": ("light", 1280, 420),
     "time-travel": ("light", 1280, 688),

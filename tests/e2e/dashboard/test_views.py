@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 from playwright.sync_api import expect
 
-from tests.e2e.dashboard.support.browser import NARROW, WIDE, card, fact, keep_signed_in, press, row, visit
+from tests.e2e.dashboard.support.browser import NARROW, card, fact, keep_signed_in, press, row, visit
 from tests.e2e.dashboard.support.dialogs import DIALOGS
 from tests.e2e.dashboard.support.past import TOKEN
 from tests.e2e.dashboard.support.showcase import KEPT_OUTPUT, VIEWS, showcase
@@ -20,6 +20,7 @@ VIOLATIONS = """async () => (await axe.run({ resultTypes: ["violations"] })).vio
     .map((each) => `${each.id}: ${each.nodes[0].html} ${each.nodes[0].failureSummary}`)"""
 OVERFLOWING = """() => [document.documentElement, ...document.querySelectorAll(".card, dialog")]
     .filter((each) => each.scrollWidth > each.clientWidth).map((each) => each.ariaLabel ?? each.localName)"""
+LAPTOP = {"width": 1280, "height": 800}
 ZONE = ZoneInfo("Asia/Kolkata")
 
 
@@ -55,7 +56,7 @@ def test_accessible_and_fits(page, shown, name, request):
         expect(page.get_by_role("dialog")).to_be_visible()
     assert not re.findall(r"(?i)\b(?:ledger|instants?|undefined|NaN)\b", page.locator("body").inner_text())
     page.evaluate(f"() => {{ {AXE.read_text()} }}")
-    for theme, size in (("light", WIDE), ("dark", NARROW)):
+    for theme, size in (("light", LAPTOP), ("dark", NARROW)):
         page.emulate_media(color_scheme=theme)
         page.set_viewport_size(size)
         assert (theme, page.evaluate(VIOLATIONS), page.evaluate(OVERFLOWING)) == (theme, [], [])
@@ -148,8 +149,8 @@ def test_runs_are_filtered(page, shown):
     expected = [run["Id"] for run in shown.node.get("/runs?status=Failed&caller=billing-1&q=north%20%26%20west")]
     expect(listed_ids(page)).to_have_text(expected)
     expect(page.get_by_label("Arguments or id")).to_be_focused()
-    expect(row(page, shown.failed).locator("td:not(.select, [data-label=Error])")).to_contain_text(
-        ["export-invoices", "--region 'North & West'", "Failed exit 3", "billing-1"]
+    expect(row(page, shown.failed).locator("td:not(.select)")).to_contain_text(
+        ["export-invoices", "--region 'North & West'error: the database is locked", "Failed exit 3", "billing-1"]
     )
     page.get_by_label("From").fill(local(shown.busy_at, "%Y-%m-%dT%H:%M"))
     page.get_by_label("To", exact=True).fill(local(shown.busy_at + 60_000, "%Y-%m-%dT%H:%M"))

@@ -1,5 +1,6 @@
 // Columns for tables of runs, as `GET /runs` and `GET /jobs/status` have them.
 
+import { h } from "../lib/dom.js";
 import { count, duration, elapsed, now, number, shorten } from "../lib/format.js";
 import { runUrl, scheduleUrl } from "../lib/urls.js";
 import { absence } from "./absence.js";
@@ -89,9 +90,18 @@ export const RUN_COLUMNS = {
   ran: { title: "Ran", kind: "number", cell: ranFor },
 };
 
+/** Arguments and errors are both long. If a list has both, they share a column, with the error below the arguments. */
+function withOneWideColumn(columns, runs) {
+  const { args, error } = RUN_COLUMNS;
+  if (![args, error].every((column) => columns.includes(column) && runs.some(column.cell))) return columns;
+  const cell = (run) => [args.cell(run), run.error && h("div", { class: "bad" }, error.cell(run))];
+  const both = { ...args, title: "Arguments and error", cell };
+  return columns.filter((column) => column !== error).map((column) => (column === args ? both : column));
+}
+
 export const runsTable = (columns, runs, emptyText) =>
   table(
-    columns,
+    withOneWideColumn(columns, runs),
     runs,
     (run) => run.Id,
     absence(emptyText),

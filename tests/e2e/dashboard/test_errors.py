@@ -65,7 +65,8 @@ def test_lists_show_errors_and_read_each_output_once(page, served):
     asked = []
     page.on("request", lambda sent: re.search("tail=|/logs", sent.url) and asked.append(sent.url))
     visit(page, f"{served.url}/#runs")
-    assert len(asked) == 1
+    # A run without output is asked for again later, so the number of requests depends on the time.
+    assert all(run["Id"] in asked[0] for run in served.get("/runs"))
     assert sorted(errors_in(page).all_text_contents()) == sorted(ERRORS.values())
     expect(page.get_by_role("columnheader", name="Arguments")).to_have_count(0)
     assert row(page, "long").bounding_box()["height"] < 70
@@ -83,6 +84,7 @@ def test_lists_show_errors_and_read_each_output_once(page, served):
     expect(errors_in(card(page, "Runs"))).to_have_text([MARKUP])
     [dump] = runs_of(served, "dump")
     assert sum(dump["Id"] in url for url in asked) == 1
+    assert not any("/logs" in url for url in asked)
 
 
 @pytest.mark.parametrize(("viewer", "job"), [(None, "dump"), ("reader", "dump"), ("starter", "long")])

@@ -42,9 +42,9 @@ def test_slots_are_those_that_pools_and_limits_allow(page, served):
     running = page.locator(".figures a", has_text="Running")
     served.trigger("import")
     visit(page, f"{served.url}/#/import")
-    assert running.inner_text().split("\n") == ["Running", "1", "of 2 slots"]
+    expect(running).to_have_text("Running1of 2 slots")
     visit(page, served.url)
-    assert running.inner_text().split("\n") == ["Running", "1", "of 8 slots"]
+    expect(running).to_have_text("Running1of 8 slots")
     expect(job_row(page, "import").locator(".meter")).to_have_text("1 of 2")
     served.client.limit_queue("resize", 3)
     expect(running).to_contain_text("of 6 slots")  # one of `default`, two of `db` and three of `resize`
@@ -70,5 +70,5 @@ def test_default_has_the_failures_of_undeclared_names_but_not_of_removed_jobs(pa
         ended(served, "undeclared", code)
     visit(page, served.url)
     rate = job_row(page, "default").locator("a.bad")
-    rate.wait_for()
-    assert (rate.inner_text(), rate.get_attribute("data-tip")) == ("25%", "1 of 4 runs")
+    expect(rate).to_have_attribute("data-tip", "1 of 4 runs")
+    expect(rate).to_have_text("25%")

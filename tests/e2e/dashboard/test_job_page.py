@@ -187,18 +187,19 @@ def test_many_schedules_take_few_requests_and_all_can_be_found(page, served, sho
     assert len(requested) == card(page, "Schedules").locator("tbody tr").count() == 10
 
     page.get_by_role("link", name=f"All {TENANTS} schedules").click()
-    arguments, pager = page.locator("td.arguments"), page.get_by_role("navigation", name="Pages")
+    arguments, pager = page.locator("td.arguments"), page.get_by_role("navigation", name="Pages of schedules")
     seen = []
     for first in range(0, TENANTS, 50):
         if first:
-            pager.get_by_role("link", name="Next").click()
-        expect(pager).to_contain_text(f"{first + 1} to {first + 50} of {TENANTS} schedules")
+            press(pager, "Next")
+        expect(pager).to_contain_text(f"{first + 1} to {first + 50} of {TENANTS}")
         seen += arguments.all_inner_texts()
     assert sorted(seen) == [each["Args"][0] for each in SCHEDULES["tenants"]]
+    assert page.url.endswith("#schedules?job=tenants&page=5")
 
     # The status of all jobs has only the first 100 schedules of each.
     page.get_by_role("search").get_by_role("combobox").select_option("")
-    expect(pager).to_contain_text(f"1 to 50 of {TENANTS + 3} schedules")
+    expect(pager).to_contain_text(f"1 to 50 of {TENANTS + 3}")
     page.get_by_role("searchbox").fill(seen[-1].upper())
     press(page, "Search")
     expect(arguments).to_have_text([seen[-1]])
@@ -210,9 +211,9 @@ def test_schedules_are_filtered_by_the_url(page, show):
     for query, jobs in {
         "q=every+day": ["nightly"],
         "q=0+4+1": ["monthly"],
-        "job=nightly&continue=500": ["nightly"],
+        "job=nightly&page=500": ["nightly"],
         "job=nightly&q=june": [],
-        "job=..&continue=x": [],
+        "job=..&page=x": [],
     }.items():
         show(f"schedules?{query}")
         expect(page.locator("td a.job")).to_have_text(jobs)

@@ -2,6 +2,7 @@
 
 import csv
 from collections import Counter
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 from playwright.sync_api import expect
@@ -9,7 +10,7 @@ from playwright.sync_api import expect
 from tests.e2e.dashboard.support.browser import NARROW, card, keep_signed_in, press, visit
 from tests.e2e.dashboard.support.cron_jobs import cron_jobs, kinds_by_name
 from tests.e2e.dashboard.support.jobs import post
-from tests.e2e.dashboard.support.past import DAY, START_MS, TOKEN
+from tests.e2e.dashboard.support.past import DAY, START_MS, TOKEN, TRIGGER_TOKEN
 
 NAMES = sorted(kinds_by_name(200))
 RECOVERED = NAMES[0]
@@ -26,6 +27,10 @@ COUNT_ELEMENTS = """{
   }
   const header = Headers.prototype.get;
   Headers.prototype.get = function (name) { return name === "Date" ? null : header.call(this, name) };
+}"""
+NO_ATTENTION = """{
+  const real = fetch;
+  window.fetch = (url, options) => (url.startsWith("attention") ? new Promise(() => {}) : real(url, options));
 }"""
 READ_ALL_PAGES = """(list, selector) => {
   const pages = [];
@@ -82,6 +87,38 @@ def test_failures_come_first_and_pages_reach_every_job(page, served):
     assert pages == [[*NAMES[1:], RECOVERED][start : start + 20] for start in range(20, 200, 20)]
 
 
+def test_page_is_loading_until_it_knows_what_needs_attention(page, served):
+    page.add_init_script(NO_ATTENTION)
+    page.goto(served.url)
+    expect(page.locator(".page-header")).to_contain_text("Loading…")
+
+
+def test_every_failure_has_its_error_and_no_request_names_many_runs(page, served):
+    """The header `Link` of a page that was cut repeats the ids, and nginx by default takes only 4 KiB of headers."""
+    asked = []
+    page.on("request", lambda sent: asked.extend(parse_qs(urlsplit(sent.url).query).get("id", [])))
+    visit(page, served.url)
+    page.locator(".strip .mark").first.wait_for()
+    attention = card(page, "Needs attention")
+    shown = attention.locator("> ul .run-error").all_text_contents()
+    shown += [error for errors in attention.evaluate(READ_ALL_PAGES, "details .run-error") for error in errors]
+    assert sorted(shown) == sorted(kind.error for name, kind in kinds_by_name(200).items() if name != RECOVERED)
+    assert max(len(ids.split(",")) for ids in asked) == 50
+
+
+def test_role_trigger_has_pages_of_jobs(context, served):
+    page = context.new_page()
+    keep_signed_in(page, TRIGGER_TOKEN)
+    visit(page, f"{served.url}/#/?page=2")
+    expect(card(page, "Your runs")).to_be_visible()
+    jobs = sorted([*NAMES, "default"])
+    expect(listed(page)).to_have_text(jobs[20:40])
+    press(card(page, "Jobs"), "Previous")
+    pages = card(page, "Jobs").evaluate(READ_ALL_PAGES, "a.job")
+    assert pages == [jobs[start : start + 20] for start in range(0, len(jobs), 20)]
+    assert page.url.endswith("/#/?page=11")
+
+
 def test_order_search_and_page_are_in_the_url(page, served):
     visit(page, f"{served.url}/#/?period=7d&page=99&sort=constructor")
     expect(card(page, "Jobs")).to_contain_text("181 to 200 of 200")
@@ -120,7 +157,6 @@ def test_only_what_has_changed_is_built(page, served):
     visit(page, served.url)
     row = card(page, "Jobs").locator(f"tr[data-key={NAMES[1]}]")
     row.locator(".strip .mark").first.wait_for()
-    card(page, "Needs attention").locator(".run-error").first.wait_for()
     page.evaluate("built = {}")
     for _ in range(2):
         next_run = row.locator("[data-label=Next]")

@@ -21,7 +21,7 @@ RIGHTS = {
 TOKENS = {name: hashlib.sha256(name.encode()).hexdigest() for name in RIGHTS}
 JOBS = {
     "deploy-web": {**FAILS, "Environments": [{"name": "REGION", "value": "hidden-value"}]},
-    "deploy-later": WAITS,
+    "deploy-later": {**WAITS, "NumberParallelJob": 5},
     "payroll": FAILS,
 }
 SCHEDULES = {"deploy-web": [{"Schedule": "0 0 29 2 *"}], "payroll": [{"Schedule": "0 0 29 2 *"}]}
@@ -68,6 +68,7 @@ def test_trigger_starts_and_cancels_its_own_run(page, served, failed):
     visit(page, served.url)
     expect(page.locator("#sections a")).to_have_text(["Overview", "Runs"])
     expect(card(page, "Jobs").get_by_role("link")).to_have_text(["deploy-later", "deploy-web"])
+    expect(page.locator(".meter")).to_have_text(["0 of at most 5", "0 of 1"])  # this role sees no pools
     press(page, "Trigger deploy-later")
     expect(page.get_by_role("dialog").locator("label")).to_have_count(0)
     confirm(page, "Trigger")

@@ -68,6 +68,7 @@ def configuration(kinds):
     for number, (name, kind) in enumerate(kinds.items()):
         script = 'echo "$0" >&2; exit 3' if kind.is_failing else "echo done"
         jobs[name] = {"Command": ["sh", "-c", script, *[kind.error] * kind.is_failing], "BackoffLimit": 0}
+        jobs[name] |= {"TtlSecondsAfterFinished": 3600}  # no run expires while a test looks at it
         jobs[name] |= {"Description": kind.description} if kind.description else {}
         jobs[name] |= {"Visibility": "Public", "AllowedOverrides": []} if number % 5 == 0 else {}
         # No schedule is due in the first half hour of the node.

@@ -22,6 +22,7 @@ SECOND, MINUTE, HOUR, DAY = 1000, 60_000, 3_600_000, 86_400_000
 START_MS = 1_768_313_100_000
 """The node's clock starts at 2026-01-13 14:05 UTC. So its history is always the same, and no schedule is due soon."""
 TOKEN = "showcase-token-0123456789abcdefghij"
+TRIGGER_TOKEN = "deployer-token-0123456789abcdefghij"
 
 
 class Past:
@@ -69,7 +70,7 @@ class Past:
 @contextmanager
 def made_up_past(directory, configuration, began_ms):
     """Found a node with this configuration at that time. What the block adds to the `Past` is appended to its log."""
-    (directory / "tokens").write_text(f"on-call:{TOKEN}\n")
+    (directory / "tokens").write_text(f"on-call:{TOKEN}\ndeployer:{TRIGGER_TOKEN} trigger\n")
     with node_at(directory, configuration, began_ms) as founder:
         founder.ready().stop()
     storage = Storage.open(DirectoryOnDisk(directory / "data"), secrets.token_hex(16))

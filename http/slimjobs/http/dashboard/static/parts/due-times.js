@@ -1,6 +1,7 @@
 // The past due times of schedules, and the runs that did their work.
 
 import { ApiError, getJson } from "../lib/api.js";
+import { runsWithIds } from "./run-ids.js";
 
 /**
  * @typedef {object} Run a run as `GET /runs` has it
@@ -56,8 +57,7 @@ export const loadFires = ({ Name: job, Id: id }) =>
  */
 async function runsById(ids, query) {
   try {
-    /** @type {Run[]} */
-    const runs = ids.length ? await getJson("runs", { id: ids.join(), limit: ids.length, ...query }) : [];
+    const runs = await runsWithIds(ids, query);
     return new Map(runs.map((run) => [run.Id, run]));
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
@@ -78,7 +78,7 @@ async function successorsOf(runs) {
 }
 
 /**
- * Sets `run` and `tries` in these fires. All of them share each request.
+ * Sets `run` and `tries` in these fires. They share the requests for each try.
  *
  * @param {Fire[]} fires at most 200
  */

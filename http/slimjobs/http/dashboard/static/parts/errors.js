@@ -1,7 +1,7 @@
 // Why a run failed, in one line: the last line of its kept output, or else the cause that the service recorded.
 //
-// The errors of a list take one request of their own, and are then remembered. So a list that is read every few seconds
-// does not read the output each time, which the node would log. The list also stays if only that request fails.
+// The errors of a list take requests of their own, and are then remembered. So a list that is read every few seconds
+// does not read the output each time, which the node would log. The list also stays if only those requests fail.
 
 import { ApiError, getPage } from "../lib/api.js";
 import { h } from "../lib/dom.js";
@@ -9,6 +9,7 @@ import { MINUTE, now, shorten } from "../lib/format.js";
 import { service } from "../lib/service.js";
 import { lastLine } from "../lib/terminal.js";
 import { storedToken } from "../lib/token.js";
+import { batchesOf } from "./run-ids.js";
 import { statusOf } from "./widgets.js";
 
 /**
@@ -16,9 +17,6 @@ import { statusOf } from "./widgets.js";
  * @typedef {{Id: string, Status: string, Reason: string, Attempts: number}} Run
  * @typedef {Run & {FinishTimestamp: number, Failure?: string, Output?: string}} FailedRun
  */
-
-/** The most ids that `GET /runs` takes. */
-export const MAX_IDS = 200;
 
 /** An output may end with blank lines. */
 const TAIL_LINES = 10;
@@ -45,25 +43,28 @@ const validUntil = (run) => (run.Output === undefined ? now() + (now() - run.Fin
 /**
  * @param {string[]} ids
  * @param {(id: string) => string} keyOf
+ * @returns {Promise<boolean>} false if the request failed, and is to be repeated with the next update
  */
 async function readErrors(ids, keyOf) {
   /** @type {{items: FailedRun[], next?: string | null}} */
   let page = { items: [] };
   try {
-    page = await getPage("runs", { id: ids.join(), limit: MAX_IDS, tail: TAIL_LINES });
+    page = await getPage("runs", { id: ids.join(), tail: TAIL_LINES });
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    if (!error.isRefusal) return; // An older node refuses `tail`. After any other error, the next update tries again.
+    // An older node refuses `tail`. That counts as an empty page.
+    if (!error.isRefusal) return false;
   }
   // A run that the last page lacks is not in the history, or not yet.
   const settled = page.next ? [] : ids.map(keyOf);
   for (const key of settled) remembered.set(key, { ...remembered.get(key), validUntil: now() + MINUTE });
   for (const run of page.items) remembered.set(keyOf(run.Id), { error: errorOf(run), validUntil: validUntil(run) });
   for (const key of remembered.keys()) if (remembered.size > MAX_REMEMBERED) remembered.delete(key);
+  return true;
 }
 
 /**
- * The errors of these failed runs, as far as they can be read now. Those beyond one page follow with the next calls.
+ * The errors of these failed runs, as far as they can be read now. The others follow with the next calls.
  *
  * @param {string[]} ids
  * @returns {Promise<Map<string, RunError | undefined>>}
@@ -73,7 +74,7 @@ export async function loadErrors(ids) {
   /** @param {string} id */
   const keyOf = (id) => `${viewer} ${id}`;
   const missing = ids.filter((id) => (remembered.get(keyOf(id))?.validUntil ?? 0) <= now());
-  if (missing.length) await readErrors(missing.slice(0, MAX_IDS), keyOf);
+  for (const batch of batchesOf(missing)) if (!(await readErrors(batch, keyOf))) break;
   return new Map(ids.map((id) => [id, remembered.get(keyOf(id))?.error]));
 }
 

@@ -2,7 +2,7 @@
 
 import { h, svg } from "../lib/dom.js";
 import { count, elapsed, now, number, percent } from "../lib/format.js";
-import { isExternal, mayUse } from "../lib/service.js";
+import { may, mayUse } from "../lib/service.js";
 import { runsUrl } from "../lib/urls.js";
 import { isGroup } from "./definition.js";
 import { totals } from "./period.js";
@@ -63,6 +63,9 @@ export function usableSlots(jobs, pools = []) {
   return within(ALL_POOL, pooled) + ownSlots(jobs.filter(isGroupJob));
 }
 
+/** A viewer without the right `read` does not see the pools, which may allow fewer slots. */
+const atMost = (slots) => (slots > 1 && !may("read") ? "at most " : "");
+
 export const slotsMeter = (held, all) =>
   h(
     "span",
@@ -73,7 +76,7 @@ export const slotsMeter = (held, all) =>
       svg("rect", { class: "track", width: METER_WIDTH, height: 6, rx: 3 }),
       svg("rect", { class: "mark busy", width: METER_WIDTH * Math.min(1, held / Math.max(1, all)), height: 6, rx: 3 }),
     ),
-    `${number(held)} of ${number(all)}`,
+    `${number(held)} of ${atMost(all)}${number(all)}`,
   );
 
 /** "is paused since 10:00 until 11:00: the reason", for a job's `Pause` or `Limit`. */
@@ -94,8 +97,8 @@ export const describeLapse = ({ OverdueSinceTimestamp: since, LastSuccessTimesta
 function runningFigure(jobs, pools) {
   const groups = jobs.every(isGroupJob) ? [] : jobs.filter(isGroupJob);
   const others = jobs.filter((job) => !groups.includes(job));
-  // An external caller does not see the pools, which may allow fewer.
-  const slots = `of ${isExternal() ? "at most " : ""}${count(usableSlots(others, pools), "slot")}`;
+  const usable = usableSlots(others, pools);
+  const slots = `of ${atMost(usable)}${count(usable, "slot")}`;
   const activeGroups = sum(groups, "Occupied");
   return {
     label: "Running",

@@ -74,7 +74,7 @@ export function filterForm(fields) {
     const values = Object.fromEntries(
       [...form.elements].filter(({ name }) => name).map((control) => [control.name, valueOf(control)]),
     );
-    navigate(urlWith({ ...values, continue: null }));
+    navigate(urlWith({ ...values, continue: null, page: null }));
   };
   const { path, query } = currentUrl();
   const clear = Object.keys(query).length > 0 && h("a", { class: "button", href: `#${path}` }, "Clear");

@@ -6,10 +6,11 @@ import { h, lazy } from "../lib/dom.js";
 import { count, number } from "../lib/format.js";
 import { isUnreachable, may, service } from "../lib/service.js";
 import { changesUrl, runUrl, runsUrl } from "../lib/urls.js";
-import { MAX_IDS, errorText, loadErrors } from "./errors.js";
+import { errorText, loadErrors } from "./errors.js";
 import { describeLapse, describeRestriction } from "./jobs.js";
 import { pageButtons, pageOf } from "./paging.js";
 import { describePoolPause } from "./pools.js";
+import { runsWithIds } from "./run-ids.js";
 import { isDelayed } from "./runs.js";
 import { ago, button, card, hasEnded, icon, jobLink, link, quiet, withLocalTimes } from "./widgets.js";
 
@@ -29,9 +30,6 @@ const dismissal = ({ Kind, Job }) =>
   Job &&
   may("operate") &&
   button("Dismiss", () => openDismissal({ Name: Job }), { kind: "small", label: `Dismiss faults of ${Job}` });
-
-const runsWithIds = (ids) =>
-  ids.length ? getJson("runs", { id: ids.slice(0, MAX_IDS).join(), limit: MAX_IDS }) : [];
 
 /** The response of `GET /attention`, in which each failure has the `error` of its run. */
 export async function loadAttention() {

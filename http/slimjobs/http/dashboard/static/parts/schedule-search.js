@@ -44,17 +44,15 @@ const schedulesOf = async (job) => (/^\w[\w.-]*$/.test(job) ? getJson(`job-sched
 /**
  * The schedules that match, in the order of their jobs. Sorted by their next times, they would move under the pointer.
  *
- * A job with more schedules than its status lists takes a request, which is made only until more than `needed` matches
- * are known. `isComplete` is false if there may be further matches. `lacksUndefinedJobs` is true if the status may
- * not name all the jobs that have schedules but no definition.
+ * A job with more schedules than its status lists takes a request. `lacksUndefinedJobs` is true if the status may not
+ * name all the jobs that have schedules but no definition.
  *
  * @param {Job[]} jobs as in `GET /jobs/status`
  * @param {{job?: string, q?: string}} filter
- * @param {number} needed
  */
-export async function findSchedules(jobs, { job: only, q: text = "" }, needed) {
+export async function findSchedules(jobs, { job: only, q: text = "" }) {
   const isMatch = containing(text);
-  const found = { matches: /** @type {Schedule[]} */ ([]), isComplete: true, lacksUndefinedJobs: false };
+  const found = { matches: /** @type {Schedule[]} */ ([]), lacksUndefinedJobs: false };
   if (only) return { ...found, matches: (await schedulesOf(only)).filter(isMatch) };
   for (const job of jobs) {
     let schedules = job.Schedules;
@@ -62,8 +60,7 @@ export async function findSchedules(jobs, { job: only, q: text = "" }, needed) {
       // The default definition lists the schedules of several jobs, one job after the other.
       const { Name: cut } = schedules[schedules.length - 1];
       found.lacksUndefinedJobs ||= job.Name === DEFAULT_JOB;
-      if (found.matches.length > needed) found.isComplete = false;
-      else schedules = [...schedules.filter((each) => each.Name !== cut), ...(await schedulesOf(cut))];
+      schedules = [...schedules.filter((each) => each.Name !== cut), ...(await schedulesOf(cut))];
     }
     found.matches.push(...schedules.filter(isMatch));
   }

@@ -39,7 +39,7 @@ import {
 const MAX_RUNS = 10;
 const MAX_QUEUED_RUNS = 5;
 
-/** Each takes a request for its due times, and their runs must fit into one more. */
+/** Each takes a request for its due times, and `addRuns` takes at most 200 of those in all. */
 const MAX_SCHEDULES = 10;
 
 function controls(name, job) {

@@ -122,13 +122,10 @@ export function overview(query) {
     const { Definitions: definitions, Pools: pools } = state.value;
     const jobs = definitions.filter(isInUse);
     const problems = problemsCard(attention, state.value, recent.value?.byJob, recent.value?.nextTries);
+    const allIsWell = may("admin") && !problems && status("Nothing needs attention", "good");
     const chart = (value) => outcomesChart(value, (from, to) => runsUrl({ from, to }));
     return [
-      pageHeader(
-        "Overview",
-        may("admin") && !problems && attention.value && status("Nothing needs attention", "good"),
-        periodChoice(period),
-      ),
+      pageHeader("Overview", attention.isSettled ? allIsWell : "Loading…", periodChoice(period)),
       problems,
       stats.value && gapNotice(stats.value.gaps, stats.value),
       sourceCard("Latest failures", link(runsUrl({ status: "Failed" }), "All failed runs"), failures, failuresTable),

@@ -3,16 +3,16 @@
 import { openAddSchedule } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
-import { SECOND, count, number } from "../lib/format.js";
+import { SECOND } from "../lib/format.js";
 import { mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { urlWith } from "../lib/urls.js";
 import { absence } from "../parts/absence.js";
 import { canTrigger } from "../parts/jobs.js";
 import { PAGE_SIZE, choiceFilter, filterForm, textFilter } from "../parts/lists.js";
+import { pageButtons, pageOf } from "../parts/paging.js";
 import { findSchedules } from "../parts/schedule-search.js";
 import { schedulesTable } from "../parts/schedules.js";
-import { buttons, note, pageHeader, quiet, select } from "../parts/widgets.js";
+import { buttons, note, pageHeader, select } from "../parts/widgets.js";
 
 function addForm(jobs, preferred) {
   const submit = (_, form) => {
@@ -39,35 +39,16 @@ function filters(query, names) {
   ]);
 }
 
-function pages(first, { matches, isComplete }) {
-  const end = Math.min(first + PAGE_SIZE, matches.length);
-  const step = (text, to) => h("a", { key: text, class: "button", href: urlWith({ continue: to || null }) }, text);
-  const total = `${isComplete ? "" : "at least "}${count(matches.length, "schedule")}`;
-  return (
-    matches.length > PAGE_SIZE &&
-    h(
-      "nav",
-      { class: "pager", "aria-label": "Pages" },
-      quiet(`${number(first + 1)} to ${number(end)} of ${total}`),
-      first > 0 && step("Previous", Math.max(0, first - PAGE_SIZE)),
-      end < matches.length && step("Next", end),
-    )
-  );
-}
-
 export function schedulesView(query) {
-  const skipped = /^\d+$/.test(query.continue) ? Number(query.continue) : 0;
   const source = new Source(async () => {
     const { Definitions: jobs } = await getJson("jobs/status", { rows: 0 });
     const names = [...new Set(jobs.flatMap((job) => job.Schedules.map((each) => each.Name)))];
-    return { jobs, names, ...(await findSchedules(jobs, query, skipped + PAGE_SIZE)) };
+    return { jobs, names, ...(await findSchedules(jobs, query)) };
   }, 4 * SECOND);
 
   function draw() {
     const { jobs, names, matches, lacksUndefinedJobs } = source.value;
-    // If schedules were removed since the link to this page was made, the last page is shown.
-    const lastPage = Math.max(0, Math.ceil(matches.length / PAGE_SIZE) - 1);
-    const first = Math.min(skipped, lastPage * PAGE_SIZE);
+    const page = pageOf(matches, PAGE_SIZE, "page");
     const emptyText = absence(query.job || query.q ? "No schedule matches." : "No schedules.");
     return [
       pageHeader("Schedules", null, mayUse("operate") && addForm(jobs.filter(canTrigger), query.job)),
@@ -75,8 +56,8 @@ export function schedulesView(query) {
       h(
         "section",
         { class: "card", "aria-label": "All schedules" },
-        schedulesTable(matches.slice(first, first + PAGE_SIZE), emptyText, true),
-        pages(first, source.value),
+        schedulesTable(page.items, emptyText, true),
+        pageButtons(page, "schedules"),
         lacksUndefinedJobs &&
           note("Some jobs without a definition may be missing here. Their own pages have their schedules."),
       ),

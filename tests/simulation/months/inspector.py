@@ -127,7 +127,7 @@ class Inspector:
         else:
             run = admin.get(result.stdout.split()[0])
             world.facts.made_up_runs.add(run.id)
-            if not before.is_late:  # so no entry had to name a hang yet
+            if not before.is_late or before.has_fresh_try:  # so no entry had to name a hang yet
                 self._cancel_hung_runs(job)
             if not (yield from self._until_ended(run.id)):
                 return f"its run {run.id} does not end"

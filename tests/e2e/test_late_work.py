@@ -95,9 +95,8 @@ def test_run_without_progress_is_a_fault_with_its_cause(plane, admin, tmp_path):
         for hours, severity in (23, "Notice"), (25, "Fault"):
             clock.shift(hours * HOUR)
             expected = [(job, severity) for job in sorted(JOBS)]
-            served.until(lambda expected=expected: severities("admin") == expected, f"each job has a {severity}")
-            for role in tokens:
-                assert severities(role) == expected
+            for role in tokens:  # a node repeats a response for up to a second, separately for each role
+                served.until(lambda role=role, wanted=expected: severities(role) == wanted, f"each has a {severity}")
                 for entry in late(role):
                     cause = why(role, entry["Job"]).removesuffix(".")  # a role's does not name the Secret
                     assert cause

@@ -109,7 +109,8 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     `PeakMemoryBytes` their maximum. With `results`, it has `Retries` and any `Result`, as in `HistoryRunDetail`.
     With `tail`, a failed run has `Failure`, the `Detail` of its event `RunFailed`, and for administrators any `Parent`.
     If the output of its last attempt is kept, `Output` has its last lines with their control codes, at most 4 KiB.
-    `OutputTruncated`: they may lack their beginning, or what the run printed after it was told to stop.
+    `OutputTruncated` is true if those lines may be incomplete: their beginning was cut off, or the run was stopped and
+    may have printed more afterwards.
     """
 
     retries: Sequence[str] | msgspec.UnsetType = msgspec.UNSET

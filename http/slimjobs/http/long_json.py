@@ -1,9 +1,13 @@
-"""JSON responses that may take many MiB, since they list the data of many callers. They are encoded in chunks."""
+"""JSON responses that may take many MiB, since they list the data of many callers. They are encoded in chunks.
+
+While a stream waits for its client, the server counts only the chunk that is being sent. So the generators here keep no
+reference to what they have yielded: one schedule can take 256 KiB.
+"""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import Final, TypeVar, cast
 
 import msgspec
@@ -28,28 +32,32 @@ def json_array_response(items: Iterable[object], index: int) -> HttpResponse | S
     first = next(chunks)
     if len(first) < CHUNK_BYTES:
         return HttpResponse(200, first, JSON, (), index)
-    return StreamingResponse(_stream(deque([first]), chunks), JSON, (), index)
+    return StreamingResponse(_stream([first], chunks), JSON, (), index)
 
 
-def long_json_response(value: object, index: int, headers: tuple[Header, ...] = ()) -> HttpResponse | StreamingResponse:
-    """A 200 for a read that holds a reservation of memory.
+def long_json_response(
+    build: Callable[[], object], index: int, headers: tuple[Header, ...] = ()
+) -> HttpResponse | StreamingResponse:
+    """A 200 with the value of `build`, for a read that holds a reservation of memory.
 
-    If the reservation cannot grow to hold the whole body, the response is streamed, and has no `ETag`.
+    If the reservation cannot grow to hold the whole body, the response is streamed, and has no `ETag`. The stream
+    encodes the value again from its start, because the reservation ends before the client has read anything.
     """
-    chunks, encoded, size = _chunks(value), deque[bytes](), 0
-    for chunk in chunks:
+    encoded, size = [], 0
+    for chunk in _chunks(build()):
         encoded.append(chunk)
         size += 2 * len(chunk)  # joining copies it
         if size > READ_BYTES and not current_reservation().extend(2 * len(chunk)):
-            return StreamingResponse(_stream(encoded, chunks), JSON, headers, index)
+            return StreamingResponse(_stream([], _chunks(build())), JSON, headers, index)
     return HttpResponse(200, b"".join(encoded), JSON, headers, index)
 
 
-async def _stream(encoded: deque[bytes], rest: Iterator[bytes]) -> AsyncGenerator[bytes, None]:
-    while encoded:
-        yield encoded.popleft()
-    for chunk in rest:
-        yield chunk
+async def _stream(first: list[bytes], rest: Iterator[bytes]) -> AsyncGenerator[bytes, None]:
+    if first:
+        yield first.pop()
+    with suppress(StopIteration):
+        while True:
+            yield next(rest)
 
 
 def _chunks(value: object) -> Iterator[bytes]:
@@ -57,10 +65,16 @@ def _chunks(value: object) -> Iterator[bytes]:
     buffer = bytearray()
     for part in _parts(value):
         buffer += part
+        del part
         if len(buffer) >= CHUNK_BYTES:
-            chunk, buffer = bytes(buffer), bytearray()
-            yield chunk
-    yield bytes(buffer + b"\n")
+            yield _take_all(buffer)
+    yield _take_all(buffer) + b"\n"
+
+
+def _take_all(buffer: bytearray) -> bytes:
+    content = bytes(buffer)
+    buffer.clear()
+    return content
 
 
 def _parts(value: object) -> Iterator[bytes]:
@@ -71,12 +85,12 @@ def _parts(value: object) -> Iterator[bytes]:
         arrays.append(items)
         return msgspec.Raw(_PLACEHOLDER)
 
-    *before_arrays, end = msgspec.json.encode(value, enc_hook=defer).split(_PLACEHOLDER)
-    for before, items in zip(before_arrays, arrays, strict=True):
-        yield before + b"["
+    around_arrays = msgspec.json.encode(value, enc_hook=defer).split(_PLACEHOLDER)
+    for items in arrays:
+        yield around_arrays.pop(0) + b"["
         for number, item in enumerate(items):
             if number:
                 yield b","
             yield from _parts(item)
         yield b"]"
-    yield end
+    yield around_arrays.pop()

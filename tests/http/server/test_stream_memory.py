@@ -11,6 +11,7 @@ import trio.testing
 from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.memory.reservations import MINIMUM_BYTES, Share
 from slimjobs.http.context import ApiSettings
+from slimjobs.http.long_json import json_array_response, long_json_response
 from slimjobs.http.metrics.process import MEMORY, ProcessMetrics
 from tests.http.support.client import LOOPBACK, running
 from tests.http.support.event_client import open_event_stream
@@ -71,6 +72,17 @@ async def test_follower_of_events_holds_no_chunk_while_it_waits(client):
         target = "/events?from=1&type=RunEnqueued"
         streams = [await follow(stack, client, target, "text/event-stream") for _ in range(FOLLOWERS)]
         assert await count_held_chunks(streams, count_long_blocks) < FOLLOWERS / 2  # they share the cached page
+
+
+@pytest.mark.parametrize("is_status", [True, False], ids=["status", "array"])
+async def test_streamed_json_holds_only_the_chunk_that_is_sent(is_status):
+    items, held = ["a" * LONG] * 20, []
+    with MemoryBudget(limit=1).reservation(Share.EXTERNAL), traced() as count_long_blocks:
+        response = long_json_response(lambda: {"a": iter(items)}, 1) if is_status else json_array_response(items, 1)
+        async for chunk in response.chunks:
+            del chunk
+            held.append(count_long_blocks())
+    assert held == [0] * (len(items) + 1)
 
 
 async def test_short_chunk_of_a_stalled_follower_is_counted(service, monkeypatch):

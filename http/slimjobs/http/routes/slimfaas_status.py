@@ -91,7 +91,8 @@ async def show_status(
     reply = await api.view(ShowStatus(**context.rights.as_fields()), arguments[STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
-    return long_json_response((_job(each, context.rights) for each in reply.value.definitions), reply.index)
+    definitions = reply.value.definitions
+    return long_json_response(lambda: (_job(each, context.rights) for each in definitions), reply.index)
 
 
 def _job(status: DefinitionStatus, viewer: Rights) -> SlimFaasJobJson:

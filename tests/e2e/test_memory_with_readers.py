@@ -8,10 +8,16 @@ import pytest
 from tests.bench.bulk import BATCH, QUEUED
 from tests.e2e.support.limited_pods import SETTLE_SECONDS, limited_node
 from tests.support.jobs import ENDLESS
+from tests.support.processes import until
 
 JOB = {"Command": ENDLESS, "DependsOn": ["absent"]}
 READERS, READS = 64, 4
 PAGES = ("/runs?limit={}", "/job/export?limit={}", "/jobs/status?limit={}")
+ARGUMENTS = {
+    "long": ["\N{ROCKET}" + "a" * 10_000] * 2,
+    "longest": ["\N{ROCKET}" + "a" * 120_000] * 2,
+    "many": ["ab"] * 500,
+}
 
 pytestmark = pytest.mark.real_start
 
@@ -32,3 +38,26 @@ def test_readers_of_large_pages_fit_the_pod(tmp_path, record_property):
         record_property("MiB with readers", node.cgroup.take_peak_mib())
         assert {200} <= statuses.keys() <= {200, 503}, statuses
         assert (node.client.pools()[0].queued, node.cgroup.oom_kills, node.popen.poll()) == (QUEUED, 0, None)
+
+
+@pytest.mark.parametrize("shape", ARGUMENTS)
+def test_readers_of_large_schedules_fit_the_pod(shape, tmp_path, record_property):
+    schedule = {"Schedule": "@yearly", "Args": ARGUMENTS[shape]}
+    with limited_node(tmp_path, {"export": JOB}) as node:
+        count = 0
+        while (response := node.request("POST", "/job-schedules/export", schedule)).status == 201:
+            count += 1
+        assert "SlimFaas__MaxMemoryBytes" in response.text
+        for target in ("/jobs/status", "/status-jobs", "/job-schedules/export"):
+            with ThreadPoolExecutor(READERS) as pool:
+                statuses = set(pool.map(lambda each: node.try_request("GET", each).status, [target] * 2 * READERS))
+            assert node.cgroup.oom_kills == 0, target
+            assert statuses <= {200, 503, None}  # a shortage can abort any response of the crowd
+            alone = until(lambda target=target: read_whole(node, target), f"a single reader gets {target}")
+            assert alone.count('"@yearly"') == count
+        record_property("MiB with readers of schedules", node.cgroup.take_peak_mib())
+
+
+def read_whole(node, target):
+    response = node.try_request("GET", target)
+    return response.status == 200 and response.text

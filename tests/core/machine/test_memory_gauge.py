@@ -1,6 +1,7 @@
 """What a cluster refuses, and what it still does, while one of its nodes is short of memory."""
 
 import pytest
+from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import QueueFull, UnavailableKind
@@ -163,6 +164,32 @@ def test_memory_for_the_run_of_the_largest_schedule_is_set_aside():
     world.request(commands.AddSchedule(SCHEDULE, "fib", plan, internal=True))
     world.turn(MemoryMeasured(1 << 20))
     assert is_refused(world.request(blocked(4)))
+
+
+LONG, MANY = Overrides(args=("x" * 10_000,)), Plan("@yearly", "UTC", overrides=Overrides(args=("ab",) * 200))
+STORED_WORK = {
+    "long queued runs": lambda number: trigger(number, overrides=replace(BLOCKED, args=LONG.args)),
+    "long active runs": lambda number: trigger(number, overrides=LONG),
+    "short runs": lambda number: blocked(*range(1000 + number, 2000, 40)),
+    "schedules": lambda number: commands.AddSchedule(ScheduleId(b"%010d" % number), "fib", MANY, internal=True),
+}
+
+
+@pytest.mark.parametrize("kind", STORED_WORK)
+def test_memory_for_the_guard_is_set_aside_as_stored_work_grows(kind):
+    world = World({"fib": definition(cap=50)})
+    world.settle()
+    world.request(blocked(100, 101, 102))
+    world.turn(MemoryMeasured(400_000, guard_bytes=5 << 20))
+    assert isinstance(world.request(blocked(103)), commands.RunsAccepted)
+
+    world.turn(PLENTY)
+    for number in range(40):
+        world.request(STORED_WORK[kind](number))
+    world.turn(MemoryMeasured(400_000, guard_bytes=5 << 20))
+    assert is_refused(world.request(blocked(104)))
+    world.turn(MemoryMeasured(400_000, guard_bytes=100_000))
+    assert isinstance(world.request(blocked(104)), commands.RunsAccepted)
 
 
 def test_status_lists_fewer_queued_runs_while_memory_is_short(monkeypatch):

@@ -23,3 +23,19 @@ def test_budget_leaves_room_for_the_guard_where_sockets_count(tmp_path, monkeypa
     monkeypatch.setattr(heap, "cgroup_limit", lambda: CgroupLimit(76 << 20, tmp_path))
     budget = heap.memory_budget(read_settings(environment, {}, detect_environment({})).settings)
     assert (budget.limit, budget.counts_sockets) == (mebibytes << 20, file == V2)
+
+
+@pytest.mark.parametrize(
+    ("file", "environment", "mebibytes"),
+    [
+        (V1, {}, 5),
+        (V1, {"SlimFaas__Runner": "unix:runner.sock"}, 0),
+        (V1, {"SlimFaas__MaxMemoryBytes": "70Mi"}, 0),
+        (V2, {}, 0),
+    ],
+)
+async def test_machine_learns_of_a_guard_that_shares_the_reserve(tmp_path, monkeypatch, file, environment, mebibytes):
+    (tmp_path / file).touch()
+    monkeypatch.setattr(heap, "cgroup_limit", lambda: CgroupLimit(1 << 40, tmp_path))
+    budget = heap.memory_budget(read_settings(environment, {}, detect_environment({})).settings)
+    assert budget.measure().guard_bytes == mebibytes << 20

@@ -163,6 +163,8 @@ class MemoryMeasured(msgspec.Struct, frozen=True, gc=False):
 
     free: int
     refuses_requests: bool = False
+    guard_bytes: int = 0
+    """The part of the budget's reserve that the runner's guard process takes."""
 
 
 class HistoryReport(msgspec.Struct, frozen=True):

@@ -26,6 +26,7 @@ from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ScheduleAdded
 from slimjobs.eventlog.raft.types import NodeId
+from slimjobs.projections.state import State
 from slimjobs.projections.views import DryRun, RunDetail, RunPage, ScheduleList, Status
 
 MINIMUM: Final = {
@@ -50,6 +51,9 @@ ROW_BYTES: Final = 400
 
 INPUT_COPIES: Final = 12
 """The fold, the history and an effect may each decode an input at the same time, to four times its size."""
+
+SCHEDULE_INPUT_FACTOR: Final = 20
+"""Schedules stay decoded in the state. Many short arguments then take this many times their encoded size."""
 
 TIGHT_BYTES: Final = 32 << 20
 
@@ -100,7 +104,10 @@ class MemoryGauge:
         state = self._journal.state
         largest_input = max(state.largest_input, state.schedules.largest_input)
         outcomes = state.schedules.ledger_growth + state.owed.growth(len(state.schedules.by_id))
-        return self._measured.free - outcomes - INPUT_COPIES * largest_input
+        # Reading and starting much stored work takes the whole reserve, so the guard's part is set aside as that work
+        # grows. Setting it aside from the start would keep an idle node from accepting a large group.
+        for_guard = min(self._measured.guard_bytes, _stored_work_bytes(state))
+        return self._measured.free - outcomes - INPUT_COPIES * largest_input - for_guard
 
     @property
     def view_rows(self) -> int | None:
@@ -190,6 +197,13 @@ class MemoryGauge:
             yield problem(
                 f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {REMEDY}"
             )
+
+
+def _stored_work_bytes(state: State) -> int:
+    """A generous estimate of the memory of unfinished runs, idempotency keys and schedules."""
+    rows = len(state.queued) + len(state.keys) + len(state.schedules.by_id)
+    inputs = state.queued_bytes + state.input_bytes + SCHEDULE_INPUT_FACTOR * state.schedules.override_bytes
+    return ROW_BYTES * rows + inputs
 
 
 def _record_bytes(decision: Decision, encoded_copies: int) -> Iterator[int]:

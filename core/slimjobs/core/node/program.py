@@ -193,7 +193,7 @@ class Node(MachineService):
                 if self._failure is not None:
                     raise self._failure
                 if self.memory.limit is not None:
-                    self._inbox.append(machine_inputs.MemoryMeasured(self.memory.free(), self.memory.refuses_requests))
+                    self._inbox.append(self.memory.measure())
                 inputs, self._inbox = self._inbox, []
                 for each in self._machine.handle(inputs, self._clock.now()):
                     self._dispatch(each, disk, nursery)

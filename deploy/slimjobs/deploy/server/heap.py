@@ -41,11 +41,15 @@ def memory_budget(settings: Settings) -> MemoryBudget:
     limit, container = settings.max_memory_bytes, cgroup_limit()
     if container is None:
         return MemoryBudget(limit or None, _collect_and_trim)
-    if limit is None:
-        has_guard = settings.orchestrator is OrchestratorKind.PROCESS and settings.runner is None
-        # The budget's reserve can absorb either the guard or a burst of socket buffers, but not both.
-        limit = container.size - (GUARD_BYTES if has_guard and container.covers_sockets else 0)
-    return MemoryBudget(limit or None, _collect_and_trim, container.directory if container.covers_sockets else None)
+    sockets = container.directory if container.covers_sockets else None
+    if limit is not None:
+        return MemoryBudget(limit or None, _collect_and_trim, sockets)
+    has_guard = settings.orchestrator is OrchestratorKind.PROCESS and settings.runner is None
+    guard_bytes = GUARD_BYTES if has_guard else 0
+    if sockets is None:
+        return MemoryBudget(container.size, _collect_and_trim, guard_bytes=guard_bytes)
+    # A burst of socket buffers can take the whole reserve at any time, so the guard cannot share it.
+    return MemoryBudget(container.size - guard_bytes, _collect_and_trim, sockets)
 
 
 async def release_free_memory() -> None:

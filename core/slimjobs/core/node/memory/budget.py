@@ -21,6 +21,7 @@ from typing import Final, NamedTuple, NoReturn
 
 import trio
 
+from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.node.memory.reservations import Reservation, Reservations, Share
 from slimjobs.core.node.memory.sockets import socket_bytes
 
@@ -86,10 +87,15 @@ class MemoryBudget:
     `release` returns free heap to the system. `cgroup` is the directory whose socket buffers count. The HTTP server
     sets `connections`, which counts the open ones, and `shed`, which closes some to free so many bytes.
     `forwarded` is the reservation of the forwarded requests that wait for the machine's next turn.
+    `guard_bytes` is the part of the reserve that the runner's guard process takes.
     """
 
     def __init__(
-        self, limit: int | None = None, release: Callable[[], object] = lambda: None, cgroup: Path | None = None
+        self,
+        limit: int | None = None,
+        release: Callable[[], object] = lambda: None,
+        cgroup: Path | None = None,
+        guard_bytes: int = 0,
     ) -> None:
         self.limit = limit
         self.connections: Callable[[], int] = lambda: 0
@@ -98,6 +104,7 @@ class MemoryBudget:
         self.forwarded = self.reservation(Share.PEER)
         self._release = release
         self._cgroup = cgroup
+        self._guard_bytes = guard_bytes
         self._socket_bytes = 0
         self._released_at = self._refused_at = -math.inf
 
@@ -125,6 +132,10 @@ class MemoryBudget:
             self._released_at = trio.current_time()
             free = self.capacity - self.used()
         return free
+
+    def measure(self) -> MemoryMeasured:
+        """The measurement by which the machine accepts or refuses new work."""
+        return MemoryMeasured(self.free(), self.refuses_requests, self._guard_bytes)
 
     def reservation(self, share: Share) -> Reservation:
         """An empty reservation for a piece of work."""

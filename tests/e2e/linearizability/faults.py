@@ -61,11 +61,14 @@ def cut_to_leader(cluster, recorder, _random):
 
 
 def cut_to_follower(cluster, recorder, random):
-    """Its first writes are forwarded and applied, and get 504. Later ones find no leader, and get 503."""
+    """Its first writes are forwarded and applied, and get 504. Later ones find no leader, and get 503.
+
+    By then its state is outdated, so it must not answer reads. Its own clients may all be waiting for writes.
+    """
     follower = random.choice(cluster.leader_first()[1:])
     _cut(cluster, [(other, follower) for other in cluster])
     wait(recorder.trigger_now(follower.name))
-    wait(recorder.trigger_now(follower.name))
+    wait(recorder.trigger_now(follower.name) + recorder.read_now(follower.name))
 
 
 def cut_from_follower(cluster, recorder, random):

@@ -58,6 +58,13 @@ class Recorder:
         """Send triggers from additional clients, since the node's own may be waiting. Returns their futures."""
         return [self._start_client(node, self._workloads[0], ["trigger"]) for _ in range(CLIENTS_PER_NODE)]
 
+    def read_now(self, node):
+        """List each job of the first workload once, from additional clients. Returns their futures."""
+        jobs = self._workloads[0].jobs
+        reads = [self._pool.submit(self._read_once, node, {"Job": job, "Kind": "list"}) for job in jobs]
+        self._clients += reads
+        return reads
+
     def until_all_nodes_write(self):
         start = len(self.operations)
 
@@ -74,9 +81,11 @@ class Recorder:
                 read.result()
 
     def _read(self, node, request):
-        number = next(self._numbers)
+        until(lambda: _succeeded(self._read_once(node, request)), f"{node} responds to {request}")
+
+    def _read_once(self, node, request):
         with self._connection(node) as connection:
-            until(lambda: _succeeded(self._record(connection, node, number, request)), f"{node} responds to {request}")
+            return self._record(connection, node, next(self._numbers), request)
 
     def _bursts(self, period):
         while not self._stopping.wait(period - time.monotonic() % period):

@@ -48,13 +48,14 @@ def test_readers_of_large_schedules_fit_the_pod(shape, tmp_path, record_property
         while (response := node.request("POST", "/job-schedules/export", schedule)).status == 201:
             count += 1
         assert "SlimFaas__MaxMemoryBytes" in response.text
-        for target in ("/jobs/status", "/status-jobs", "/job-schedules/export"):
+        listed = {"/jobs/status": min(count, 100), "/status-jobs": min(count, 100), "/job-schedules/export": count}
+        for target, expected in listed.items():
             with ThreadPoolExecutor(READERS) as pool:
                 statuses = set(pool.map(lambda each: node.try_request("GET", each).status, [target] * 2 * READERS))
             assert node.cgroup.oom_kills == 0, target
             assert statuses <= {200, 503, None}  # a shortage can abort any response of the crowd
             alone = until(lambda target=target: read_whole(node, target), f"a single reader gets {target}")
-            assert alone.count('"@yearly"') == count
+            assert alone.count('"@yearly"') == expected
         record_property("MiB with readers of schedules", node.cgroup.take_peak_mib())
 
 

@@ -26,6 +26,8 @@ FILES = "/etc/slimjobs /etc/systemd/system/slimjobs* /etc/needrestart/conf.d/sli
 @pytest.fixture(scope="module", autouse=True)
 def _prepared(guest):
     prepare(guest)
+    guest.write("/usr/local/bin/pg_dump", PG_DUMP)
+    guest.sh("chmod +x /usr/local/bin/pg_dump")
     yield
     guest.sh("systemctl stop postfix cron; rm /etc/systemd/system/multi-user.target.wants/{postfix,cron}.service")
 
@@ -60,8 +62,6 @@ def assert_finishes_undisturbed(host, login, run):
 @pytest.mark.parametrize("user", ["alice", "root"])
 def test_from_a_crontab_to_production(host, alice, user):
     owner, bob = Login(host, user), Login(host, "bob")
-    host.guest.write("/usr/local/bin/pg_dump", PG_DUMP)
-    host.sh("chmod +x /usr/local/bin/pg_dump")
     owner.write("lines", CRONTAB)
     owner.sh("crontab lines")
     install = 'sudo slimjobs install jobs.yaml --user "$USER" --alert-url-file alert-url'
@@ -103,6 +103,19 @@ def test_from_a_crontab_to_production(host, alice, user):
     owner.refusal("slimjobs run --wait pg_dump", 1)
     await_mail(host, "pg_dump failed")
     until(lambda: host.sh(f"ls ~{user}").count("ticked"), "the schedule fires")
+
+
+def test_nightly_dump_by_the_readme(host, alice):
+    host.sh("install -d -o alice /backups")
+    alice.write("jobs.yaml", manual_yaml("A nightly dump", "README.md"))
+    on_one_machine, _ = manual_blocks("A nightly dump", "README.md")
+    assert "nobody will be told" not in alice.install(on_one_machine)
+    alice.sh("slimjobs run --wait dump; slimjobs status")
+    assert alice.sh("cat /backups/shop-*.sql") == "dump of shop by alice"
+
+    host.sh("touch /var/lib/slimjobs/database-is-down")
+    alice.refusal("slimjobs run --wait dump", 1)
+    assert "connection refused" in await_mail(host, "dump failed")
 
 
 def test_second_install_and_upgrade_spare_a_running_job(host, alice):

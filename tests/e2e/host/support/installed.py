@@ -37,8 +37,8 @@ def manual_blocks(heading: str, page: str = "docs/operations/install.md") -> lis
     return ["\n".join(re.findall(r"(?m)^\$ (.*)", block)) for block in _blocks("console", heading, page)]
 
 
-def manual_yaml(heading: str) -> str:
-    return _blocks("yaml", heading, "docs/production.md")[0]
+def manual_yaml(heading: str, page: str = "docs/production.md") -> str:
+    return _blocks("yaml", heading, page)[0]
 
 
 def _blocks(language: str, heading: str, page: str) -> list[str]:

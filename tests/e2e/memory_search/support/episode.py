@@ -98,7 +98,11 @@ class Episode:
 
         self._enter("active")
         self._lift_restrictions()
-        self._wait(lambda: not self._count("Pending"), "the admitted runs have started")
+        # If the orchestrator rejects the load, new runs keep taking the slots, and some are always pending.
+        self._wait(
+            lambda: not self._count("Pending") or self._ended("load") >= self._slots,
+            "the admitted runs have started or were rejected",
+        )
         if self._chance.random() < 0.3:  # another shape may fit into what the first has left
             self.load = self._find_load(MAX_DRAWS // 10) or self.load
             self._lift_restrictions()

@@ -5,11 +5,12 @@ Every HTTP status is returned for the caller to interpret. `NoResponse` is raise
 
 from __future__ import annotations
 
+import io
 import math
 import random
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from typing import Final, NamedTuple
 
 import msgspec
@@ -33,6 +34,13 @@ INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.1, 5.0
 
 MAX_BYTES: Final = 32 << 20
 """The default limit of a response. (etcd stores no object above 1.5 MiB.)"""
+
+LONG_BYTES: Final = 32 << 10
+"""Longer responses are read one at a time, since no memory is reserved for them.
+
+Even a small patch returns the whole Job. Its arguments can take 1.5 MiB, because the API server writes `&`, `<` and `>`
+with six bytes each.
+"""
 
 READ_SECONDS: Final = 10.0
 WRITE_SECONDS: Final = 35.0
@@ -93,6 +101,7 @@ class Api:
         self._client = client
         self._rate = rate
         self._calls = trio.Semaphore(MAX_CONCURRENT_CALLS)
+        self._long_response = trio.Lock()
         self._counts: Counter[tuple[str, str]] = Counter()
         self.durations: dict[tuple[str, str], Histogram] = {}
         """The time until the response head arrived (us), by verb and outcome: a class of status such as `2xx`, or
@@ -121,7 +130,7 @@ class Api:
             async with self._calls:
                 response = await self._send(ApiRequest(method, path, content, content_type))
                 try:
-                    return await _read_all(response, max_bytes)
+                    return await self._read_all(response, max_bytes)
                 finally:
                     response.end()
 
@@ -164,10 +173,21 @@ class Api:
         try:
             if response.status != _OK:
                 with _timeout(HEAD_SECONDS):
-                    raise api_error(await _read_all(response, MAX_BYTES))
+                    raise api_error(await self._read_all(response, MAX_BYTES))
             yield _Chunks(response, math.inf if idle_seconds is None else idle_seconds, chunk_bytes)
         finally:
             response.end()
+
+    async def _read_all(self, response: StreamedResponse, max_bytes: int) -> ApiResponse:
+        """Read all of a response. Raises `ResponseTooLarge` as soon as it exceeds the limit."""
+        body = io.BytesIO()  # `getvalue` shares the buffer
+        async with AsyncExitStack() as turn:
+            while size := body.write(await response.read(LONG_BYTES)):
+                if body.tell() > max_bytes:
+                    raise ResponseTooLarge(f"the response has more than {max_bytes} bytes")
+                if body.tell() - size <= LONG_BYTES < body.tell():
+                    await turn.enter_async_context(self._long_response)
+        return ApiResponse(response.status, body.getvalue(), response.retry_after)
 
     async def _send(self, request: ApiRequest) -> StreamedResponse:
         """Send a request and return the head of its response. Counts it and measures the time, whatever the outcome."""
@@ -205,17 +225,6 @@ def _timeout(seconds: float) -> Iterator[None]:
         yield
     if scope.cancelled_caught:
         raise NoResponse(f"no complete response within {seconds:g} s")
-
-
-async def _read_all(response: StreamedResponse, max_bytes: int) -> ApiResponse:
-    """Read all of a response. Raises `ResponseTooLarge` as soon as it exceeds the limit."""
-    chunks, size = list[bytes](), 0
-    while chunk := await response.read():
-        chunks.append(chunk)
-        size += len(chunk)
-        if size > max_bytes:
-            raise ResponseTooLarge(f"the response has more than {max_bytes} bytes")
-    return ApiResponse(response.status, b"".join(chunks), response.retry_after)
 
 
 def _verb(method: str, path: str) -> str:

@@ -64,6 +64,7 @@ class JobFencer:
         response = await self._api.call("PATCH", path, patch, content_type=MERGE_PATCH)
         if (job := _decode_job(response)) is None:
             return _on_patch_error(name, response)
+        del response  # it has the whole Job
         if job.spec.active_deadline_seconds != 0:
             _warn(name, "a policy has overridden its deadline")
             return None

@@ -180,6 +180,7 @@ class KubernetesJobs:
         }
         response = await self._api.call("DELETE", objects.jobs_path(self._namespace, effect.name), options)
         outcome = await self._update_outcome(effect, response)
+        del response  # it has the whole Job
         if not isinstance(outcome, ports.Accepted) or effect.has_expired:  # no caller waits for an expiry
             return outcome
         pods = await self._pods_of(effect)

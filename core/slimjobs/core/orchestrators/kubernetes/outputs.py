@@ -186,6 +186,7 @@ class OutputSource:
         name, uid, attempt, _, _, starts, _ = self._request
         response = await self._get(objects.jobs_path(self._namespace, name))
         job = None if response.status == 404 else _decode(response, objects.JobObject)
+        del response  # it has the whole Job
         pods, lost = await self._list_pods(), 0
         if job is not None and job.metadata.uid == uid:
             terminated = sum(pod.status.phase in kubernetes_attempts.TERMINAL_PHASES for pod in pods)

@@ -39,9 +39,10 @@ class TlsStream:
         await self._flush()
 
     async def send_all(self, content: bytes) -> None:
-        """Send all of this."""
-        self._tls.write(content)
-        await self._flush()
+        """Send all of this, one record at a time. OpenSSL's buffer never shrinks, and connections are pooled."""
+        for start in range(0, len(content), _RECORD_BYTES):
+            self._tls.write(content[start : start + _RECORD_BYTES])
+            await self._flush()
 
     async def receive_some(self, max_bytes: int) -> bytes:
         """The content of the records that have arrived, as soon as one is complete. Empty at the end.

@@ -8,6 +8,7 @@ the API server no longer knows the version (410), the watch is lost, and everyth
 
 from __future__ import annotations
 
+import io
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import aclosing
@@ -32,7 +33,7 @@ MAX_LINE_BYTES: Final = 4 << 20
 """The limit of a change: an object has at most 1.5 MiB in etcd, and JSON writes some characters with six bytes."""
 
 MAX_PAGE_BYTES: Final = 1 << 20
-"""The limit of a page of several objects. It is briefly in memory twice, also on a new leader that is short of memory.
+"""The limit of a page of several objects. It is in memory as a whole, also on a new leader that is short of memory.
 
 150 usual pods take 0.6 MiB. Runs may have arguments of 256 KiB, which are in their Jobs and pods too; pages then become
 smaller.
@@ -235,6 +236,7 @@ class _Watch(Generic[T, S]):
                         async for line in lines:
                             received_at = trio.current_time()
                             change = self._change(line)
+                            del line  # not kept while the next one is read
                             self._on_message()
                             if change is not None:
                                 yield change
@@ -285,17 +287,16 @@ class _Watch(Generic[T, S]):
 
 async def split_lines(chunks: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes, None]:
     """Split the chunks of a watch into lines. After catching up, pause so that the next changes come as a batch."""
-    partial: list[bytes] = []
-    size = 0
+    partial = io.BytesIO()  # `getvalue` shares the buffer, so a long line is in memory only once
     async for chunk in chunks:
         rest, *others = chunk.split(b"\n")
-        partial.append(rest)
-        size += len(rest)
+        partial.write(rest)
         for other in others:
-            if line := b"".join(partial):
-                yield line
-            partial, size = [other], len(other)
-        if size > MAX_LINE_BYTES:
+            if partial.tell():
+                yield partial.getvalue()
+            partial = io.BytesIO()
+            partial.write(other)
+        if partial.tell() > MAX_LINE_BYTES:
             raise _WatchLost(f"a change has more than {MAX_LINE_BYTES} bytes")
         has_caught_up = len(chunk) < GATHERED_BYTES and chunk.endswith(b"\n")
         if has_caught_up and (seconds := gather_seconds()):

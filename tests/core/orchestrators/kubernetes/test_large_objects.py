@@ -1,0 +1,75 @@
+"""A Job with long arguments can take 1.5 MiB in the API server's JSON. No memory is reserved for reading it."""
+
+import tracemalloc
+from contextlib import aclosing, contextmanager
+
+import msgspec
+import trio
+
+from slimjobs.core.orchestrators.kubernetes import watch
+from slimjobs.core.orchestrators.kubernetes.api import MAX_CONCURRENT_CALLS
+from tests.core.orchestrators.kubernetes.support.scripted_server import client_of
+
+JOBS = "/apis/batch/v1/namespaces/demo/jobs"
+PIECE, PIECES = b"\\u0026" * 2000, 300
+SIZE = len(PIECE) * PIECES
+
+
+class Job(msgspec.Struct):
+    number: int
+
+
+@contextmanager
+def less_than_two_copies():
+    tracemalloc.start()
+    try:
+        yield
+        assert SIZE < tracemalloc.get_traced_memory()[1] < 2 * SIZE
+    finally:
+        tracemalloc.stop()
+
+
+async def send_arguments(exchange):
+    for _ in range(PIECES):
+        await exchange.send(PIECE)
+
+
+async def test_long_responses_are_in_memory_one_at_a_time(tmp_path):
+    sizes = []
+
+    async def script(exchange):
+        await exchange.send(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n" % SIZE)
+        await send_arguments(exchange)
+
+    async def patch():
+        sizes.append(len((await api.call("PATCH", f"{JOBS}/a", {})).body))
+
+    async with client_of(script, tmp_path) as (_, api):
+        await patch()  # loads the credentials
+        with less_than_two_copies():
+            async with trio.open_nursery() as nursery:
+                for _ in range(MAX_CONCURRENT_CALLS):
+                    nursery.start_soon(patch)
+    assert sizes == [SIZE] * (1 + MAX_CONCURRENT_CALLS)
+
+
+async def test_watch_holds_one_copy_of_one_change(tmp_path):
+    async def script(exchange):
+        if "watch=" not in exchange.path:
+            await exchange.respond(200, {"metadata": {"resourceVersion": "1"}})
+            return
+        await exchange.send(b"HTTP/1.1 200 OK\r\n\r\n")
+        for number in range(3):
+            await exchange.send(b'{"type": "ADDED", "object": {"number": %d, "args": "' % number)
+            await send_arguments(exchange)
+            await exchange.send(b'"}}\n')
+        await trio.sleep_forever()
+
+    async with (
+        client_of(script, tmp_path) as (_, api),
+        aclosing(watch.list_and_watch(api, watch.ResourceKind(JOBS, Job))) as changes,
+    ):
+        assert [await anext(changes), await anext(changes)] == [watch.Relisting(""), watch.FullList(())]
+        with less_than_two_copies():
+            for number in range(3):
+                assert await anext(changes) == watch.Put(Job(number))

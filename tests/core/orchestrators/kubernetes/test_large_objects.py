@@ -1,18 +1,23 @@
 """A Job with long arguments can take 1.5 MiB in the API server's JSON. No memory is reserved for reading it."""
 
+import itertools
+import json
 import tracemalloc
 from contextlib import aclosing, contextmanager
 
 import msgspec
+import pytest
 import trio
 
 from slimjobs.core.orchestrators.kubernetes import watch
 from slimjobs.core.orchestrators.kubernetes.api import MAX_CONCURRENT_CALLS
+from slimjobs.core.orchestrators.kubernetes.html_escapes import without_html_escapes
 from tests.core.orchestrators.kubernetes.support.scripted_server import client_of
 
 JOBS = "/apis/batch/v1/namespaces/demo/jobs"
-PIECE, PIECES = b"\\u0026" * 2000, 300
-SIZE = len(PIECE) * PIECES
+PIECE, PIECES = b"a" * 9000 + b"\\u0026" * 3000, 200
+SIZE = 12_000 * PIECES
+"""Of the decoded text."""
 
 
 class Job(msgspec.Struct):
@@ -34,15 +39,17 @@ async def send_arguments(exchange):
         await exchange.send(PIECE)
 
 
+@pytest.mark.slow
 async def test_long_responses_are_in_memory_one_at_a_time(tmp_path):
     sizes = []
 
     async def script(exchange):
-        await exchange.send(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n" % SIZE)
+        await exchange.send(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n" % (len(PIECE) * PIECES))
         await send_arguments(exchange)
 
     async def patch():
-        sizes.append(len((await api.call("PATCH", f"{JOBS}/a", {})).body))
+        body = (await api.call("PATCH", f"{JOBS}/a", {})).body
+        sizes.append(sum(map(body.count, (b"a", b"&", b"\\u0026"))))
 
     async with client_of(script, tmp_path) as (_, api):
         await patch()  # loads the credentials
@@ -53,6 +60,7 @@ async def test_long_responses_are_in_memory_one_at_a_time(tmp_path):
     assert sizes == [SIZE] * (1 + MAX_CONCURRENT_CALLS)
 
 
+@pytest.mark.slow
 async def test_watch_holds_one_copy_of_one_change(tmp_path):
     async def script(exchange):
         if "watch=" not in exchange.path:
@@ -73,3 +81,11 @@ async def test_watch_holds_one_copy_of_one_change(tmp_path):
         with less_than_two_copies():
             for number in range(3):
                 assert await anext(changes) == watch.Put(Job(number))
+
+
+def test_shortened_json_means_the_same_wherever_it_is_cut():
+    assert without_html_escapes(rb'"\u0026\u0026\u003c\u003e"') == b'"&&<>"'
+    for parts in itertools.product([rb"\\", rb"\"", rb"\u0026", rb"\u003c", b"u0026", rb"\u005c"], repeat=4):
+        text = b'"%b"' % b"".join(parts)
+        for cut in range(len(text)):
+            assert json.loads(without_html_escapes(text[:cut]) + without_html_escapes(text[cut:])) == json.loads(text)

@@ -19,6 +19,7 @@ import trio
 from slimjobs.core.orchestrators.kubernetes.access import Access
 from slimjobs.core.orchestrators.kubernetes.client import ApiClient, ApiRequest, NoResponse, StreamedResponse
 from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES
+from slimjobs.core.orchestrators.kubernetes.html_escapes import without_html_escapes
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 from slimjobs.core.rate_limit import RateLimiter
 from slimjobs.eventlog.histogram import Histogram, histogram
@@ -38,8 +39,7 @@ MAX_BYTES: Final = 32 << 20
 LONG_BYTES: Final = 32 << 10
 """Longer responses are read one at a time, since no memory is reserved for them.
 
-Even a small patch returns the whole Job. Its arguments can take 1.5 MiB, because the API server writes `&`, `<` and `>`
-with six bytes each.
+Even a small patch returns the whole Job, with all its arguments.
 """
 
 READ_SECONDS: Final = 10.0
@@ -182,7 +182,7 @@ class Api:
         """Read all of a response. Raises `ResponseTooLarge` as soon as it exceeds the limit."""
         body = io.BytesIO()  # `getvalue` shares the buffer
         async with AsyncExitStack() as turn:
-            while size := body.write(await response.read(LONG_BYTES)):
+            while size := body.write(without_html_escapes(await response.read(LONG_BYTES))):
                 if body.tell() > max_bytes:
                     raise ResponseTooLarge(f"the response has more than {max_bytes} bytes")
                 if body.tell() - size <= LONG_BYTES < body.tell():

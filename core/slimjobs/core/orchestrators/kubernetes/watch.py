@@ -20,6 +20,7 @@ import trio
 
 from slimjobs.core.orchestrators.kubernetes import api as kubernetes_api
 from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES
+from slimjobs.core.orchestrators.kubernetes.html_escapes import without_html_escapes
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 
 PAGE_SIZE: Final = 150
@@ -289,7 +290,7 @@ async def split_lines(chunks: AsyncIterator[bytes], gather_seconds: Callable[[],
     """Split the chunks of a watch into lines. After catching up, pause so that the next changes come as a batch."""
     partial = io.BytesIO()  # `getvalue` shares the buffer, so a long line is in memory only once
     async for chunk in chunks:
-        rest, *others = chunk.split(b"\n")
+        rest, *others = without_html_escapes(chunk).split(b"\n")
         partial.write(rest)
         for other in others:
             if partial.tell():

@@ -237,8 +237,8 @@ class _Watch(Generic[T, S]):
                         async for line in lines:
                             received_at = trio.current_time()
                             change = self._change(line)
-                            del line  # not kept while the next one is read
                             self._on_message()
+                            del line  # not kept while the next one is read
                             if change is not None:
                                 yield change
                     received_at = trio.current_time()

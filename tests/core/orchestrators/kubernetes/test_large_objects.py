@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from slimjobs.core.orchestrators.kubernetes import watch
-from slimjobs.core.orchestrators.kubernetes.api import MAX_CONCURRENT_CALLS
+from slimjobs.core.orchestrators.kubernetes.api import LONG_BYTES, MAX_CONCURRENT_CALLS, NoResponse
 from slimjobs.core.orchestrators.kubernetes.html_escapes import without_html_escapes
 from tests.core.orchestrators.kubernetes.support.scripted_server import client_of
 
@@ -89,3 +89,19 @@ def test_shortened_json_means_the_same_wherever_it_is_cut():
         text = b'"%b"' % b"".join(parts)
         for cut in range(len(text)):
             assert json.loads(without_html_escapes(text[:cut]) + without_html_escapes(text[cut:])) == json.loads(text)
+
+
+async def test_stalled_long_response_gives_up_its_turn_at_its_timeout(tmp_path):
+    long = b"a" * 2 * LONG_BYTES
+
+    async def script(exchange):
+        if exchange.path.endswith("/stalled"):
+            await exchange.send(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(long) + 1, long))
+            await trio.sleep_forever()
+        await exchange.respond(200, long)
+
+    async with client_of(script, tmp_path) as (_, api):
+        assert (await api.call("GET", JOBS)).body == long
+        with pytest.raises(NoResponse, match="no complete response"):
+            await api.call("GET", f"{JOBS}/stalled", timeout_seconds=0.3)
+        assert (await api.call("GET", JOBS)).body == long

@@ -185,7 +185,7 @@ class Api:
             while size := body.write(without_html_escapes(await response.read(LONG_BYTES))):
                 if body.tell() > max_bytes:
                     raise ResponseTooLarge(f"the response has more than {max_bytes} bytes")
-                if body.tell() - size <= LONG_BYTES < body.tell():
+                if body.tell() - size <= LONG_BYTES < body.tell():  # this chunk has made it long
                     await turn.enter_async_context(self._long_response)
         return ApiResponse(response.status, body.getvalue(), response.retry_after)
 

@@ -16,8 +16,9 @@ from typing import Final
 import click
 import pytest
 
-from slimjobs.core.configuration import job_fields, schedules, services
-from slimjobs.core.configuration.settings import SETTINGS
+from slimjobs.core.configuration.document import schedules, services
+from slimjobs.core.configuration.fields import job_fields
+from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.core.orchestrators.process.states import STAGES
 from slimjobs.deploy.cli.lazy_command import LazyCommand
 from slimjobs.deploy.cli.main import slimjobs
@@ -50,7 +51,7 @@ RESULT: Final = re.compile(r"^[\[{].*[\]}]$", re.M)
 SETTINGS_HEAD: Final = """\
 # Settings
 
-<!-- Written by tests/test_documents.py from core/slimjobs/core/configuration/settings.py. -->
+<!-- Written by tests/test_documents.py from core/slimjobs/core/configuration/settings/settings.py. -->
 
 Every setting is an environment variable, whose name is not case-sensitive, and a flag of `slimjobs serve`. The flag
 wins. An empty value counts as absent. An unknown variable that begins with `SlimFaas__` or `SlimData__` gives a warning
@@ -248,7 +249,7 @@ def test_metrics_page_is_current() -> None:
 
 
 def test_every_setting_is_used() -> None:
-    table_itself = REPOSITORY / "core/slimjobs/core/configuration/settings.py"
+    table_itself = REPOSITORY / "core/slimjobs/core/configuration/settings/settings.py"
     sources = {path for root in ("core", "http", "deploy") for path in (REPOSITORY / root).rglob("*.py")}
     text = "".join(path.read_text(encoding="utf-8") for path in sources - {table_itself})
     used = set(re.findall(r"\bsettings\.(?=(\w+))", text))

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import trio
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.settings import MachineSettings

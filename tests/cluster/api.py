@@ -10,7 +10,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from slimjobs.core.orchestrators.kubernetes.access import KubeconfigAccess, authorization_header
+from slimjobs.core.orchestrators.kubernetes.api_server.access import KubeconfigAccess, authorization_header
 
 SECONDS = 15.0
 JSON = "application/json"

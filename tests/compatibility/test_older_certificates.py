@@ -13,7 +13,7 @@ import pytest
 from kubernetes.client.configuration import Configuration
 
 from slimjobs.client import Connector
-from slimjobs.core.orchestrators.kubernetes.access import connection_target
+from slimjobs.core.orchestrators.kubernetes.api_server.access import connection_target
 from tests.eventlog.transport.support.certificates import KEY
 
 pytestmark = pytest.mark.dated

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.shared import open_remote
 from slimjobs.core.ports import ObservedService, ServicesListed
 from tests.compatibility.python_members import accepts_released_calls, members

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from slimjobs.core.audit.archive.keys import generate_key, read_keys
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.node.notifications.endpoints import load_endpoint
 from slimjobs.core.orchestrators.containers.images import read_credentials
 from slimjobs.core.orchestrators.process.attempt_files import read_secrets

@@ -37,8 +37,8 @@ def test_node_loads_no_unused_libraries() -> None:
     ("commands", "unused"),
     [
         ("", "http.client msgspec slimjobs.eventlog slimjobs.deploy.cli.arguments.options"),
-        ("run list show logs retry queue schedule history", "msgspec slimjobs.core.configuration.settings"),
-        ("cluster events", "slimjobs.projections slimjobs.core.configuration.settings"),
+        ("run list show logs retry queue schedule history", "msgspec slimjobs.core.configuration.settings.settings"),
+        ("cluster events", "slimjobs.projections slimjobs.core.configuration.settings.settings"),
         ("log", "http.client sqlite3"),
         ("replay explain archive audit check backup", "sqlite3"),
     ],
@@ -123,4 +123,4 @@ def test_node_that_has_run_a_process_has_loaded_nothing_for_containers_or_hooks(
     assert [name for name in loaded if "slimjobs" in name and "container" in name] == []
     of_hooks = {name for name in loaded if "slimjobs" in name and (".hook" in name or ".pointers" in name)}
     # Only the route's declaration, and the list of refused deliveries, which every member's report includes.
-    assert of_hooks == {"slimjobs.http.routes.hooks", "slimjobs.core.machine.attention.hooks"}
+    assert of_hooks == {"slimjobs.http.routes.triggers.hooks", "slimjobs.core.machine.attention.hooks"}

@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from slimjobs.client import RequestRefused
-from slimjobs.core.orchestrators.kubernetes.tokens import AUDIENCE, REVIEWS_PATH, TokenReview, is_accepted
+from slimjobs.core.orchestrators.kubernetes.callers.tokens import AUDIENCE, REVIEWS_PATH, TokenReview, is_accepted
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.e2e.support.manifests import KUSTOMIZATIONS, Manifest, apply, built, one, path_of

@@ -44,7 +44,7 @@ import importlib, pkgutil
 import slimjobs
 for module in pkgutil.walk_packages(slimjobs.__path__, "slimjobs."):
     importlib.import_module(module.name)
-from slimjobs.core.orchestrators.kubernetes.lean_client import kubeconfig_loader
+from slimjobs.core.orchestrators.kubernetes.api_server.lean_client import kubeconfig_loader
 kubeconfig_loader()
 """
 WRITABLE: Final = """

@@ -12,9 +12,9 @@ import pytest
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.kubernetes.access import find_access
-from slimjobs.core.orchestrators.kubernetes.api import open_api
-from slimjobs.core.orchestrators.kubernetes.discovery import KubernetesDiscovery, open_discovery
+from slimjobs.core.orchestrators.kubernetes.api_server.access import find_access
+from slimjobs.core.orchestrators.kubernetes.api_server.api import open_api
+from slimjobs.core.orchestrators.kubernetes.discovery.discovery import KubernetesDiscovery, open_discovery
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.core.orchestrators.kubernetes.support.cron_jobs import FIBONACCI

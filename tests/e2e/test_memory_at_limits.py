@@ -6,7 +6,7 @@ Nor is one killed if all schedules fail and are reported by mail.
 
 import pytest
 
-from slimjobs.core.configuration.settings import SETTINGS
+from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.http.metrics.table import LIMITS
 from tests.cluster.control_plane import control_plane
 from tests.e2e.support.cgroups import POD_MIB

@@ -10,10 +10,10 @@ from typing import Any, Final
 import pytest
 import trio
 
-from slimjobs.core.configuration.stateful_set import StatefulSet, peers_of
-from slimjobs.core.orchestrators.kubernetes.access import PodAccess
-from slimjobs.core.orchestrators.kubernetes.api import open_api
-from slimjobs.core.orchestrators.kubernetes.stateful_sets import LookupTimeout, Timeouts, find_stateful_set
+from slimjobs.core.configuration.settings.stateful_set import StatefulSet, peers_of
+from slimjobs.core.orchestrators.kubernetes.api_server.access import PodAccess
+from slimjobs.core.orchestrators.kubernetes.api_server.api import open_api
+from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import LookupTimeout, Timeouts, find_stateful_set
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.pods import pod

@@ -7,7 +7,7 @@ from ipaddress import ip_network
 import pytest
 import trio
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.node.configuration.task import proposal
 from slimjobs.core.ports import Create, OutputMissing, Rejected, Unavailable
 from slimjobs.http.context import ApiSettings

@@ -6,15 +6,15 @@ from ipaddress import ip_network
 
 import pytest
 
-from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, DEFINITION_KEYS, read_fields
+from slimjobs.core.configuration.fields.job_fields import DEFINITION_FIELDS, DEFINITION_KEYS, read_fields
 from slimjobs.core.configuration.readers import JsonObject
-from slimjobs.core.configuration.setting_types import ORIGINS
+from slimjobs.core.configuration.settings.setting_types import ORIGINS
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.node.access.tokens import AccessTokens
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes.bodies import BadBody
-from slimjobs.http.routes.trigger_bodies import read_trigger
+from slimjobs.http.routes.triggers.trigger_bodies import read_trigger
 from tests.http.support.client import running
 from tests.http.support.live_node import live_node
 

@@ -18,8 +18,8 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
 from slimjobs.http.middleware.trust import OTHER_ORIGIN, UNKNOWN_TOKEN
-from slimjobs.http.routes.hooks import HOOK_REFUSED
 from slimjobs.http.routes.table import ROUTES
+from slimjobs.http.routes.triggers.hooks import HOOK_REFUSED
 from tests.http.support.client import Client, Response, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
 from tests.http.support.runs import started

@@ -7,8 +7,8 @@ from typing import Final
 
 from tests.mutants.mutant import Mutant
 
-NEIGHBOURS: Final = "core/orchestrators/kubernetes/test_namespace_pods.py"
-TOKENS: Final = "core/orchestrators/kubernetes/test_tokens.py"
+NEIGHBOURS: Final = "core/orchestrators/kubernetes/callers/test_namespace_pods.py"
+TOKENS: Final = "core/orchestrators/kubernetes/callers/test_tokens.py"
 HISTORY: Final = f"{NEIGHBOURS}::test_trust_is_at_most_30_seconds_stale"
 HOOKS: Final = "http/hooks/test_deliveries.py"
 WHOSE: Final = "core/node/event_feed/test_filter.py"
@@ -64,60 +64,60 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/orchestrators/expansion.py",
         '    return text.replace("$", "$$")',
         "    return text",
-        ("core/orchestrators/kubernetes/test_manifest.py::test_overrides_are_not_expanded",),
+        ("core/orchestrators/kubernetes/runs/test_manifest.py::test_overrides_are_not_expanded",),
     ),
     Mutant(
         "shared-pod-address-is-trusted",
-        "core/orchestrators/kubernetes/namespace_pods.py",
+        "core/orchestrators/kubernetes/callers/namespace_pods.py",
         "None if address in self._holders else pod",
         "pod",
         (f"{NEIGHBOURS}::test_shared_address_is_untrusted", HISTORY),
     ),
     Mutant(
         "changed-pod-keeps-old-address",
-        "core/orchestrators/kubernetes/namespace_pods.py",
+        "core/orchestrators/kubernetes/callers/namespace_pods.py",
         "        self.remove(pod.name)\n",
         "",
         (HISTORY,),
     ),
     Mutant(
         "stale-pod-watch-is-trusted",
-        "core/orchestrators/kubernetes/namespace_pods.py",
+        "core/orchestrators/kubernetes/callers/namespace_pods.py",
         " if now - self._confirmed_at < MAX_STALE_SECONDS else None",
         "",
         (f"{NEIGHBOURS}::test_trust_expires_after_30_seconds", HISTORY),
     ),
     Mutant(
         "watch-error-counts-as-progress",
-        "core/orchestrators/kubernetes/watch.py",
+        "core/orchestrators/kubernetes/api_server/watch.py",
         "                            change = self._change(line)\n                            self._on_message()\n",
         "                            self._on_message()\n                            change = self._change(line)\n",
-        ("core/orchestrators/kubernetes/test_authenticator.py::test_lost_watch_confirms_nothing",),
+        ("core/orchestrators/kubernetes/callers/test_authenticator.py::test_lost_watch_confirms_nothing",),
     ),
     Mutant(
         "terminating-pod-is-trusted",
-        "core/orchestrators/kubernetes/namespace_pods.py",
+        "core/orchestrators/kubernetes/callers/namespace_pods.py",
         "        and pod.metadata.deletion_timestamp is None\n",
         "",
         (f"{NEIGHBOURS}::test_running_pod_is_trusted_by_exact_address",),
     ),
     Mutant(
         "token-audience-is-not-checked",
-        "core/orchestrators/kubernetes/tokens.py",
+        "core/orchestrators/kubernetes/callers/tokens.py",
         "return status.authenticated and AUDIENCE in status.audiences and",
         "return status.authenticated and",
         (f"{TOKENS}::test_review_accepts_own_namespace_and_audience",),
     ),
     Mutant(
         "namespace-is-matched-by-prefix",
-        "core/orchestrators/kubernetes/tokens.py",
+        "core/orchestrators/kubernetes/callers/tokens.py",
         'f"system:serviceaccount:{namespace}:"',
         'f"system:serviceaccount:{namespace}"',
         (f"{TOKENS}::test_review_accepts_own_namespace_and_audience",),
     ),
     Mutant(
         "token-reviews-have-no-per-caller-limit",
-        "core/orchestrators/kubernetes/tokens.py",
+        "core/orchestrators/kubernetes/callers/tokens.py",
         "is_busy and not self._per_caller.try_acquire(address)",
         "False",
         (f"{TOKENS}::test_forged_tokens_do_not_starve_other_callers",),
@@ -138,7 +138,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "external-callers-see-values",
-        "core/configuration/job_fields.py",
+        "core/configuration/fields/job_fields.py",
         "EnvironmentVariable(variable.name) for",
         "EnvironmentVariable(variable.name, variable.value) for",
         ("http/test_visibility.py::test_external_caller_sees_no_private_data",),

@@ -184,10 +184,10 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "job-is-deleted-while-its-pod-is-being-created",
-        "core/orchestrators/kubernetes/fencing.py",
+        "core/orchestrators/kubernetes/runs/fencing.py",
         "        return await self._await_controller(name, uid) if _is_awaited(job, uid) else None",
         "        return None",
-        ("core/orchestrators/kubernetes/test_fencing.py::test_delete_waits_for_the_controller",),
+        ("core/orchestrators/kubernetes/runs/test_fencing.py::test_delete_waits_for_the_controller",),
     ),
     Mutant(
         "deletion-is-acknowledged-while-its-pod-is-starting",
@@ -198,10 +198,10 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "job-vanishes-before-its-pod-is-seen",
-        "core/orchestrators/kubernetes/object_cache.py",
+        "core/orchestrators/kubernetes/status/object_cache.py",
         "        if live.reported.phase not in FINAL and not live.knows_all_pods:",
         "        if False:",
-        ("core/orchestrators/kubernetes/test_object_cache.py::test_job_deleted_before_its_pod_is_seen_relists",),
+        ("core/orchestrators/kubernetes/status/test_object_cache.py::test_job_deleted_before_its_pod_is_seen_relists",),
     ),
     Mutant(
         "object-expires-before-its-output-is-kept",

@@ -8,8 +8,8 @@ from typing import Final
 from tests.mutants.mutant import Mutant
 
 CHOICE: Final = "core/decide/runs/gates.py"
-PHASES: Final = "core/orchestrators/kubernetes/phases.py"
-TESTS: Final = "core/orchestrators/kubernetes/test_duplicates.py"
+PHASES: Final = "core/orchestrators/kubernetes/status/phases.py"
+TESTS: Final = "core/orchestrators/kubernetes/status/test_duplicates.py"
 SEEDS: Final = tuple(f"simulation/test_duplicate_pods.py::test_one_pod_runs_at_a_time[{seed}]" for seed in range(3))
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -39,18 +39,18 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "evicted-pod-is-not-replaced",
-        "core/orchestrators/kubernetes/manifest.py",
+        "core/orchestrators/kubernetes/runs/manifest.py",
         "objects.REPLACE_TERMINATING if",
         "objects.REPLACE_FAILED if",
         SEEDS,
     ),
     Mutant(
         "work-in-doubt-is-not-repeated",
-        "core/orchestrators/kubernetes/counted_stops.py",
+        "core/orchestrators/kubernetes/status/counted_stops.py",
         "is_given_up=position < given_up",
         "is_given_up=False",
         (
-            "core/orchestrators/kubernetes/test_counted_stops.py::test_pod_whose_second_container_is_stopped_is_repeated",
+            "core/orchestrators/kubernetes/status/test_counted_stops.py::test_pod_whose_second_container_is_stopped_is_repeated",
         ),
     ),
 )

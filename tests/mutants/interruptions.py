@@ -7,12 +7,12 @@ from typing import Final
 
 from tests.mutants.mutant import Mutant
 
-TESTS: Final = "core/orchestrators/kubernetes/test_interruptions.py"
+TESTS: Final = "core/orchestrators/kubernetes/status/test_interruptions.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "evicted-pod-succeeds",
-        "core/orchestrators/kubernetes/interruptions.py",
+        "core/orchestrators/kubernetes/status/interruptions.py",
         "Ending(Verdict.INTERRUPTED, cause, deleted_at, exited_at)",
         "Ending(Verdict.FINISHED, cause, deleted_at, exited_at)",
         (f"{TESTS}::test_order_of_exit_and_stop_decides[exits at once]",),

@@ -209,7 +209,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "change-of-the-log-is-noticed-late",
-        "http/routes/log_index.py",
+        "http/routes/log/log_index.py",
         "CHECK_SECONDS: Final = 0.25",
         "CHECK_SECONDS: Final = 20",
         ("http/routes/test_log_index.py::test_change_ends_the_wait",),

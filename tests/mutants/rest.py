@@ -12,14 +12,14 @@ CALLERS: Final = ("simulation/rest/test_callers.py::test_work_is_done_once_and_l
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-bulk-retry-takes-retried-runs",
-        "http/routes/run_actions.py",
+        "http/routes/runs/run_actions.py",
         "retried=not include_retried and not requested.ids,",
         "retried=False,",
         CALLERS,
     ),
     Mutant(
         "rest-bulk-retry-takes-cancelled-runs",
-        "http/routes/run_actions.py",
+        "http/routes/runs/run_actions.py",
         "cancelled=requested.reason != CANCELLED and not requested.ids,",
         "cancelled=False,",
         CALLERS,
@@ -40,7 +40,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "rest-group-retry-ignores-work-under-way",
-        "http/routes/run_actions.py",
+        "http/routes/runs/run_actions.py",
         "refusal = refuse_group_retry(source)",
         "refusal = None",
         CALLERS,

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron.grammar import parse_cron
-from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide.definitions import HIDDEN
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved

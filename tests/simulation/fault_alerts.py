@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from slimjobs.core.attention import AttentionEntry
-from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.configuration.fields.webhooks import WebhookFormat
 from slimjobs.core.machine.inputs import ProblemsReported, WebhooksLoaded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.machine.requests.queries import ShowAttention, ShowCluster

@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.kubernetes.manifest import manifest
+from slimjobs.core.orchestrators.kubernetes.runs.manifest import manifest
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Record
 from tests.simulation.checkers.invariants import Invariant

@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from slimjobs.client.transport import INDEX_HEADER
-from slimjobs.core.configuration.jobs import read_texts
-from slimjobs.core.configuration.rendering import render_definition
-from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.document.jobs import read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
+from slimjobs.core.configuration.fields.rendering import render_definition
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.testing import Simulation
 from tests.support.documents import REPOSITORY

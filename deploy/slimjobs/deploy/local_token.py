@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from slimjobs.core.addresses import parse_address
-from slimjobs.core.configuration.earlier_variables import EARLIER_DIRECTORY
+from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER
 
 FILE_NAME: Final = "local-token"

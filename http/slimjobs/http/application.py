@@ -42,11 +42,11 @@ from slimjobs.http.middleware.tracing import REQUEST_ID, trace_of
 from slimjobs.http.middleware.trust import TrustPolicy
 from slimjobs.http.problems import DETAILS, plain_problem, revoked, too_large
 from slimjobs.http.responses import Header, HttpResponse
-from slimjobs.http.routes import hooks, triggers
-from slimjobs.http.routes.dashboard import FILES_PREFIX
 from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
+from slimjobs.http.routes.service.dashboard import FILES_PREFIX
 from slimjobs.http.routes.table import route_of
+from slimjobs.http.routes.triggers import hooks, triggers
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, BodyBudget, BufferedBody
 from slimjobs.http.server.client_stream import CLIENT_STREAM
 

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import msgspec
 import trio
 
-from slimjobs.core.configuration.logs_url import LogsUrl
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
-from slimjobs.core.configuration.stateful_set import parse_pod_name
+from slimjobs.core.configuration.settings.logs_url import LogsUrl
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.stateful_set import parse_pod_name
 from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import FieldError, Invalid, OutcomeUnknown, Refusal, Unavailable, UnavailableKind

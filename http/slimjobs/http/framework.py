@@ -18,10 +18,10 @@ from werkzeug.routing import BaseConverter, Map, PathConverter
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responses import NO_CONTENT, WITHOUT_CONTENT, Header, HttpResponse, StreamingResponse
-from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import ROUTES
+from slimjobs.http.routes.triggers import triggers
 from slimjobs.http.server.budgets import SHORT_BYTES
 
 BODY_SECONDS: Final = 30

@@ -8,8 +8,8 @@ from typing import Any, Final, TypeVar, cast
 import msgspec
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
-from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, OVERRIDE_FIELDS, JobField
-from slimjobs.core.configuration.rendering import (
+from slimjobs.core.configuration.fields.job_fields import DEFINITION_FIELDS, OVERRIDE_FIELDS, JobField
+from slimjobs.core.configuration.fields.rendering import (
     SCHEDULE_OVERRIDE_FIELDS,
     render_definition,
     render_overrides,

@@ -15,9 +15,9 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.access import KubeconfigAccess
-from slimjobs.core.orchestrators.kubernetes.api import Api, open_api
-from slimjobs.core.orchestrators.kubernetes.manifest import JsonObject, manifest
+from slimjobs.core.orchestrators.kubernetes.api_server.access import KubeconfigAccess
+from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, open_api
+from slimjobs.core.orchestrators.kubernetes.runs.manifest import JsonObject, manifest
 from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import Definition, Resources
 from slimjobs.eventlog.events.runs import RunId

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 import msgspec
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.api import Api
-from slimjobs.core.orchestrators.kubernetes.watch import FullList, Put, Removal, ResourceKind, list_and_watch
+from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
+from slimjobs.core.orchestrators.kubernetes.api_server.watch import FullList, Put, Removal, ResourceKind, list_and_watch
 
 
 class _Meta(msgspec.Struct):

@@ -3,8 +3,8 @@
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.schedules import DeclaredSchedule
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process.states import Program, ProgramExit, RunObject, Stage
 from slimjobs.core.orchestrators.shared.protocol import (
     DeclareServices,

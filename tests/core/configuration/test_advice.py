@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from slimjobs.core.configuration.cron import CronError, parse_cron, time_zone_complaint
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.node.access.tokens import AccessTokens

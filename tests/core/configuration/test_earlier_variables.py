@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.settings.settings import read_settings
 from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.local_token import local_token_headers, write_local_token
 

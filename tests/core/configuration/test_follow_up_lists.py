@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 
 PUBLIC = {"Visibility": "Public"}
 

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.groups import GROUP_KEYS
-from slimjobs.core.configuration.job_fields import JOB_FIELDS
-from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.document.groups import GROUP_KEYS
+from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.fields.job_fields import JOB_FIELDS
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.operations.check.warnings import warnings_about
 
 WORK = {"Command": ["true"]}

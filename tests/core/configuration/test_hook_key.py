@@ -5,11 +5,11 @@ import json
 import msgspec
 import pytest
 
-from slimjobs.core.configuration.job_warnings import configuration_warnings
-from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.configuration.rendering import render_hook
+from slimjobs.core.configuration.advice.job_warnings import configuration_warnings
+from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.fields.rendering import render_hook
 from slimjobs.core.configuration.severity import Severity
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, CronJobMeta, found_definition
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import CronJob, CronJobMeta, found_definition
 from slimjobs.eventlog.events.levels import blocking
 
 SIGNED = {"Signature": "GitHub", "SecretFile": "/run/secrets/hook"}

@@ -5,10 +5,10 @@ import json
 import msgspec
 import pytest
 
-from slimjobs.core.configuration import job_fields
-from slimjobs.core.configuration.definitions import read_definition
+from slimjobs.core.configuration.document.definitions import read_definition
+from slimjobs.core.configuration.fields import job_fields
+from slimjobs.core.configuration.fields.rendering import render_definition, render_overrides
 from slimjobs.core.configuration.readers import JsonObject
-from slimjobs.core.configuration.rendering import render_definition, render_overrides
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.strict import BodyDocument, parse_body
 from slimjobs.core.json.tree import JsonLocation

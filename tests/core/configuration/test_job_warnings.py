@@ -4,11 +4,16 @@ import json
 
 import pytest
 
+from slimjobs.core.configuration.advice.job_warnings import (
+    LIMITATIONS,
+    configuration_warnings,
+    job_warnings,
+    step_warnings,
+)
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS
-from slimjobs.core.configuration.job_warnings import LIMITATIONS, configuration_warnings, job_warnings, step_warnings
-from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.fields.job_fields import DEFINITION_FIELDS
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.eventlog.events.roles import EXTERNAL
 
 PROCESS, KUBERNETES = OrchestratorKind.PROCESS, OrchestratorKind.KUBERNETES

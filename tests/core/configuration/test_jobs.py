@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
-from slimjobs.core.configuration.job_fields import DEFINITION_KEYS
-from slimjobs.core.configuration.jobs import EMPTY, Configuration, read_configuration
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.document.jobs import EMPTY, Configuration, read_configuration
+from slimjobs.core.configuration.document.services import Service
+from slimjobs.core.configuration.fields.job_fields import DEFINITION_KEYS
 from slimjobs.eventlog.events import definitions
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 

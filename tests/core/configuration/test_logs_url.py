@@ -5,8 +5,8 @@ from urllib.parse import parse_qs, quote, urlsplit
 
 import pytest
 
-from slimjobs.core.configuration.logs_url import LogsUrl
-from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.settings.logs_url import LogsUrl
+from slimjobs.core.configuration.settings.settings import read_settings
 from slimjobs.core.node.host import detect_environment
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, run_id_text
 

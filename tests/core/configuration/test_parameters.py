@@ -5,8 +5,8 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
+from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import found_definition
 from slimjobs.deploy.cli.operations.check.warnings import warnings_about
 from slimjobs.eventlog.events.definitions import Parameter, ParameterType
 from tests.core.orchestrators.kubernetes.support import cron_jobs

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.job_warnings import configuration_warnings
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.advice.job_warnings import configuration_warnings
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.configuration.severity import Severity
 
 

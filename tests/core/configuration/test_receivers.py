@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration, read_texts
-from slimjobs.core.configuration.texts import ConfigurationText
-from slimjobs.core.configuration.webhooks import JobWebhook
+from slimjobs.core.configuration.document.jobs import read_configuration, read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
+from slimjobs.core.configuration.fields.webhooks import JobWebhook
 
 MAIL = {"mail": {"Job": "Send"}}
 NOTIFIES = {"Notify": ["mail"]}

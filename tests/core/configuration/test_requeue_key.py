@@ -5,9 +5,9 @@ import json
 import msgspec
 import pytest
 
-from slimjobs.core.configuration.definitions import read_definition
+from slimjobs.core.configuration.document.definitions import read_definition
 from slimjobs.core.json.relaxed import RelaxedDocument
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, CronJobMeta, found_definition
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import CronJob, CronJobMeta, found_definition
 from slimjobs.eventlog.events.definitions import Requeue
 
 

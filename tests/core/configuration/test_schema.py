@@ -8,9 +8,9 @@ import pytest
 from click.testing import CliRunner
 
 from slimjobs.core.configuration import readers
-from slimjobs.core.configuration.jobs import read_configuration, read_texts
+from slimjobs.core.configuration.document.jobs import read_configuration, read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.configuration.schema.document import configuration_schema
-from slimjobs.core.configuration.texts import ConfigurationText
 from slimjobs.core.json.tree import to_builtins
 from slimjobs.deploy.cli.operations.schema import print_schema
 from tests.support.documents import BLOCK, REPOSITORY, read

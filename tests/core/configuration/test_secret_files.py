@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.definitions import read_definition
-from slimjobs.core.configuration.job_warnings import job_warnings
-from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.advice.job_warnings import job_warnings
+from slimjobs.core.configuration.document.definitions import read_definition
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.core.decide.overrides.checks import check
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.deploy.cli.operations.check.command import check_configuration

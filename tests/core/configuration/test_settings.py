@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.setting_types import LoopbackAddress, Peer, UnixAddress
-from slimjobs.core.configuration.settings import SETTINGS, LogFormat, LogLevel, OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.setting_types import LoopbackAddress, Peer, UnixAddress
+from slimjobs.core.configuration.settings.settings import SETTINGS, LogFormat, LogLevel, OrchestratorKind, Settings
 from slimjobs.core.node.host import detect_environment
 from slimjobs.eventlog.events.roles import Role
 from tests.core.configuration.support.settings import LAPTOP, read_result, settings

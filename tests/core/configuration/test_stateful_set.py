@@ -4,8 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from slimjobs.core.configuration.setting_types import PEERS, Peer
-from slimjobs.core.configuration.stateful_set import StatefulSet, is_scaled_away, parse_pod_name, peers_of, why_no_peers
+from slimjobs.core.configuration.settings.setting_types import PEERS, Peer
+from slimjobs.core.configuration.settings.stateful_set import (
+    StatefulSet,
+    is_scaled_away,
+    parse_pod_name,
+    peers_of,
+    why_no_peers,
+)
 
 THREE = StatefulSet("slimjobs", "demo", "nodes", 3)
 

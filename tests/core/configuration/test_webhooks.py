@@ -5,10 +5,10 @@ import json
 import msgspec
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.configuration.setting_types import BASE_URL
+from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.settings.setting_types import BASE_URL
 from slimjobs.core.node.configuration.task import proposal
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, found_definition
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import CronJob, found_definition
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Subscription
 from slimjobs.eventlog.events.levels import blocking, encode
 

@@ -7,8 +7,8 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.jobs import BLANK, MISNAMED_YAML, read_configuration, read_texts
-from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.document.jobs import BLANK, MISNAMED_YAML, read_configuration, read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.json import yaml_document
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache

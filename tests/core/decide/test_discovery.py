@@ -6,10 +6,10 @@ import msgspec
 import pytest
 
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
-from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.configuration.document.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide.definitions import HIDDEN, MAX_PROBLEM_LENGTH, MAX_PROBLEMS
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import found_definition
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides, Source

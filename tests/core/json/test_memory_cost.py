@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from slimjobs.core.json.memory_cost import cost, shape_of_json, shape_of_msgpack, widening
 from slimjobs.core.node.history.csv_export import csv_rows
-from slimjobs.http.routes.trigger_bodies import read_trigger
+from slimjobs.http.routes.triggers.trigger_bodies import read_trigger
 
 FIRST_CHARACTERS = ["a", "é", "€", "\N{ROCKET}", '"', "\x01"]
 

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.document.definitions import BUILT_IN_DEFAULT
 from tests.core.machine.support.failing_attempts import wait
 from tests.core.machine.support.requests import trigger
 from tests.simulation.engine.world import World, definition

@@ -6,7 +6,7 @@ from functools import partial
 
 import msgspec
 
-from slimjobs.core.configuration.stateful_set import StatefulSet, peers_of
+from slimjobs.core.configuration.settings.stateful_set import StatefulSet, peers_of
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, TransferLeadership, Transferred, Trigger
 from slimjobs.core.machine.machine import Machine
 from slimjobs.eventlog.events.runs import RunId

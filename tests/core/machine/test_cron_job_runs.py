@@ -11,7 +11,7 @@ from slimjobs.core.machine.leader.reconciler import lookup_in
 from slimjobs.core.machine.requests.queries import ListRuns, ShowGauges, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backups.document import head_of, read
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import found_definition
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import found_definition
 from slimjobs.core.ports import DefinitionsFound, FoundDefinition
 from slimjobs.core.redaction import WITHHELD, redacted
 from slimjobs.deploy.simulation.timeline import SECOND

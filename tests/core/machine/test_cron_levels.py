@@ -9,7 +9,7 @@ import pytest
 
 from slimjobs.core.audit.schedules import ScheduleAudit
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide.commands import AddSchedule, Configure, RestoreBackup, ScheduleCreated
 from slimjobs.core.decide.definitions import decide_discovery
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide.commands import (
     AddSchedule,
     RemoveMember,

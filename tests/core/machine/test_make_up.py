@@ -5,7 +5,7 @@ import pytest
 
 from slimjobs.core.audit.schedules import ScheduleAudit
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.definitions import decide_discovery
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible

@@ -17,10 +17,10 @@ from slimjobs.core.machine.inputs import CommandRequest, EffectEnded, Input, Job
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.outputs import Observe, StartEffect
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
-from slimjobs.core.orchestrators.kubernetes.outcomes import create_outcome
-from slimjobs.core.orchestrators.kubernetes.phases import summarize_job, summarize_pod
+from slimjobs.core.orchestrators.kubernetes.runs.outcomes import create_outcome
+from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
+from slimjobs.core.orchestrators.kubernetes.status.phases import summarize_job, summarize_pod
 from slimjobs.core.ports import Accepted, Create, Effect, Expire, Observation, Outcome, Release, Unobserved
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS
 from slimjobs.eventlog.events.definitions import Overrides, Source

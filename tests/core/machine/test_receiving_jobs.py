@@ -24,8 +24,8 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.notifications import messages
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.orchestrators.expansion import expand
-from slimjobs.core.orchestrators.kubernetes.manifest import manifest
 from slimjobs.core.orchestrators.kubernetes.objects import TRUST
+from slimjobs.core.orchestrators.kubernetes.runs.manifest import manifest
 from slimjobs.core.ports import Create
 from slimjobs.eventlog.events.definitions import (
     Definition,
@@ -396,7 +396,7 @@ def test_node_without_receivers_loads_none_of_this():
     code = """
 import sys
 import slimjobs.deploy.server.serve
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.node.notifications.task import webhooks_loaded
 from tests.core.machine.support.notifying import deliver, end_runs, wait
 from tests.simulation.engine.world import World

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.node.declared_services import Declaration
 
 

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.orchestrators.containers import programs
-from slimjobs.core.orchestrators.kubernetes.manifest import manifest
+from slimjobs.core.orchestrators.kubernetes.runs.manifest import manifest
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Parameter
 from tests.core.orchestrators.support.contract import job_of
 

@@ -3,7 +3,7 @@
 import pytest
 
 from slimjobs.core.orchestrators.image_digests import digest_in
-from slimjobs.core.orchestrators.kubernetes.attempts import attempts_of
+from slimjobs.core.orchestrators.kubernetes.status.attempts import attempts_of
 from tests.core.orchestrators.kubernetes.support.objects import container, ended, pod_object, running, waiting
 
 DIGITS = "ab" * 32

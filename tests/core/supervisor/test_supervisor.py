@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.kubernetes.api import MAX_CONCURRENT_CALLS
+from slimjobs.core.orchestrators.kubernetes.api_server.api import MAX_CONCURRENT_CALLS
 from slimjobs.core.supervisor import supervisor
 from slimjobs.core.supervisor.creation import PackedCreate
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS

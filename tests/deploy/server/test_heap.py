@@ -1,6 +1,6 @@
 import pytest
 
-from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.settings.settings import read_settings
 from slimjobs.core.node.host import detect_environment
 from slimjobs.core.node.memory.budget import CgroupLimit
 from slimjobs.deploy.server import heap

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from slimjobs.core.configuration import setting_types
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.stateful_set import StatefulSet
+from slimjobs.core.configuration.settings import setting_types
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.stateful_set import StatefulSet
 from slimjobs.deploy.cli.arguments.options import load_settings
 from slimjobs.deploy.server.installation import MOUNT_INFO, warn_without_volume, with_installation
 from slimjobs.deploy.server.peer_discovery import OwnPod

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.settings import read_settings
-from slimjobs.core.configuration.stateful_set import StatefulSet
+from slimjobs.core.configuration.settings.settings import read_settings
+from slimjobs.core.configuration.settings.stateful_set import StatefulSet
 from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.server.job_url import service_variables
 from tests.eventlog.transport.support.certificates import Authority

@@ -12,7 +12,7 @@ from tests.timing import HANG_SECONDS
 SCRIPT = """
 import logging
 import structlog
-from slimjobs.core.configuration.settings import LogFormat, LogLevel
+from slimjobs.core.configuration.settings.settings import LogFormat, LogLevel
 from slimjobs.deploy.server.log_messages import configure_logging
 configure_logging(LogLevel.INFO, LogFormat("{}"))
 theirs = "/job/\\x1b]0;mine\\x07"

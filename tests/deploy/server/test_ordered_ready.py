@@ -3,8 +3,8 @@
 import pytest
 
 from slimjobs.client.errors import RequestRefused
-from slimjobs.core.configuration.stateful_set import StatefulSet, pods_after
-from slimjobs.core.orchestrators.kubernetes.namespace_pods import MAX_STALE_SECONDS, NamespacePod, NamespacePods
+from slimjobs.core.configuration.settings.stateful_set import StatefulSet, pods_after
+from slimjobs.core.orchestrators.kubernetes.callers.namespace_pods import MAX_STALE_SECONDS, NamespacePod, NamespacePods
 from tests.core.orchestrators.kubernetes.support.clients import api
 from tests.deploy.support.pods import pod
 from tests.support.api_server import FORBIDDEN, SILENCE, CannedResponse, stateful_set

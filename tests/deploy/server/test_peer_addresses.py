@@ -5,8 +5,8 @@ import socket
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.authenticator import KubernetesAuthenticator
-from slimjobs.core.orchestrators.kubernetes.namespace_pods import MAX_STALE_SECONDS, NamespacePod, NamespacePods
+from slimjobs.core.orchestrators.kubernetes.callers.authenticator import KubernetesAuthenticator
+from slimjobs.core.orchestrators.kubernetes.callers.namespace_pods import MAX_STALE_SECONDS, NamespacePod, NamespacePods
 from slimjobs.deploy.server.peer_addresses import CACHE_SECONDS, LOOKUP_SECONDS, PeerAddressCheck
 from slimjobs.eventlog.transport.sockets import PeerAddress
 

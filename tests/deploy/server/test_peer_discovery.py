@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.configuration.settings import Settings, read_settings
+from slimjobs.core.configuration.settings.settings import Settings, read_settings
 from slimjobs.core.node.host import detect_environment
-from slimjobs.core.orchestrators.kubernetes.stateful_sets import Timeouts
+from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import Timeouts
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peer_discovery import find_peers
 from tests.core.orchestrators.kubernetes.support.clients import PodApiServer, api

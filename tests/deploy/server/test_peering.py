@@ -7,7 +7,7 @@ import math
 import msgspec
 import pytest
 
-from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.settings.settings import read_settings
 from slimjobs.core.decide.commands import Command, DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.cluster.messages import ForwardedRequest, PeerMessage, encode_message
 from slimjobs.core.machine.requests.queries import Query, ShowRun

@@ -12,8 +12,8 @@ import pytest
 from slimjobs.client import AccessDenied, Client, NotFound, RequestInvalid, RequestRefused, ServerTooOld
 from slimjobs.client.output import AttemptOutput
 from slimjobs.client.watch import RunWatch
-from slimjobs.core.configuration.definitions import store_output_days
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.definitions import store_output_days
+from slimjobs.core.configuration.document.jobs import read_configuration
 from tests.client.support.relay import PASS, cut_after, refuse_with, relay
 from tests.support.builds import CURRENT, THIRD_CODE, extract_release
 from tests.support.clusters import Cluster

@@ -21,7 +21,7 @@ from playwright.sync_api import expect
 
 from slimjobs.client import Client, Connector
 from slimjobs.http.middleware.proxies import HIDDEN_PROXY
-from slimjobs.http.routes.hooks import HOOK_REFUSED
+from slimjobs.http.routes.triggers.hooks import HOOK_REFUSED
 from tests.e2e.dashboard.support.browser import confirm, press, visit
 from tests.e2e.dashboard.support.oauth2_proxy import PROGRAMS, oauth2_proxy
 from tests.e2e.dashboard.support.sign_in_service import is_listening, sign_in_service

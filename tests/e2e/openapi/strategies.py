@@ -22,8 +22,8 @@ from schemathesis.openapi.checks import RejectedPositiveData
 from slimjobs.core.configuration.readers import MAX_BODY_ITEMS, MAX_INSTANT_MS, MAX_INTEGER, MIN_INSTANT_MS
 from slimjobs.core.node.history.filters import parse_time
 from slimjobs.eventlog.events.names import is_basic_name, job_name
-from slimjobs.http.routes.history_lists import LIMIT
-from slimjobs.http.routes.runs import MAX_ROWS, MAX_WAIT_SECONDS
+from slimjobs.http.routes.runs.history_lists import LIMIT
+from slimjobs.http.routes.runs.runs import MAX_ROWS, MAX_WAIT_SECONDS
 
 ENTRY: Final = st.sampled_from(["*", "*/7", "1-5", "2,3"])
 SHORTLY: Final = 0.01

@@ -12,9 +12,9 @@ from typing import Any, Final
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.orchestrators.kubernetes import api as kubernetes
-from slimjobs.core.orchestrators.kubernetes.access import find_access
-from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs, open_jobs
+from slimjobs.core.orchestrators.kubernetes.api_server import api as kubernetes
+from slimjobs.core.orchestrators.kubernetes.api_server.access import find_access
+from slimjobs.core.orchestrators.kubernetes.runs.jobs import KubernetesJobs, open_jobs
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 from tests.cluster.api import AdminResponse

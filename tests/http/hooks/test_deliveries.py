@@ -5,7 +5,7 @@ import tracemalloc
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition
 from slimjobs.eventlog.events.definitions import Definition, Hook, HookCondition, Source
 from slimjobs.http.hooks.payloads import read_values

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.settings import read_settings
 from slimjobs.core.ports import NullAuthenticator
 from slimjobs.http.context import service_names
 from slimjobs.http.middleware.trust import TrustPolicy

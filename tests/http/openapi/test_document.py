@@ -15,9 +15,9 @@ from typing import Any
 import pytest
 import trio
 
-from slimjobs.core.configuration import environments, job_fields, resources
+from slimjobs.core.configuration.document.schedules import STARTING_DEADLINE_SECONDS
+from slimjobs.core.configuration.fields import environments, job_fields, resources
 from slimjobs.core.configuration.readers import Field, IntegerReader, read_boolean
-from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.http import routes
 from slimjobs.http.application import PROBES
@@ -28,11 +28,11 @@ from slimjobs.http.openapi.refusals import EXAMPLE_DETAILS
 from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.problems import PROBLEM_TYPES
 from slimjobs.http.routes.bodies import BadBody, Body
-from slimjobs.http.routes.cluster import TRANSFER_BODY
 from slimjobs.http.routes.declaration import RouteGroup
-from slimjobs.http.routes.schedule_body import SCHEDULE_KEYS, read_schedule
+from slimjobs.http.routes.schedules.schedule_body import SCHEDULE_KEYS, read_schedule
+from slimjobs.http.routes.service.cluster import TRANSFER_BODY
 from slimjobs.http.routes.table import ROUTES, TAGS
-from slimjobs.http.routes.trigger_bodies import BATCH_ITEM
+from slimjobs.http.routes.triggers.trigger_bodies import BATCH_ITEM
 from tests.http.openapi.support.conformance import DOCUMENT, check, resolved
 from tests.http.support.client import Client
 from tests.http.support.memory_service import MemoryService

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.environments import REFERENCES
-from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS
+from slimjobs.core.configuration.fields.environments import REFERENCES
+from slimjobs.core.configuration.fields.job_fields import OVERRIDE_KEYS
 from slimjobs.core.configuration.readers import MAX_TEXT_BYTES
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.json.strict import MAX_VALUES
@@ -21,8 +21,8 @@ from slimjobs.core.node.backups.document import read as read_backup
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleId
 from slimjobs.http.routes.bodies import BadBody
-from slimjobs.http.routes.schedule_body import read_schedule
-from slimjobs.http.routes.trigger_bodies import MAX_BATCH, NamedTrigger, read_batch, read_trigger
+from slimjobs.http.routes.schedules.schedule_body import read_schedule
+from slimjobs.http.routes.triggers.trigger_bodies import MAX_BATCH, NamedTrigger, read_batch, read_trigger
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 

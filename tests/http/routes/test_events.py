@@ -15,7 +15,7 @@ from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.http.context import ApiSettings
-from slimjobs.http.routes import events
+from slimjobs.http.routes.log import events
 from slimjobs.projections.runs import tables
 from tests.http.support.client import LOOPBACK, Client, running
 from tests.http.support.event_client import open_event_stream

@@ -7,7 +7,7 @@ from ipaddress import ip_network
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import Client, running

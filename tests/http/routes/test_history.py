@@ -18,7 +18,7 @@ from slimjobs.core.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id
-from slimjobs.http.routes import history_lists
+from slimjobs.http.routes.runs import history_lists
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
 from slimjobs.projections.runs import tables
 from tests.http.support.client import TRUSTING, Client, running, until_closed

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings

@@ -16,10 +16,10 @@ from slimjobs.core.node.backups.document import read as read_backup
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.routes.bodies import BadBody
-from slimjobs.http.routes.cluster import TRANSFER_BODY
-from slimjobs.http.routes.queues import LIMIT_BODY, PAUSE_BODY
-from slimjobs.http.routes.schedule_body import read_schedule
-from slimjobs.http.routes.trigger_bodies import read_batch, read_trigger
+from slimjobs.http.routes.queues.queues import LIMIT_BODY, PAUSE_BODY
+from slimjobs.http.routes.schedules.schedule_body import read_schedule
+from slimjobs.http.routes.service.cluster import TRANSFER_BODY
+from slimjobs.http.routes.triggers.trigger_bodies import read_batch, read_trigger
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]

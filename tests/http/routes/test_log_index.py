@@ -5,7 +5,7 @@ import trio
 
 from slimjobs.core.decide.errors import Unavailable
 from slimjobs.http.context import ApiSettings
-from slimjobs.http.routes import log_index
+from slimjobs.http.routes.log import log_index
 from tests.http.support.client import TRUSTING, Client, exchange, running
 
 WAITING = "/log/index?after=7&wait=60"

@@ -14,7 +14,7 @@ from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes.bodies import BadBody
-from slimjobs.http.routes.trigger_bodies import read_trigger
+from slimjobs.http.routes.triggers.trigger_bodies import read_trigger
 from tests.http.support.client import Client, running
 from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import in_status, started, trigger

@@ -7,7 +7,7 @@ from ipaddress import ip_network
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backups.recovery import recover_directory
 from slimjobs.core.node.history.queries import superseded

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.node.configuration.task import proposal
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import parse_run_id

@@ -19,7 +19,7 @@ from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id, split_ids
 from slimjobs.http.context import ApiSettings
-from slimjobs.http.routes import run_actions
+from slimjobs.http.routes.runs import run_actions
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
 from slimjobs.projections.runs import tables
 from tests.http.support.client import Client, running

@@ -14,8 +14,8 @@ import structlog.testing
 import trio
 import trio.testing
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.settings import read_settings
 from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import DeleteRun, Trigger
 from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowRun
@@ -26,9 +26,9 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import MAX_CONCURRENT_VIEWS, ApiSettings, api_settings
 from slimjobs.http.framework import BODY_SECONDS
 from slimjobs.http.problems import PROBLEM_TYPES
-from slimjobs.http.routes.output_responses import IDLE_SECONDS
 from slimjobs.http.routes.parameters import MAX_UNKNOWN
-from slimjobs.http.routes.trigger_bodies import MAX_BATCH
+from slimjobs.http.routes.runs.output_responses import IDLE_SECONDS
+from slimjobs.http.routes.triggers.trigger_bodies import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES
 from slimjobs.projections.views import RunStatus

@@ -9,7 +9,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id
-from slimjobs.http.routes import trigger_wait
+from slimjobs.http.routes.triggers import trigger_wait
 from slimjobs.http.server import ConnectionLimits
 from tests.http.support.client import TRUSTING, Client, running
 from tests.http.support.live_node import node_with_history

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from slimjobs.core import ports
 from slimjobs.core.node.access.tokens import AccessTokens
-from slimjobs.core.orchestrators.kubernetes.manifest import manifest
+from slimjobs.core.orchestrators.kubernetes.runs.manifest import manifest
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.http.context import ApiSettings

@@ -14,8 +14,8 @@ from typing import Final
 import trio
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.settings import Settings, read_settings
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.settings import Settings, read_settings
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.requests.queries import Query

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import trio
 
-from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.configuration.task import propose_forever

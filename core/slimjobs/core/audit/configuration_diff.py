@@ -12,10 +12,10 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.jobs import Configuration
-from slimjobs.core.configuration.rendering import render_definition, render_overrides
-from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
-from slimjobs.core.configuration.webhooks import http_webhooks, receiving_jobs
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.document.schedules import STARTING_DEADLINE_SECONDS
+from slimjobs.core.configuration.fields.rendering import render_definition, render_overrides
+from slimjobs.core.configuration.fields.webhooks import http_webhooks, receiving_jobs
 from slimjobs.core.decide.schedules.management import with_declared_ids
 from slimjobs.core.json.leaves import changed_leaves, leaves
 from slimjobs.eventlog.events.definitions import Definition, Source

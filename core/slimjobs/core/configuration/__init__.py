@@ -5,12 +5,13 @@ A job's fields arrive in the configuration, request bodies, CronJobs and backups
     text -> `core.json` -> a tree with locations -> readers -> `Definition`, `Overrides` -> `rendering` -> JSON
 
 A *reader* is a function that takes a location in the tree and returns a value. For invalid input it reports an error at
-that location and returns None, so one pass finds every error. `readers` has the general ones. `job_fields` is the table
-that gives each field its key and its reader, and `jobs` reads a whole configuration. Input that is valid but probably a
-mistake gets `job_warnings`, each with a `severity`. `texts` tells JSON from YAML, and `schema` describes the
-configuration to editors. `proposal_cost` estimates the memory that a configuration takes on its way into the log.
+that location and returns None, so one pass finds every error. `readers` has the general ones.
 
-A node's own settings are separate: flat strings from variables and flags, declared in the table in `settings`.
+- `fields/` has the table of a job's fields, with their readers and their JSON.
+- `document/` reads a whole configuration: its jobs, schedules and services.
+- `advice/` warns about input that is valid but probably a mistake. Each warning has a `severity`.
+- `cron/` computes when a schedule is due, and `schema/` describes the configuration to editors.
+- `settings/` reads a node's own settings, which are flat strings from variables and flags.
 
 The package is pure: callers pass in the text, the environment and the facts about the `host`. This module exports
 nothing, so that importing `quantities` does not load the rest.

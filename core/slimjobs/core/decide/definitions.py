@@ -13,11 +13,11 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
-from slimjobs.core.configuration.follow_ups import follow_up_errors
-from slimjobs.core.configuration.job_fields import JOB_METADATA
+from slimjobs.core.configuration.document.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.document.schedules import due_times
+from slimjobs.core.configuration.fields.follow_ups import follow_up_errors
+from slimjobs.core.configuration.fields.job_fields import JOB_METADATA
 from slimjobs.core.configuration.names import unknown_pool_error
-from slimjobs.core.configuration.schedules import due_times
 from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.pools import decide_pools

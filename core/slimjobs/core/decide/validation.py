@@ -11,7 +11,7 @@ from typing import Final
 
 from slimjobs.core.configuration.cron import CronError, is_time_zone, parse_cron
 from slimjobs.core.configuration.cron.instants import LAST_SECOND
-from slimjobs.core.configuration.job_fields import concurrency_key_error
+from slimjobs.core.configuration.fields.job_fields import concurrency_key_error
 from slimjobs.core.configuration.names import dependency_name_error
 from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.decide import commands

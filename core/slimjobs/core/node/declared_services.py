@@ -11,7 +11,7 @@ from weakref import WeakSet
 
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.ports import DiscoveryEvent, Outcome, Scale, ServiceHost, ServiceWatch
 
 

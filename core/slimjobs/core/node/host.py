@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.configuration.earlier_variables import EARLIER_DIRECTORY
-from slimjobs.core.configuration.host import Environment
+from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
+from slimjobs.core.configuration.settings.host import Environment
 
 # Where the kubelet mounts a pod's service account (Kubernetes, "Accessing the Kubernetes API from a Pod").
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")

@@ -16,8 +16,8 @@ from typing import Final, Literal, Protocol
 
 import msgspec
 
-from slimjobs.core.configuration.schedules import DeclaredSchedule
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId

@@ -12,7 +12,7 @@ from typing import Final
 import click
 import trio
 
-from slimjobs.core.configuration.settings import LogFormat, LogLevel
+from slimjobs.core.configuration.settings.settings import LogFormat, LogLevel
 from slimjobs.deploy.demo.configuration import cluster_with_free_ports
 from slimjobs.deploy.demo.processes import open_children
 from slimjobs.deploy.demo.scenario import DemoScenario

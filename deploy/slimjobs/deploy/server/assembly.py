@@ -13,7 +13,7 @@ import msgspec
 import structlog
 import trio
 
-from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.settings.settings import Settings
 from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.backups.folder import BackupFolder
@@ -31,7 +31,7 @@ from slimjobs.core.node.problem_log import log_problems_forever
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.runner_attention import report_storage_forever
 from slimjobs.core.node.startup import OpenedNode, open_machine
-from slimjobs.core.orchestrators.kubernetes.access import Access
+from slimjobs.core.orchestrators.kubernetes.api_server.access import Access
 from slimjobs.core.ports import Authenticator
 from slimjobs.core.ports.runner_storage import RunnerStorage
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -53,7 +53,7 @@ from slimjobs.http.server import ServerCertificate, listen, port_of, serve
 
 if TYPE_CHECKING:
     from slimjobs.core.node.access.tokens import AccessTokens
-    from slimjobs.core.orchestrators.kubernetes.api import Api
+    from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
     from slimjobs.deploy.server.scaling import StatefulSetPeers
 
 # The longest that the disk thread waits for the GIL while the event loop is busy. Python's default of 5 ms is many

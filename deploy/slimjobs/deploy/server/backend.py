@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.node.startup import OpenedNode
-from slimjobs.core.orchestrators.kubernetes.access import Access
+from slimjobs.core.orchestrators.kubernetes.api_server.access import Access
 from slimjobs.core.ports import Authenticator, Discovery, NullAuthenticator, Orchestrator
 from slimjobs.deploy.server.directory import lock_directory
 from slimjobs.eventlog.histogram import Histogram
 
 if TYPE_CHECKING:
-    from slimjobs.core.orchestrators.kubernetes.api import Api
+    from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
 
 
 class Backend(NamedTuple):
@@ -45,11 +45,11 @@ async def open_kubernetes(
 ) -> AsyncIterator[Backend]:
     """The backend for one namespace of a Kubernetes cluster."""
     # Imported only here: it takes 0.7 MiB, which a node that runs processes saves.
-    from slimjobs.core.orchestrators.kubernetes.api import open_api
-    from slimjobs.core.orchestrators.kubernetes.authenticator import open_authenticator
-    from slimjobs.core.orchestrators.kubernetes.discovery import open_discovery
-    from slimjobs.core.orchestrators.kubernetes.jobs import open_jobs
-    from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
+    from slimjobs.core.orchestrators.kubernetes.api_server.api import open_api
+    from slimjobs.core.orchestrators.kubernetes.callers.authenticator import open_authenticator
+    from slimjobs.core.orchestrators.kubernetes.discovery.discovery import open_discovery
+    from slimjobs.core.orchestrators.kubernetes.runs.jobs import open_jobs
+    from slimjobs.core.orchestrators.kubernetes.status.ownership import Ownership
 
     def ownership() -> Ownership:
         return Ownership(machine.state.cluster, installation, lambda run: run in machine.state.finished)

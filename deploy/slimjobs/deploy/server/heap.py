@@ -12,7 +12,7 @@ from typing import Final
 
 import trio
 
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.node.memory.budget import MemoryBudget, cgroup_limit
 
 TRIM_SECONDS: Final = 2.0

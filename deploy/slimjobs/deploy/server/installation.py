@@ -11,9 +11,9 @@ from typing import Final
 
 import structlog
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.configuration.stateful_set import parse_pod_name
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.settings import Settings
+from slimjobs.core.configuration.settings.stateful_set import parse_pod_name
 from slimjobs.deploy.server.peer_discovery import OwnPod
 
 MOUNT_INFO: Final = Path("/proc/self/mountinfo")

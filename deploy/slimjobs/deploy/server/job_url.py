@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import socket
 
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
-from slimjobs.core.configuration.stateful_set import StatefulSet
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.stateful_set import StatefulSet
 from slimjobs.core.job_context import CERTIFICATE_VARIABLE, URL_VARIABLE, Variables
 from slimjobs.core.node.host import in_container
 

@@ -10,7 +10,7 @@ from typing import Final, TextIO
 import structlog
 from structlog.typing import EventDict, ExcInfo, Processor, WrappedLogger
 
-from slimjobs.core.configuration.settings import LogFormat, LogLevel
+from slimjobs.core.configuration.settings.settings import LogFormat, LogLevel
 from slimjobs.deploy.streams import print_stderr, printable
 
 _LEVELS: Final = {

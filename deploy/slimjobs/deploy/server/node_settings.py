@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import Final
 
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.job_context import Variables
 from slimjobs.core.machine.settings import MachineSettings

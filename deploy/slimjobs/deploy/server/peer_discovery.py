@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import structlog
 
-from slimjobs.core.configuration.setting_types import Peer
-from slimjobs.core.configuration.settings import Settings, conflicts
-from slimjobs.core.configuration.stateful_set import StatefulSet, parse_pod_name, peers_of, why_no_peers
+from slimjobs.core.configuration.settings.setting_types import Peer
+from slimjobs.core.configuration.settings.settings import Settings, conflicts
+from slimjobs.core.configuration.settings.stateful_set import StatefulSet, parse_pod_name, peers_of, why_no_peers
 from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peering import RAFT_PORT
 
 if TYPE_CHECKING:
-    from slimjobs.core.orchestrators.kubernetes.stateful_sets import Timeouts
+    from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import Timeouts
 
 # Every container has this variable, even without a service account's token.
 POD_VARIABLE: Final = "KUBERNETES_SERVICE_HOST"
@@ -75,9 +75,9 @@ class _Lookup(NamedTuple):
 
 async def _stateful_set(name: str, settings: Settings, lookup: _Lookup) -> StatefulSet | None:
     # Imported only here, since a node outside of a pod does not need it.
-    from slimjobs.core.orchestrators.kubernetes.access import PodAccess
-    from slimjobs.core.orchestrators.kubernetes.api import open_api
-    from slimjobs.core.orchestrators.kubernetes.stateful_sets import LookupTimeout, find_stateful_set
+    from slimjobs.core.orchestrators.kubernetes.api_server.access import PodAccess
+    from slimjobs.core.orchestrators.kubernetes.api_server.api import open_api
+    from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import LookupTimeout, find_stateful_set
 
     service_account, environment, namespace, timeouts = lookup
     if namespace is None:

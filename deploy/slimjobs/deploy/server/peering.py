@@ -8,8 +8,8 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.setting_types import Peer
-from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.settings.setting_types import Peer
+from slimjobs.core.configuration.settings.settings import Settings
 from slimjobs.core.machine.cluster.messages import PeerMessage, decode_message, encode_message, validate_message
 from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.program import Node

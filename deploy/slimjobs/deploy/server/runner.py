@@ -20,8 +20,8 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.setting_types import RUNNER, RunnerAddress
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.setting_types import RUNNER, RunnerAddress
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.orchestrators.errors import CgroupUnusable, EngineAddressInvalid
 from slimjobs.core.orchestrators.process import DamagedObject, ProcessRunner, RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import AddressTaken, listening, serve_runner, shown

@@ -12,13 +12,13 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.setting_types import Peer
-from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.configuration.stateful_set import StatefulSet, is_scaled_away, pods_after, why_no_peers
+from slimjobs.core.configuration.settings.setting_types import Peer
+from slimjobs.core.configuration.settings.settings import Settings
+from slimjobs.core.configuration.settings.stateful_set import StatefulSet, is_scaled_away, pods_after, why_no_peers
 from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
 from slimjobs.core.node.service import NodeService
-from slimjobs.core.orchestrators.kubernetes.api import Api
-from slimjobs.core.orchestrators.kubernetes.stateful_sets import (
+from slimjobs.core.orchestrators.kubernetes.api_server.api import Api
+from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import (
     LookupTimeout,
     Timeouts,
     find_stateful_set,

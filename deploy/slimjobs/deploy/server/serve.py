@@ -10,13 +10,13 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.node.configuration.memory import reserve_at_start
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment, in_container
 from slimjobs.core.node.program import StateDiverged, VersionTooOld
 from slimjobs.core.orchestrators.errors import AddressTaken, CgroupUnusable, DamagedObject, EngineAddressInvalid
-from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, PodAccess, find_access
+from slimjobs.core.orchestrators.kubernetes.api_server.access import Access, AccessUnusable, PodAccess, find_access
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.assembly import RunningNode, run_node
 from slimjobs.deploy.server.directory import DirectoryUnusable

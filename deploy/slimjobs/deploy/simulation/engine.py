@@ -6,9 +6,9 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
-from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.nearest import nearest
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.deploy.simulation.disk import VirtualDirectory
 from slimjobs.deploy.simulation.messages import Behaviour, SimulationError

@@ -19,9 +19,9 @@ from typing import Final, NamedTuple
 import msgspec
 
 from slimjobs.core.audit.what_if.figures import JobFigures, PeriodMeter
-from slimjobs.core.configuration.jobs import Configuration
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
-from slimjobs.core.configuration.webhooks import receiving_jobs
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.fields.webhooks import receiving_jobs
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.decide.commands import PauseSchedule
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.history.api import HistoryQueries, HistoryService

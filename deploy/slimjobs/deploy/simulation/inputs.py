@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.jobs import Configuration, read_configuration
-from slimjobs.core.configuration.settings import PREFIXES, OrchestratorKind, Settings, read_settings
+from slimjobs.core.configuration.document.jobs import Configuration, read_configuration
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.settings import PREFIXES, OrchestratorKind, Settings, read_settings
 from slimjobs.core.node.configuration.files import load_path
 from slimjobs.deploy.simulation.messages import GivenConfiguration, SimulationError
 

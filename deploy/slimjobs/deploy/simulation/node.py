@@ -16,8 +16,8 @@ import msgspec
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.jobs import Configuration
-from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.settings.settings import Settings
 from slimjobs.core.decide.commands import Command, RunsAccepted
 from slimjobs.core.decide.errors import NotPossible, OutcomeUnknown, Refusal, Unavailable, UnavailableKind
 from slimjobs.core.machine import inputs, outputs

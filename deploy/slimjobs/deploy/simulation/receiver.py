@@ -6,7 +6,7 @@ from functools import partial
 
 import msgspec
 
-from slimjobs.core.configuration.webhooks import JobWebhook, WebhookFormat, Webhooks
+from slimjobs.core.configuration.fields.webhooks import JobWebhook, WebhookFormat, Webhooks
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.notifications.links import NotificationLinks

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.orchestrators.containers import programs as container_programs
 from slimjobs.core.orchestrators.process import programs, states
 from slimjobs.deploy.simulation.messages import Attempt, Behaviour, FunctionCall

@@ -17,7 +17,7 @@ import msgspec
 import trio
 
 from slimjobs.client.watch import VIRTUAL_TIME_HEADER
-from slimjobs.core.configuration.settings import LogFormat, LogLevel
+from slimjobs.core.configuration.settings.settings import LogFormat, LogLevel
 from slimjobs.core.node.access.tokens import AccessTokens
 from slimjobs.deploy.server.log_messages import configure_logging
 from slimjobs.deploy.simulation import messages

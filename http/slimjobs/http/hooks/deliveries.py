@@ -19,7 +19,7 @@ from slimjobs.http.hooks import payloads, signatures
 from slimjobs.http.middleware.tracing import with_trace
 from slimjobs.http.middleware.trust import Caller
 from slimjobs.http.routes.bodies import BadBody
-from slimjobs.http.routes.idempotency import idempotency_key, key_problems
+from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems
 from slimjobs.http.routes.parameters import JOB, KEY, RouteArguments
 
 _STRIPE_EVENT_ID: Final = "/id"

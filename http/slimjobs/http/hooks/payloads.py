@@ -9,12 +9,12 @@ from urllib.parse import unquote_to_bytes
 import msgspec
 import trio
 
-from slimjobs.core.configuration.parameters import MAX_PARAMETER_BYTES, size_error
+from slimjobs.core.configuration.fields.parameters import MAX_PARAMETER_BYTES, size_error
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.json.pointers import select
 from slimjobs.eventlog.events.definitions import Hook, Overrides, Parameter
 from slimjobs.http.routes.bodies import BadBody
-from slimjobs.http.routes.trigger_bodies import read_trigger
+from slimjobs.http.routes.triggers.trigger_bodies import read_trigger
 
 _FORM_FIELD: Final = b"payload="
 """How a form from GitHub begins. By default, GitHub sends its JSON as the only field of a form.

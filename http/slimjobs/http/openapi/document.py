@@ -24,8 +24,8 @@ from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status
 from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.responses import json_body
 from slimjobs.http.routes.declaration import WITH_BODY, Media, RefusalKind, ResponseSpec, Route
-from slimjobs.http.routes.output_responses import HAS_TIMES, LEFT_OUT, LEFT_OUT_BY
 from slimjobs.http.routes.parameters import Parameter, Schema
+from slimjobs.http.routes.runs.output_responses import HAS_TIMES, LEFT_OUT, LEFT_OUT_BY
 from slimjobs.http.routes.table import ROUTES, TAGS
 
 OPENAPI_VERSION: Final = "3.1.1"

@@ -12,22 +12,23 @@ from typing import Annotated, Any, Final, get_origin
 import msgspec
 from msgspec import Meta
 
-from slimjobs.core.configuration import parameters, readers
-from slimjobs.core.configuration.environments import REFERENCES, read_environments
-from slimjobs.core.configuration.job_fields import (
+from slimjobs.core.configuration import readers
+from slimjobs.core.configuration.fields import parameters
+from slimjobs.core.configuration.fields.environments import REFERENCES, read_environments
+from slimjobs.core.configuration.fields.job_fields import (
     MAX_IMAGE_CHARACTERS,
     read_concurrency_key,
     read_dependencies,
     read_image,
 )
+from slimjobs.core.configuration.fields.resources import read_resources
 from slimjobs.core.configuration.names import DEPENDENCY_NAME
 from slimjobs.core.configuration.readers import Field
-from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.decide.runs.group_items import MAX_ITEMS
 from slimjobs.eventlog.events.definitions import MAX_CONCURRENCY_KEY_BYTES
 from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import Body
-from slimjobs.http.routes.trigger_bodies import GROUP_ITEM
+from slimjobs.http.routes.triggers.trigger_bodies import GROUP_ITEM
 
 WITHOUT_NUL: Final = "^[^\\u0000]*$"
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.core.attention import AttentionSeverity
-from slimjobs.core.configuration.rendering import (
+from slimjobs.core.configuration.fields.rendering import (
     HookJson,
     ParameterJson,
     RequeueJson,

@@ -6,29 +6,12 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.http.routes import (
-    archives,
-    attention,
-    backup,
-    cluster,
-    dashboard,
-    events,
-    history,
-    hooks,
-    identity,
-    log_index,
-    node,
-    output,
-    overview,
-    pools,
-    queues,
-    run_actions,
-    runs,
-    schedule_preview,
-    schedules,
-    slimfaas_status,
-    triggers,
-)
+from slimjobs.http.routes.log import archives, backup, events, log_index
+from slimjobs.http.routes.queues import pools, queues
+from slimjobs.http.routes.runs import history, output, overview, run_actions, runs
+from slimjobs.http.routes.schedules import schedule_preview, schedules
+from slimjobs.http.routes.service import attention, cluster, dashboard, identity, node, slimfaas_status
+from slimjobs.http.routes.triggers import hooks, triggers
 
 ROUTES: Final = tuple(
     route

@@ -17,7 +17,7 @@ import trio
 from hypercorn.typing import ASGIReceiveCallable, HTTPRequestEvent
 
 from slimjobs.core.addresses import host_of
-from slimjobs.core.configuration.parameters import MAX_PARAMETER_BYTES
+from slimjobs.core.configuration.fields.parameters import MAX_PARAMETER_BYTES
 from slimjobs.core.decide.runs.group_items import MAX_ITEMS
 from slimjobs.core.json.memory_cost import SMALL_SIZE, Shape, cost, shape_of_json
 from slimjobs.core.node.memory.budget import MemoryBudget

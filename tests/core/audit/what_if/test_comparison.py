@@ -9,7 +9,7 @@ import pytest
 from slimjobs.core.audit.archive.lines import decode_records, record_lines
 from slimjobs.core.audit.what_if.comparison import compare_period
 from slimjobs.core.audit.what_if.digests import accept_digests
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.schedules.management import run_id_for_instant

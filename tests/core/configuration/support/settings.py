@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.settings import Settings, SettingsResult, read_settings
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.settings import Settings, SettingsResult, read_settings
 
 LAPTOP = Environment(host_name="laptop", on_terminal=True)
 

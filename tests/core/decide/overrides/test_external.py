@@ -4,13 +4,13 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.job_fields import OVERRIDE_FIELDS
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.fields.job_fields import OVERRIDE_FIELDS
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.overrides.unsafe_variables import UNSAFE
 from slimjobs.core.decide.overrides.violations import VariableRule, variable_not_allowed
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.http.routes.trigger_bodies import read_trigger
+from slimjobs.http.routes.triggers.trigger_bodies import read_trigger
 
 SECRET = {"secretKeyRef": {"name": "database", "key": "password"}}
 OTHER_SECRET = {"secretKeyRef": {"name": "other", "key": "password"}}

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
-from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.configuration.document.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition
 from slimjobs.core.decide.definitions import decide_configuration, decide_discovery
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache

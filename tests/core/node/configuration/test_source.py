@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.jobs import EMPTY
-from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.document.jobs import EMPTY
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.settings import read_settings
 from slimjobs.core.node.configuration.files import MAX_BYTES
 from slimjobs.core.node.configuration.source import ConfigurationSource
 

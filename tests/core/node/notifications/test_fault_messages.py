@@ -5,8 +5,8 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.logs_url import LogsUrl
-from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.configuration.fields.webhooks import WebhookFormat
+from slimjobs.core.configuration.settings.logs_url import LogsUrl
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import render
 from slimjobs.eventlog.events.definitions import NotifyOutcome

@@ -8,7 +8,7 @@ import time
 import pytest
 import trio
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.notifications import connection, mailer, smtp

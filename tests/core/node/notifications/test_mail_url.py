@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.configuration.webhooks import parse_url
+from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.fields.webhooks import parse_url
 from tests.core.node.notifications.support.receiver import SECRET
 
 ADDRESSES = "from=a@b.c&to=d@e.f"

@@ -11,8 +11,8 @@ import pytest
 import trio
 from standardwebhooks import WebhookVerificationError
 
-from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.fields.webhooks import WebhookFormat
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.notifications import connection

@@ -5,7 +5,7 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.orchestrators.containers import creation, programs, proxies
 from slimjobs.core.orchestrators.containers.own_container import Placement, own_container_id
 from slimjobs.core.orchestrators.expansion import expand

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.document.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.orchestrators.errors import CgroupUnusable
 from slimjobs.core.orchestrators.process import RunnerSettings, attempts, delegation, programs
 from slimjobs.core.orchestrators.process.guard import cgroups, spawn

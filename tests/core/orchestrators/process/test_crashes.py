@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.ports import Phase
 from tests.core.orchestrators.process.support.service_world import serving
 from tests.core.orchestrators.process.support.world import (

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from slimjobs.core.configuration.setting_types import UnixAddress
+from slimjobs.core.configuration.settings.setting_types import UnixAddress
 from slimjobs.core.orchestrators.process import attempt_files, attempts
 from slimjobs.core.orchestrators.process.port_probe import is_listening
 from slimjobs.core.orchestrators.shared.connection import ConnectionLost, dial

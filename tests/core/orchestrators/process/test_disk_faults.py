@@ -9,7 +9,7 @@ import shutil
 import pytest
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process import RunnerSettings, run_drivers
 from slimjobs.core.orchestrators.process.files import ObjectFiles
 from slimjobs.core.ports import Accepted, Create, Delete, Missing, Phase, Stop, Unavailable

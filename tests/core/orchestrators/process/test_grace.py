@@ -8,7 +8,7 @@ import signal
 import pytest
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.ports import Delete, Phase, Stop
 from tests.core.orchestrators.process.support.service_world import serving

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process import services
 from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
 

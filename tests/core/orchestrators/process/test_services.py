@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process import RunnerSettings, service_manager
 from slimjobs.core.ports import Accepted, DefinitionsFound, Missing, ObservedService, Scale, Scaling, ServicesListed
 from tests.core.orchestrators.process.support.service_world import (

@@ -7,7 +7,7 @@ import os
 import pytest
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from tests.core.orchestrators.process.support.service_world import serving
 from tests.core.orchestrators.process.support.world import make_job, open_world
 from tests.support.ports import free_port

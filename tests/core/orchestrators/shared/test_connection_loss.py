@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.setting_types import LoopbackAddress
+from slimjobs.core.configuration.settings.setting_types import LoopbackAddress
 from slimjobs.core.orchestrators.process import open_runner, watch
 from slimjobs.core.orchestrators.shared import calls, handlers, protocol, server, streams
 from slimjobs.core.orchestrators.shared.protocol import list_parts

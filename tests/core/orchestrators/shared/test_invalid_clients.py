@@ -15,7 +15,7 @@ import pytest
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.setting_types import LoopbackAddress, UnixAddress
+from slimjobs.core.configuration.settings.setting_types import LoopbackAddress, UnixAddress
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.shared import AddressTaken, connection, listening, protocol, server
 from slimjobs.core.orchestrators.shared.connection import dial

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.shared import open_remote, protocol
 from slimjobs.core.ports import Accepted, DefinitionsFound, DiscoveryUnavailable, Scale, ServicesListed, Unavailable

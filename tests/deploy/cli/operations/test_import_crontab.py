@@ -9,8 +9,8 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.jobs import read_texts
-from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.document.jobs import read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.deploy.cli.operations.import_crontab.conversion import Conversion
 from slimjobs.deploy.cli.operations.import_crontab.machine import machine_zone
 from slimjobs.deploy.cli.operations.import_crontab.names import job_name

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.configuration.jobs import read_texts
-from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.document.jobs import read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.node.configuration.files import load_path
 from slimjobs.deploy.cli.operations.install import command, steps, units
 from slimjobs.deploy.cli.operations.install.crontabs import duplicates

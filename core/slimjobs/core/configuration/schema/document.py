@@ -8,12 +8,13 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.core.configuration import environments, job_fields, schedules
-from slimjobs.core.configuration.jobs import IGNORED_KEYS, MAX_HOLD_SECONDS
+from slimjobs.core.configuration.document import schedules
+from slimjobs.core.configuration.document.jobs import IGNORED_KEYS, MAX_HOLD_SECONDS
+from slimjobs.core.configuration.document.services import Service
+from slimjobs.core.configuration.fields import environments, job_fields
+from slimjobs.core.configuration.fields.webhooks import MAX_OUTPUT_LINES, WebhookFormat
 from slimjobs.core.configuration.readers import MAX_INTEGER, IntegerReader
 from slimjobs.core.configuration.schema.descriptions import JOB_KEYS, SCHEDULE_KEYS
-from slimjobs.core.configuration.services import Service
-from slimjobs.core.configuration.webhooks import MAX_OUTPUT_LINES, WebhookFormat
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Definition, HookSignature, ParameterType
 
 _Schema = dict[str, Any]

@@ -18,9 +18,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.environments import FILE_RULE
-from slimjobs.core.configuration.groups import GROUP_KEYS
-from slimjobs.core.configuration.job_fields import MAX_DELAY_SECONDS, OVERRIDE_FIELDS
+from slimjobs.core.configuration.document.groups import GROUP_KEYS
+from slimjobs.core.configuration.fields.environments import FILE_RULE
+from slimjobs.core.configuration.fields.job_fields import MAX_DELAY_SECONDS, OVERRIDE_FIELDS
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import IntegerReader
 from slimjobs.core.decide.errors import FieldError

@@ -20,7 +20,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.job_fields import ALL_VARIABLES, OVERRIDE_FIELDS, VARIABLE_PREFIX
+from slimjobs.core.configuration.fields.job_fields import ALL_VARIABLES, OVERRIDE_FIELDS, VARIABLE_PREFIX
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.decide.overrides import references, violations
 from slimjobs.core.decide.overrides.images import segments_match, split_pattern

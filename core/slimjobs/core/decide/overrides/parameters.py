@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from slimjobs.core.configuration.fields.parameters import size_error, value_error
 from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.core.configuration.parameters import size_error, value_error
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.decide.overrides.unsafe_variables import normalized
 from slimjobs.core.decide.overrides.violations import MAX_LISTED

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.follow_ups import visibility_error
+from slimjobs.core.configuration.fields.follow_ups import visibility_error
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal, cause_of

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.parameters import MAX_PARAMETERS
+from slimjobs.core.configuration.fields.parameters import MAX_PARAMETERS
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.eventlog.events.definitions import Definition, ParameterValue
 from slimjobs.projections.runs.parameters import parameter_values

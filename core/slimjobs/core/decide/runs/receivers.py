@@ -21,8 +21,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.job_fields import VARIABLE_PREFIX
-from slimjobs.core.configuration.receivers import receiver_error
+from slimjobs.core.configuration.document.receivers import receiver_error
+from slimjobs.core.configuration.fields.job_fields import VARIABLE_PREFIX
 from slimjobs.core.decide.access import is_public
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision, Limits

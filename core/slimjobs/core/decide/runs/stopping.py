@@ -11,7 +11,7 @@ from itertools import islice
 
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.job_fields import MAX_REQUEUES
+from slimjobs.core.configuration.fields.job_fields import MAX_REQUEUES
 from slimjobs.core.decide.commands import MAX_RUNS_TO_END, CancelRun, DeleteRun, EndRuns, RunsEnded
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunStopping, split_ids

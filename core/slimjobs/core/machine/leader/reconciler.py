@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.definitions import has_built_in_resources, store_output_days
+from slimjobs.core.configuration.document.definitions import has_built_in_resources, store_output_days
 from slimjobs.core.decide.runs.deadlines import fail_start, start_deadline
 from slimjobs.core.decide.runs.eviction import with_evictions
 from slimjobs.core.decide.runs.gates import GATES_LEVEL

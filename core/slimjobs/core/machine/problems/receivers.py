@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 
 from slimjobs.core.attention import AttentionEntry
-from slimjobs.core.configuration.receivers import public_sender_errors
+from slimjobs.core.configuration.document.receivers import public_sender_errors
 from slimjobs.core.decide.runs.receivers import why_unusable
 from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, ProblemKind, problem
 from slimjobs.core.machine.problems.webhooks import BEHIND_MS

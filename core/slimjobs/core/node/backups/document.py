@@ -14,9 +14,9 @@ from typing import Annotated, Any, Final
 import msgspec
 
 from slimjobs.core.configuration import readers
+from slimjobs.core.configuration.document.schedules import KEYS, read_schedule
+from slimjobs.core.configuration.fields.rendering import render_overrides
 from slimjobs.core.configuration.names import job_name_error
-from slimjobs.core.configuration.rendering import render_overrides
-from slimjobs.core.configuration.schedules import KEYS, read_schedule
 from slimjobs.core.json.characters import EncodingError, to_utf8
 from slimjobs.core.json.comments import without_comments, without_trailing_commas
 from slimjobs.core.json.relaxed import RelaxedDocument

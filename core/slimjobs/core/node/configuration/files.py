@@ -9,10 +9,10 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.configuration.alert_advice import alert_advice
-from slimjobs.core.configuration.jobs import ConfigurationResult, read_texts
-from slimjobs.core.configuration.shell_advice import shell_advice
-from slimjobs.core.configuration.texts import (
+from slimjobs.core.configuration.advice.alert_advice import alert_advice
+from slimjobs.core.configuration.advice.shell_advice import shell_advice
+from slimjobs.core.configuration.document.jobs import ConfigurationResult, read_texts
+from slimjobs.core.configuration.document.texts import (
     STEP_BYTES,
     ConfigurationText,
     ReserveMemory,

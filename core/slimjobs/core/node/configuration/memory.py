@@ -10,7 +10,7 @@ from typing import Final
 
 import trio
 
-from slimjobs.core.configuration.texts import ReserveMemory
+from slimjobs.core.configuration.document.texts import ReserveMemory
 from slimjobs.core.node.configuration.files import ConfigurationTooLarge
 from slimjobs.core.node.memory.budget import REQUEST_MARGIN_BYTES, MemoryBudget
 from slimjobs.core.node.memory.reservations import Reservation

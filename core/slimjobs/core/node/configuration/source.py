@@ -14,12 +14,12 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.job_warnings import configuration_warnings
-from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_texts
-from slimjobs.core.configuration.proposal_cost import proposal_cost, sharing_unchanged
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings
+from slimjobs.core.configuration.advice.job_warnings import configuration_warnings
+from slimjobs.core.configuration.document.jobs import EMPTY, Configuration, ConfigurationResult, read_texts
+from slimjobs.core.configuration.document.proposal_cost import proposal_cost, sharing_unchanged
+from slimjobs.core.configuration.document.texts import ConfigurationText, ReserveMemory, is_yaml_name, reserve_nothing
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.severity import InputWarning
-from slimjobs.core.configuration.texts import ConfigurationText, ReserveMemory, is_yaml_name, reserve_nothing
 from slimjobs.core.json.relaxed import ConfigurationProblem
 from slimjobs.core.node.configuration.files import (
     ConfigurationTooLarge,

@@ -8,7 +8,7 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.decide.commands import Configure, Configured, DeclaredDefinition
 from slimjobs.core.decide.errors import NotPossible, Refusal
 from slimjobs.core.node.configuration.memory import reserve_for_reload

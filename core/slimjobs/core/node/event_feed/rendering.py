@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.rendering import redact, render_hook, render_parameters, render_variable
+from slimjobs.core.configuration.fields.rendering import redact, render_hook, render_parameters, render_variable
 from slimjobs.core.node.event_feed.cursor import Cursor
 from slimjobs.core.node.event_feed.fields import field_name
 from slimjobs.core.redaction import redacted

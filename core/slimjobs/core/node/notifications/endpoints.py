@@ -10,11 +10,11 @@ from urllib.parse import SplitResult, unquote_to_bytes
 
 import msgspec
 
-from slimjobs.core.configuration.webhooks import Credential, Webhook, WebhookFormat, parse_secrets, parse_url
+from slimjobs.core.configuration.fields.webhooks import Credential, Webhook, WebhookFormat, parse_secrets, parse_url
 from slimjobs.core.text_files import TextFileError, read_regular_text_file
 
 if TYPE_CHECKING:
-    from slimjobs.core.configuration.mail_url import MailUrl
+    from slimjobs.core.configuration.fields.mail_url import MailUrl
 
 MAX_FILE_BYTES: Final = 8192
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from slimjobs.core.configuration.webhooks import MAX_SECRETS, Credential, parse_secrets
+from slimjobs.core.configuration.fields.webhooks import MAX_SECRETS, Credential, parse_secrets
 from slimjobs.core.node.notifications.endpoints import WebhookError, load_credential
 from slimjobs.eventlog.events.definitions import Hook, HookSignature
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from slimjobs.core.configuration.logs_url import LogsUrl
+from slimjobs.core.configuration.settings.logs_url import LogsUrl
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants

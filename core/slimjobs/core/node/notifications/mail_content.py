@@ -15,7 +15,7 @@ from email.utils import format_datetime
 from typing import Final
 from urllib.parse import urlsplit
 
-from slimjobs.core.configuration.mail_url import MailUrl
+from slimjobs.core.configuration.fields.mail_url import MailUrl
 from slimjobs.core.node.notifications.messages import Message
 from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.events.runs import RunId, run_id_text

@@ -15,7 +15,7 @@ from typing import Final
 
 import trio
 
-from slimjobs.core.configuration.mail_url import MailUrl
+from slimjobs.core.configuration.fields.mail_url import MailUrl
 from slimjobs.core.node.notifications import smtp
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, describe_failure
 from slimjobs.core.node.notifications.endpoints import DeliveryResult

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.webhooks import WebhookFormat
+from slimjobs.core.configuration.fields.webhooks import WebhookFormat
 from slimjobs.core.job_context import NOTIFICATION_VARIABLES
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.retries import describe_attempt

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import h11
 import trio
 
-from slimjobs.core.configuration.webhooks import Webhook, Webhooks, http_webhooks, keys_unused_by_mail
+from slimjobs.core.configuration.fields.webhooks import Webhook, Webhooks, http_webhooks, keys_unused_by_mail
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryService
@@ -26,7 +26,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.notifications.tables import Notification
 
 if TYPE_CHECKING:
-    from slimjobs.core.configuration.mail_url import MailUrl
+    from slimjobs.core.configuration.fields.mail_url import MailUrl
     from slimjobs.core.node.notifications.mailer import Mailer
 
 TIMEOUT_SECONDS: Final = 15.0

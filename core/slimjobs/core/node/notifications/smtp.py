@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 import trio
 
 from slimjobs.core.addresses import parse_address
-from slimjobs.core.configuration.mail_url import MailUrl
+from slimjobs.core.configuration.fields.mail_url import MailUrl
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, open_socket
 
 TIMEOUT_SECONDS: Final = 30.0

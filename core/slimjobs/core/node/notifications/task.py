@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from slimjobs.core.attention import AttentionEntry
-from slimjobs.core.configuration.webhooks import JobWebhook, WebhookFormat, Webhooks, http_webhooks, receiving_jobs
+from slimjobs.core.configuration.fields.webhooks import (
+    JobWebhook,
+    WebhookFormat,
+    Webhooks,
+    http_webhooks,
+    receiving_jobs,
+)
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.node.attention import last_failures

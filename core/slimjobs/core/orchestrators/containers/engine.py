@@ -17,7 +17,7 @@ import trio
 
 from slimjobs.core.orchestrators.containers import objects
 from slimjobs.core.orchestrators.errors import EngineAddressInvalid
-from slimjobs.core.orchestrators.kubernetes.connection import CONNECTION_ERRORS, ApiConnection
+from slimjobs.core.orchestrators.kubernetes.api_server.connection import CONNECTION_ERRORS, ApiConnection
 
 DEFAULT_SOCKET: Final = "/var/run/docker.sock"
 PREFERRED_MINOR_VERSION: Final = 44

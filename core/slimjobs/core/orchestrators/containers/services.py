@@ -17,11 +17,11 @@ import structlog
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.containers import engine
 from slimjobs.core.orchestrators.containers.objects import InspectedContainer
 from slimjobs.core.orchestrators.containers.own_container import PROJECT_LABEL, OwnContainer
-from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
+from slimjobs.core.orchestrators.kubernetes.discovery.annotations import parse_integer
 from slimjobs.core.orchestrators.process.watch import Watch, Watchers
 
 _log = structlog.get_logger("slimjobs.runner")

@@ -11,8 +11,8 @@ from urllib.parse import quote
 
 import msgspec
 
-from slimjobs.core.configuration.job_template import KUEUE_QUEUE
-from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
+from slimjobs.core.configuration.fields.job_template import KUEUE_QUEUE
+from slimjobs.core.orchestrators.kubernetes.api_server.server_messages import WithMessage
 
 JOB_NAME: Final = "slimfaas-job-name"
 RUN: Final = "slimfaas-job-element-id"

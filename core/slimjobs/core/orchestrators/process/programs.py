@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.document.definitions import BUILT_IN_DEFAULT
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.job_context import ATTEMPT_VARIABLE, RESULT_VARIABLE
 from slimjobs.core.orchestrators.process.states import Program, RunObject

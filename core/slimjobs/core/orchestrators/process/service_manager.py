@@ -15,7 +15,7 @@ import structlog
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process.attempts import Guard
 from slimjobs.core.orchestrators.process.orphans import kill_orphans, services_mark
 from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening

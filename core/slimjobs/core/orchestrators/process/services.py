@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import msgspec
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process.states import Exit
 from slimjobs.core.ports import ObservedService, Scaling
 

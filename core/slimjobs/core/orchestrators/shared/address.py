@@ -20,7 +20,7 @@ from typing import Final
 
 import trio
 
-from slimjobs.core.configuration.setting_types import LoopbackAddress, RunnerAddress, UnixAddress
+from slimjobs.core.configuration.settings.setting_types import LoopbackAddress, RunnerAddress, UnixAddress
 from slimjobs.core.orchestrators.errors import AddressTaken
 
 BACKLOG: Final = 128

@@ -13,7 +13,7 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.setting_types import RunnerAddress
+from slimjobs.core.configuration.settings.setting_types import RunnerAddress
 from slimjobs.core.orchestrators import abilities
 from slimjobs.core.orchestrators.shared.address import shown
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff

@@ -11,7 +11,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 import trio
 
-from slimjobs.core.configuration.setting_types import RunnerAddress
+from slimjobs.core.configuration.settings.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.shared.address import connect, new_socket, shown
 from slimjobs.core.orchestrators.shared.protocol import (
     IDLE_TIMEOUT_SECONDS,

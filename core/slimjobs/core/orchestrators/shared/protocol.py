@@ -20,7 +20,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.ports.output import OutputPart, OutputSelection, OutputSummary
 from slimjobs.core.ports.runner_storage import StorageCondition, StoredObject
 from slimjobs.eventlog.events.levels import added, encode

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from slimjobs.core.configuration.setting_types import RunnerAddress
+from slimjobs.core.configuration.settings.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.shared.calls import EffectClient
 from slimjobs.core.orchestrators.shared.protocol import IDLE_TIMEOUT_SECONDS, ForOutput
 from slimjobs.core.orchestrators.shared.streams import RemoteObservations, RemoteOutput, RemoteServiceWatch

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Final
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.services import Service
-from slimjobs.core.configuration.setting_types import RunnerAddress
+from slimjobs.core.configuration.document.services import Service
+from slimjobs.core.configuration.settings.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.output_turns import output_turns
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
 from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, dial

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.configuration.jobs import Configuration, read_texts
-from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.document.jobs import Configuration, read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonMembers
 from slimjobs.core.node.configuration.files import ConfigurationUnreadable, advice_about, argument_texts

@@ -10,23 +10,23 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.alert_advice import alert_advice
-from slimjobs.core.configuration.earlier_variables import EARLIER_CONFIGURATION, read_earlier_variables
-from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX
-from slimjobs.core.configuration.jobs import Configuration, read_texts
+from slimjobs.core.configuration.advice.alert_advice import alert_advice
+from slimjobs.core.configuration.advice.shell_advice import shell_advice
+from slimjobs.core.configuration.document.jobs import Configuration, read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText, is_read_in_folder, is_yaml_name
+from slimjobs.core.configuration.fields.job_fields import ANNOTATION_PREFIX
 from slimjobs.core.configuration.nearest import is_typo, nearest
-from slimjobs.core.configuration.settings import PREFIXES, read_settings, unknown_settings, value_problems
+from slimjobs.core.configuration.settings.earlier_variables import EARLIER_CONFIGURATION, read_earlier_variables
+from slimjobs.core.configuration.settings.settings import PREFIXES, read_settings, unknown_settings, value_problems
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
-from slimjobs.core.configuration.shell_advice import shell_advice
-from slimjobs.core.configuration.texts import ConfigurationText, is_read_in_folder, is_yaml_name
 from slimjobs.core.json.characters import visible
 from slimjobs.core.node.host import detect_environment
-from slimjobs.core.orchestrators.kubernetes.cron_job_problems import (
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_problems import (
     CronJobError,
     CronJobPlace,
     CronJobWarning,
 )
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, read_cron_job
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import CronJob, read_cron_job
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.deploy.cli.arguments.manifests import ManifestError, ManifestValue, read_manifest
 

@@ -18,7 +18,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
 if TYPE_CHECKING:
-    from slimjobs.core.configuration.settings import Settings
+    from slimjobs.core.configuration.settings.settings import Settings
 
 MAX_MS: Final = 253_402_300_799_999
 """The end of the year 9999, in Unix ms."""
@@ -128,7 +128,7 @@ def load_settings(flags: Mapping[str, str | None], *, is_node: bool = True) -> S
 
     Commands that run no node ignore the peers, which the nodes' settings may have put into the environment.
     """
-    from slimjobs.core.configuration.settings import SETTINGS, read_settings
+    from slimjobs.core.configuration.settings.settings import SETTINGS, read_settings
     from slimjobs.core.node.host import detect_environment
 
     given = {each.flag: value for each in SETTINGS if (value := flags.get(each.field)) is not None}

@@ -6,7 +6,7 @@ import gc
 
 import click
 
-from slimjobs.core.configuration.settings import SETTINGS
+from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.deploy.cli.arguments.options import FileName, load_settings
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.http.lean_imports import import_structlog, import_web_framework

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.core.configuration.webhooks import Webhook, Webhooks, http_webhooks
+from slimjobs.core.configuration.fields.webhooks import Webhook, Webhooks, http_webhooks
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message

@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 import pytest
 
-from slimjobs.core.orchestrators.kubernetes.access import Access, find_access
-from slimjobs.core.orchestrators.kubernetes.api import Api, open_api
-from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs, open_jobs
-from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
+from slimjobs.core.orchestrators.kubernetes.api_server.access import Access, find_access
+from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, open_api
+from slimjobs.core.orchestrators.kubernetes.runs.jobs import KubernetesJobs, open_jobs
+from slimjobs.core.orchestrators.kubernetes.status.ownership import Ownership
 from tests.eventlog.transport.support.certificates import KEY, openssl
 from tests.support.api_server import ApiServer, stateful_set, write_kubeconfig
 

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import CronJob
 
 ADOPT = {"SlimFaas/UseCronJobSchedule": "true"}
 TOKYO = {"timeZone": "Asia/Tokyo", "concurrencyPolicy": "Forbid", "startingDeadlineSeconds": 3600}

@@ -1,7 +1,7 @@
 """The path from the states that a watch reports to the log."""
 
 from slimjobs.core.decide.runs.observation import ObjectState, events_for_observation
-from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache
+from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
 from slimjobs.core.ports import Changed
 from slimjobs.projections.runs.listing import attempt_warnings
 from tests.core.decide.support.log_builder import FIB, LogBuilder

@@ -9,8 +9,8 @@ from typing import Any, Final
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
-from slimjobs.core.orchestrators.kubernetes.phases import summarize_job, summarize_pod
-from slimjobs.core.orchestrators.kubernetes.summaries import JobSummary, PodSummary
+from slimjobs.core.orchestrators.kubernetes.status.phases import summarize_job, summarize_pod
+from slimjobs.core.orchestrators.kubernetes.status.summaries import JobSummary, PodSummary
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 
 Json = Mapping[str, object]

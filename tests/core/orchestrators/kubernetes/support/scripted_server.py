@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.api import Api, open_api
+from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, open_api
 from tests.core.orchestrators.kubernetes.support.clients import access_to
 
 CHUNKED: Final = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"

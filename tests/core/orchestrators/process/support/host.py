@@ -14,7 +14,7 @@ from pathlib import Path
 
 import trio
 
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.ports import Create, Created, Job, Release, Runner, Scale, ServicesListed
 from slimjobs.eventlog.events.definitions import Definition

@@ -12,7 +12,7 @@ from pathlib import Path
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.services import Service
+from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from tests.core.orchestrators.process.support.world import QUICK, TIMEOUT_SECONDS

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import trio
 
-from slimjobs.core.configuration.services import Service
-from slimjobs.core.configuration.setting_types import RunnerAddress, UnixAddress
+from slimjobs.core.configuration.document.services import Service
+from slimjobs.core.configuration.settings.setting_types import RunnerAddress, UnixAddress
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import listening, open_remote, serve_runner
 from slimjobs.core.ports import Missing, Outcome, Runner, Scale, ServiceWatch

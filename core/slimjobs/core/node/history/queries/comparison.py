@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from slimjobs.core.configuration.rendering import render_definition
+from slimjobs.core.configuration.fields.rendering import render_definition
 from slimjobs.core.json.leaves import changed_leaves, leaves
 from slimjobs.core.json.memory_cost import OBJECT_BYTES, cost, shape_of_json, shape_of_msgpack
 from slimjobs.core.node.history.api import HistoryUnavailable

@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
-from slimjobs.core.configuration.rendering import render_definition
+from slimjobs.core.configuration.fields.rendering import render_definition
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.queries.conditions import LAST_MS, Scope, visible
 from slimjobs.core.node.history.queries.shared_waits import SlotUsage, UsageBetween, shared_waits

@@ -11,7 +11,7 @@ from decimal import Decimal
 from itertools import zip_longest
 from typing import Final, Literal
 
-from slimjobs.core.configuration.parameters import PARAMETER_NAME
+from slimjobs.core.configuration.fields.parameters import PARAMETER_NAME
 from slimjobs.core.json.tree import printable
 
 _Quoting = Literal[0, 3]  # csv.QUOTE_MINIMAL and csv.QUOTE_NONE

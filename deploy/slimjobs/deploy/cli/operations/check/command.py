@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Final
 import click
 import msgspec
 
-from slimjobs.core.configuration.jobs import Configuration, read_texts
+from slimjobs.core.configuration.document.jobs import Configuration, read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
+from slimjobs.core.configuration.fields.webhooks import http_webhooks
 from slimjobs.core.configuration.names import DEFAULT
-from slimjobs.core.configuration.settings import OrchestratorKind, read_settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, read_settings
 from slimjobs.core.configuration.severity import InputWarning, Severity, strict_warning
-from slimjobs.core.configuration.texts import ConfigurationText
-from slimjobs.core.configuration.webhooks import http_webhooks
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import JsonMembers
 from slimjobs.core.node.configuration.files import ConfigurationUnreadable, advice_about, argument_texts, display_name

@@ -10,12 +10,12 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.job_warnings import configuration_warnings
-from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.advice.job_warnings import configuration_warnings
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.fields.webhooks import WebhookFormat, http_webhooks, keys_unused_by_mail
 from slimjobs.core.configuration.names import DEFAULT
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings, read_settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings, read_settings
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
-from slimjobs.core.configuration.webhooks import WebhookFormat, http_webhooks, keys_unused_by_mail
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
 from slimjobs.core.decide.overrides.unsafe_variables import is_unsafe

@@ -9,7 +9,7 @@ import click
 import trio
 
 from slimjobs.core import ports
-from slimjobs.core.configuration.setting_types import RunnerAddress
+from slimjobs.core.configuration.settings.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.shared import RemoteRunner, open_remote
 from slimjobs.deploy.cli.arguments.options import load_settings
 from slimjobs.deploy.exits import CommandError, ExitCode

@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.settings.settings import Settings
 from slimjobs.core.node.backups.blocks import BlockReader, BrokenBackup, NewerBackup
 from slimjobs.core.node.backups.recovery import NothingToRecover, Recovered, recover_directory
 from slimjobs.core.node.backups.restoration import DirectoryNotEmpty, restore_directory

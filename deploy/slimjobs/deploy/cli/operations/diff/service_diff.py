@@ -17,8 +17,8 @@ from slimjobs.core.audit.configuration_diff import (
     compare_declarations,
     stored_declarations,
 )
-from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, RECURRING_FIELDS
-from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.fields.job_fields import DEFINITION_FIELDS, RECURRING_FIELDS
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide.schedules.pairing import pair_schedules, timing
 from slimjobs.deploy.cli.client import Row

@@ -8,8 +8,8 @@ from typing import Final
 
 import click
 
-from slimjobs.core.configuration.jobs import read_texts
-from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.document.jobs import read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.node.configuration.files import display_name
 from slimjobs.core.text_files import TextFileError, read_text_argument
 from slimjobs.deploy.cli.arguments.options import FileName

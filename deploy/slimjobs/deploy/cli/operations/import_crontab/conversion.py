@@ -7,8 +7,8 @@ import re
 from collections.abc import Iterable
 
 from slimjobs.core.configuration.cron.zones import time_zone_complaint
-from slimjobs.core.configuration.jobs import read_texts
-from slimjobs.core.configuration.texts import ConfigurationText
+from slimjobs.core.configuration.document.jobs import read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.deploy.cli.operations.import_crontab import differences, syntax
 from slimjobs.deploy.cli.operations.import_crontab.adaptation import adapt_job, adapted_variables
 from slimjobs.deploy.cli.operations.import_crontab.distinct_names import with_distinct_names

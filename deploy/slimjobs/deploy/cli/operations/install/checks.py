@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
-from slimjobs.core.configuration.settings import OrchestratorKind
-from slimjobs.core.configuration.webhooks import http_webhooks
+from slimjobs.core.configuration.fields.webhooks import http_webhooks
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.operations.install import probe, services
 from slimjobs.deploy.cli.operations.install.crontabs import crontab_problems
 from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER

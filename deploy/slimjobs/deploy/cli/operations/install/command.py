@@ -11,7 +11,7 @@ from typing import Final
 
 import click
 
-from slimjobs.core.configuration.job_warnings import configuration_warnings
+from slimjobs.core.configuration.advice.job_warnings import configuration_warnings
 from slimjobs.deploy.cli.arguments.options import FileName
 from slimjobs.deploy.cli.operations.install import services
 from slimjobs.deploy.cli.operations.install.checks import missing_programs, problems_of

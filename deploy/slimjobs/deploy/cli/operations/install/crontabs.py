@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.deploy.cli.operations.install.layout import Layout
 from slimjobs.deploy.cli.operations.install.steps import call

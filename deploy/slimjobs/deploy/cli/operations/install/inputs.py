@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.configuration.jobs import Configuration
-from slimjobs.core.configuration.texts import ConfigurationText, is_read_in_folder, is_yaml_name
-from slimjobs.core.configuration.webhooks import parse_url
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.document.texts import ConfigurationText, is_read_in_folder, is_yaml_name
+from slimjobs.core.configuration.fields.webhooks import parse_url
 from slimjobs.core.node.configuration.files import MAX_BYTES, display_name
 from slimjobs.core.node.notifications.endpoints import MAX_FILE_BYTES
 from slimjobs.core.text_files import TextFileError, read_regular_text_file, read_text_argument

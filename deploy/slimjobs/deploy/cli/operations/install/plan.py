@@ -14,9 +14,9 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from slimjobs.core.configuration.jobs import Configuration
-from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.configuration.webhooks import MAX_WEBHOOKS, Credential, Webhook, WebhookFormat, http_webhooks
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.fields.webhooks import MAX_WEBHOOKS, Credential, Webhook, WebhookFormat, http_webhooks
+from slimjobs.core.configuration.settings.settings import Settings
 from slimjobs.deploy.cli.operations.install import existing, inputs, settings_file, units
 from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER, GROUP, NODE, RUNNER, Layout
 from slimjobs.deploy.cli.operations.install.package import Package

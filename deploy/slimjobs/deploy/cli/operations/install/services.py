@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.settings.settings import Settings
 from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
 from slimjobs.deploy.cli.operations.install.steps import call
 from slimjobs.deploy.exits import CommandError, ExitCode

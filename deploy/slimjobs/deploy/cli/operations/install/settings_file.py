@@ -7,8 +7,8 @@ import socket
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.core.configuration.host import Environment
-from slimjobs.core.configuration.settings import Settings, read_settings
+from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.settings import Settings, read_settings
 from slimjobs.core.orchestrators.process.guard.cgroups import CONTROLLERS, read
 from slimjobs.deploy.cli.operations.install.layout import Layout
 from slimjobs.deploy.exits import CommandError, ExitCode

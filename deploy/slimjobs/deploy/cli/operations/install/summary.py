@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from slimjobs.core.configuration.settings import OrchestratorKind
-from slimjobs.core.configuration.webhooks import http_webhooks
+from slimjobs.core.configuration.fields.webhooks import http_webhooks
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.operations.install.plan import ADMINISTRATOR, Plan
 from slimjobs.deploy.cli.operations.install.services import url_of
 from slimjobs.deploy.cli.operations.install.settings_file import can_enforce_resources

@@ -16,8 +16,8 @@ import msgspec
 import trio
 
 from slimjobs.client import Client
-from slimjobs.core.configuration.jobs import Configuration
-from slimjobs.core.configuration.settings import BY_KEY
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.settings.settings import BY_KEY
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.operations.simulate.files import read_files

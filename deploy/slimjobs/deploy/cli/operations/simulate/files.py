@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.jobs import EMPTY, Configuration, read_texts
+from slimjobs.core.configuration.document.jobs import EMPTY, Configuration, read_texts
 from slimjobs.core.node.configuration.files import display_name
-from slimjobs.core.orchestrators.kubernetes.cron_job_annotations import ADOPTS
+from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_annotations import ADOPTS
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.deploy.cli.arguments.configuration import is_manifest, parse_argument, print_advice, read_argument
 from slimjobs.deploy.cli.arguments.manifest_check import VARIABLE, ManifestCheck

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from slimjobs.client import Client, ClientError, RequestRefused, RunRef
-from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.arguments.configuration import load_argument
 from slimjobs.deploy.cli.arguments.options import FileName, parameters_option
 from slimjobs.deploy.cli.client import trigger_error

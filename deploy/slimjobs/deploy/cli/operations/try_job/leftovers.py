@@ -7,7 +7,7 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.streams import print_stderr
 
 DATA_FOLDER: Final = "data"

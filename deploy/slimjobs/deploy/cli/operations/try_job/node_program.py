@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 import trio
 
-from slimjobs.core.configuration.settings import OrchestratorKind, Settings, read_settings
+from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings, read_settings
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.host import detect_environment
 from slimjobs.deploy.cli.operations.try_job.leftovers import DATA_FOLDER, remove_leftovers

@@ -7,10 +7,10 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.jobs import EMPTY, Configuration
+from slimjobs.core.configuration.document.jobs import EMPTY, Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.core.configuration.settings import OrchestratorKind
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.names import lower_case

@@ -1,0 +1,121 @@
+"""Advice on shell syntax in a job's command or variables, which no shell reads.
+
+The same characters can be real arguments, as in `test a '>' b`, so a doubtful case gets no advice. A node logs these
+texts. They therefore quote only the syntax, never the rest of an argument or value, which may be a password.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
+
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.json.tree import printable
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.projections.runs.effective import effective
+
+_MAX_NAMES: Final = 3
+_USE_SHELL: Final = "write the command as [sh, -c, '...']"
+
+_SHELLS: Final = frozenset({"sh", "ash", "bash", "dash", "ksh", "zsh", "fish"})
+_START_A_SHELL: Final = frozenset(
+    {"ssh", "su", "watch", "parallel", "tmux", "adb", "cmd", "cmd.exe", "pwsh", "powershell"}
+)
+_COMPARE: Final = frozenset({"test", "[", "expr"})
+_HAVE_OWN_SYNTAX: Final = frozenset(
+    {"awk", "gawk", "mawk", "jq", "yq", "sed", "grep", "tr", "printf", "envsubst", "perl", "make"}
+)
+_USUAL_VARIABLES: Final = frozenset({"HOME", "PATH", "PWD", "USER", "LOGNAME", "HOSTNAME"})
+
+_REDIRECTION: Final = re.compile(r"(?P<operator>[12&]?>>?|<)(?P<target>&[12]|~?/[\w./-]+)?")
+_OPTION_FOR_SYMBOL: Final = re.compile(r"-[dFst]|--?[\w-]*(sep|delim|term|op|prompt|prefix|quote)[\w-]*")
+_REFERENCE: Final = re.compile(r"(?<![$\\])\$(?:\{(\w+)\}|(\w+))")
+_DATE: Final = re.compile(r"[\w./=-]*+\$\(date[ )]")
+
+
+def shell_advice(configuration: Configuration) -> Iterator[str]:
+    """The advice for all jobs and their schedules. Jobs with the same mistake, often from an anchor, share a line."""
+    jobs_by_text: dict[str, dict[str, None]] = {}
+    for name, definition in configuration.definitions.items():
+        scheduled = (effective(definition, each.overrides) for each in configuration.schedules.get(name, ()))
+        for job in (definition, *scheduled):
+            for text in _advice_about(job):
+                jobs_by_text.setdefault(text, {})[name] = None
+    for text, jobs in jobs_by_text.items():
+        more = f" and {len(jobs) - _MAX_NAMES} more" if len(jobs) > _MAX_NAMES else ""
+        yield f"{', '.join(list(jobs)[:_MAX_NAMES])}{more}: {text}"
+
+
+def _advice_about(job: Definition) -> Iterator[str]:
+    variables = _USUAL_VARIABLES | {each.name for each in job.environments} | {each.name for each in job.parameters}
+    if job.command:  # otherwise the image's entry point gets the arguments, and may pass them to a shell
+        if _is_command_line(job.command[0]):
+            yield f"the first entry of Command is read as one program's name; give each word an entry, or {_USE_SHELL}"
+        elif syntax := next(_argument_syntax((*job.command, *job.args), variables), None):
+            yield f"no shell reads its command, so '{syntax}' stays as it is; {_USE_SHELL}"
+    for each in job.environments:
+        if syntax := _expansion(each.value or "", variables):
+            yield f"'{syntax}' is not expanded in the variable {printable(each.name)}; write the full value"
+
+
+def _is_command_line(program: str) -> bool:
+    """True for `pg_dump shop` and `TZ=UTC`, but not for a path with spaces, such as `/opt/My App/run`."""
+    if re.match(r"\w+=", program):
+        return True
+    first, *others = program.split(maxsplit=20) or [""]
+    if not others:
+        return False
+    if re.search(r"bin/[^/]+$|\.(sh|py)$", first) or any(re.match(r"--?\w|\.?/|[~$<>|]|&&", each) for each in others):
+        return True
+    if "/" not in first:
+        return not first[0].isupper()
+    return not re.search(r"/|^[A-Z]|\.(sh|py)$", " ".join(others))
+
+
+def _argument_syntax(words: Sequence[str], variables: Collection[str]) -> Iterator[str]:
+    """The pieces of shell syntax among a program and its arguments. Wrappers such as `nice` may come first."""
+    is_after_shell = has_own_syntax = False
+    for index, word in enumerate(words):
+        name = word.rpartition("/")[2]
+        if name in _START_A_SHELL or name in _COMPARE or (is_after_shell and re.fullmatch("-[a-z]*c", word)):
+            return
+        previous = words[index - 1] if index else ""
+        if index and not _OPTION_FOR_SYMBOL.fullmatch(previous):
+            yield from _operator(word, words[index + 1 : index + 3], has_own_syntax=has_own_syntax)
+        is_script = previous in ("-c", "-e", "--command")  # as for `flock FILE -c`
+        if not has_own_syntax and not is_script and (syntax := _expansion(word, variables)):
+            yield syntax
+        is_after_shell |= name in _SHELLS
+        has_own_syntax |= name in _HAVE_OWN_SYNTAX
+
+
+def _operator(word: str, following: Sequence[str], *, has_own_syntax: bool) -> Iterator[str]:
+    """The operator in this word, if what follows it fits: a program after `|`, or a file after `>`."""
+    operand = following[0] if following else ""
+    if word in ("|", "||", "&&"):
+        if not has_own_syntax and re.fullmatch(r"[A-Za-z./~][\w./-]+", operand):
+            yield word
+    elif redirection := _REDIRECTION.fullmatch(word):
+        is_path = re.match(r"[~.]?/\w", operand)
+        is_last = len(following) == 1 or (len(following) == 2 and _REDIRECTION.fullmatch(following[1]))
+        is_file = is_last and not has_own_syntax and re.fullmatch(r"[A-Za-z][\w./-]*", operand)
+        if redirection["target"] or is_path or is_file:
+            yield redirection["operator"]
+
+
+def _expansion(text: str, variables: Collection[str]) -> str | None:
+    """The part of a word that a shell would expand, such as `~` or `$NAME`; None if there is none.
+
+    Except for `$(date)`, text with spaces is ignored, since it may be a script or a template for some program.
+    """
+    if _DATE.match(text):
+        return "$(date)"
+    if re.search(r"\s", text):
+        return None
+    if text.startswith("~/") or (text.startswith(("/", ".")) and ":~/" in text):
+        return "~"
+    for reference in _REFERENCE.finditer(text):
+        if (name := reference[1] or reference[2]) in variables or name.startswith("SLIMFAAS_"):
+            return printable(f"${name}")
+    return None

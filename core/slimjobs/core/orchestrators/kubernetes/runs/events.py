@@ -1,0 +1,104 @@
+"""Watches Kubernetes' events, which alone say why a pod is not created, does not start, or was stopped.
+
+Both watches are optional, since an older Role does not allow them.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import aclosing, suppress
+from typing import Final
+from urllib.parse import urlencode
+
+import msgspec
+import structlog
+import trio
+
+from slimjobs.core.orchestrators.kubernetes import objects
+from slimjobs.core.orchestrators.kubernetes.api_server import watch
+from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, NoResponse
+from slimjobs.core.orchestrators.kubernetes.api_server.pump import Send
+from slimjobs.core.orchestrators.kubernetes.objects import WarningEvent
+from slimjobs.core.orchestrators.kubernetes.status import stop_warnings
+from slimjobs.core.orchestrators.kubernetes.status.attempts import ms
+from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
+from slimjobs.core.ports import Changed
+
+RETRY_SECONDS: Final = 60.0
+"""The pause after events could not be read."""
+
+POD_RETRY_SECONDS: Final = 5.0
+
+_OF_A_RUN: Final = "-slimfaas-job-"
+"""Part of the name of every run's Job and pod."""
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
+
+
+class EventWatches:
+    """Watches Kubernetes' events, applies them to the cache, and sends the changes. The cache must be listed first."""
+
+    def __init__(self, api: Api, namespace: str, cache: ObjectCache, send: Send[Changed]) -> None:
+        self._api = api
+        self._namespace = namespace
+        self._cache = cache
+        self._send = send
+
+    async def run(self) -> None:
+        """Watch until cancelled."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._watch, objects.FAILED_CREATE_EVENTS, lambda event: event)
+            nursery.start_soon(self._watch, objects.POD_EVENTS, _relevant_to_a_pod)
+
+    async def _watch(self, fields: str, select: Callable[[WarningEvent], WarningEvent | None]) -> None:
+        kind, logged = watch.ResourceKind(objects.events_path(self._namespace), WarningEvent, fields=fields), ""
+        async with aclosing(watch.list_and_watch_reduced(self._api, kind, select)) as changes:
+            async for change in changes:
+                match change:
+                    case watch.Relisting(detail) if detail:
+                        if detail != logged:
+                            _log.info("cannot watch the events that say why pods do not start, or stop", reason=detail)
+                        logged = detail
+                        await trio.sleep(RETRY_SECONDS)
+                    case watch.FullList():
+                        await self._apply(*change.items)
+                    case watch.Put(event):
+                        await self._apply(event)
+                del change  # may be a whole list: freed before waiting
+
+    async def _apply(self, *events: WarningEvent) -> None:
+        for event in events:
+            uid, at_ms = event.involved_object.uid, ms(event.last_timestamp) or time.time_ns() // 1_000_000
+            if event.reason == objects.FAILED_MOUNT:
+                changed = self._cache.on_pod_blocked(uid, event.message)
+            elif stop_warnings.reports_stop(event):
+                changed = await self._apply_stop(event, at_ms)
+            else:
+                changed = self._cache.on_pod_rejected(uid, event.message, at_ms)
+            if changed is not None:
+                await self._send(changed)
+
+    # The cache forgets the pods of a Job that has ended. Stops are rare, so the pod is read again.
+    async def _apply_stop(self, event: WarningEvent, at_ms: int) -> Changed | None:
+        pod = await self._read_pod(event.involved_object)
+        if pod is None or not (warning := stop_warnings.in_event(event, pod)):
+            return None
+        return self._cache.on_pod_stopped(pod.metadata.labels.owner_uid, warning, at_ms)
+
+    async def _read_pod(self, wanted: objects.InvolvedObject) -> objects.PodObject | None:
+        """Fetch the pod; None if it is gone. This lists by name, so the Role needs no further right."""
+        path = f"{objects.pods_path(self._namespace)}?{urlencode({'fieldSelector': f'metadata.name={wanted.name}'})}"
+        while True:
+            with suppress(NoResponse, msgspec.DecodeError):
+                response = await self._api.get(path)
+                if response.status == 400:  # no pod can have this name
+                    return None
+                pods = msgspec.json.decode(response.body, type=objects.PodList).items
+                return next((pod for pod in pods if pod.metadata.uid == wanted.uid), None)
+            await trio.sleep(POD_RETRY_SECONDS)
+
+
+def _relevant_to_a_pod(event: WarningEvent) -> WarningEvent | None:
+    is_stop = stop_warnings.reports_stop(event) and _OF_A_RUN in event.involved_object.name
+    return event if is_stop or event.reason == objects.FAILED_MOUNT else None

@@ -1,0 +1,47 @@
+"""The `Warnings` about accepted runs: what the orchestrator will ignore, or cannot start."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.advice.combinations import key_warnings
+from slimjobs.core.configuration.advice.job_warnings import job_warnings, size_warnings
+from slimjobs.core.decide.commands import ItemRequest
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.projections.runs.effective import effective
+
+MAX_WARNINGS: Final = 50
+"""The most warnings in one response. A limit is needed, since each run of a batch may have different ones."""
+
+
+def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[str, Overrides]]) -> tuple[str, ...]:
+    """The warnings about runs of these jobs with these overrides, each once, by the definitions on this node."""
+    found: dict[str, None] = {}
+    checked: dict[str, Overrides] = {}
+    orchestrator, viewer, is_enforced = api.settings.orchestrator, context.rights, api.settings.enforces_resources()
+    for job, overrides in runs:
+        # Most runs of a large batch differ only in their arguments, which cause no warnings.
+        rest = msgspec.structs.replace(overrides, args=None, parameters=None)
+        if checked.get(job) != rest and (version := api.service.definition_for(job)) is not None:
+            checked[job] = rest
+            definition = effective(version.definition, rest)
+            about = job_warnings(version.name, definition, orchestrator, viewer=viewer, enforces_resources=is_enforced)
+            found |= dict.fromkeys(each.text for each in about)
+            found |= dict.fromkeys(each.text for each in key_warnings(version.name, definition, rest))
+        if len(found) >= MAX_WARNINGS:
+            break
+    return tuple(found)
+
+
+def item_warnings(group: str, items: Iterable[ItemRequest]) -> tuple[str, ...]:
+    """The warnings about the items' own sizes. They say nothing of the items' jobs, which the caller may not see."""
+    found: dict[str, None] = {}
+    for item in items:
+        if (resources := item.overrides.resources) is not None and len(found) < MAX_WARNINGS:
+            amounts = *resources.requests.items(), *resources.limits.items()
+            found |= dict.fromkeys(each.text for each in size_warnings(f"{group}, an item", amounts))
+    return tuple(found)

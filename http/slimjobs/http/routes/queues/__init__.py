@@ -1,0 +1,1 @@
+"""The routes that pause and limit queues and pools."""

@@ -1,0 +1,94 @@
+"""The routes that list and pause pools. A pool spans jobs, so only administrators may pause one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.names import pool_name_error
+from slimjobs.core.decide.commands import PausePool, QueueRestricted
+from slimjobs.core.decide.errors import NotPossible, UnknownPool
+from slimjobs.core.machine.requests.queries import ShowStatus
+from slimjobs.eventlog.events.names import lower_case
+from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed
+from slimjobs.eventlog.events.roles import Right
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.rendering import PoolJson, QueuePauseJson, pause_json, pool_json
+from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.bodies import BadBody, problems_of_unexpected_body
+from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
+from slimjobs.http.routes.examples import AT, ID
+from slimjobs.http.routes.parameters import JOB_NAME, STALE, RouteArguments, bad_request, in_path
+from slimjobs.http.routes.queues.queues import PAUSE_BODY, REASON, UNTIL, QueueJson
+from slimjobs.projections.views import Status
+
+
+def _parse_pool_name(text: str) -> str:
+    if error := pool_name_error(name := lower_case(text)):
+        raise bad_request(error)
+    return name
+
+
+POOL: Final = msgspec.structs.replace(
+    in_path("pool", JOB_NAME, "all", "A pool of the configuration, or `all`."), parse=_parse_pool_name
+)
+REFUSALS: Final = (*WRITE, UnknownPool, NotPossible)
+_EXAMPLE: Final = PoolJson("all", slots=20, occupied=1, queued=0, pause=None, jobs=["fibonacci"], holders=[ID])
+
+group: Final = RouteGroup("queues", external_error="Only internal callers may see or pause pools.")
+
+
+@group.add(
+    "GET /pools",
+    "listPools",
+    "List the pools",
+    ResponseSpec(200, "The pool `all`, then the others by name.", {JSON_TYPE: (Sequence[PoolJson], [_EXAMPLE])}),
+    right=Right.READ,
+    refusals=READ,
+    parameters=(STALE,),
+    shared=True,
+)
+async def list_pools(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    caller = context.caller
+    reply = await api.view(ShowStatus(limit=0, **caller.rights.as_fields()), arguments[STALE])
+    if not isinstance(reply.value, Status):
+        return api.refusal(reply, context)
+    return json_response(200, [pool_json(each, caller.rights) for each in reply.value.pools], reply.index)
+
+
+@group.add(
+    "POST /pools/{pool}/pause",
+    "pausePool",
+    "Start no more runs of a pool's jobs",
+    json_spec(200, "The pool is paused.", QueueJson("all", QueuePauseJson(AT, -1, "maintenance"), None)),
+    refusals=REFUSALS,
+    parameters=(POOL,),
+    body=PAUSE_BODY,
+    description="Triggers are still accepted, and active runs go on, so pausing `all` drains the service.",
+)
+async def pause_pool(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    body = PAUSE_BODY.read(arguments.request.body)
+    return await _change(api, context, PoolPaused(arguments[POOL], body[UNTIL], body[REASON] or ""))
+
+
+@group.add(
+    "POST /pools/{pool}/resume",
+    "resumePool",
+    "End the pause of a pool",
+    json_spec(200, "The pool is not paused. Pauses of its queues stay.", QueueJson("all", None, None)),
+    refusals=REFUSALS,
+    parameters=(POOL,),
+)
+async def resume_pool(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    if problems := problems_of_unexpected_body(arguments.request.body):
+        raise BadBody(problems)
+    return await _change(api, context, PoolResumed(arguments[POOL]))
+
+
+async def _change(api: ApiContext, context: RequestContext, change: PoolPaused | PoolResumed) -> HttpResponse:
+    reply = await api.command(PausePool(change), context)
+    if isinstance(result := reply.value, QueueRestricted):
+        return json_response(200, QueueJson(change.pool, pause_json(result.pause, context.rights), None), reply.index)
+    return api.failure(reply, context, "The pool may or may not have been changed. Repeat the request, or see /pools.")

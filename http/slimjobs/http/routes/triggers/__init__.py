@@ -1,0 +1,1 @@
+"""The routes that create runs: triggers, batches, dry runs and hooks."""

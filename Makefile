@@ -36,6 +36,7 @@
 #   make lock             update the lock files
 #   make clean            remove the virtual environment, builds and caches, but not ./data
 #
+# TESTS="FILE ..." limits test-slow, test-docs, dist and e2e to these tests. `.ci/run` does that for the gate and the areas.
 # PYTHON=... selects the interpreter, VENV=... the virtual environment: make test PYTHON=python3.13 VENV=.venv-3.13
 
 .SHELLFLAGS := -eu -c
@@ -62,6 +63,7 @@ files_marked = $$(grep -rlF --include='test_*.py' $(2) mark.$(1) tests | sort)
 NEWEST_PAGES := not recipes
 NEWEST_VENV := $(abspath $(VENV))/newest
 
+TESTS :=
 ENGINE ?= docker
 SEEDS ?= 100
 FIRST ?= 0
@@ -85,7 +87,7 @@ test: lint
 	$(PYTEST) --numprocesses 2 -m "not slow" $(ARGS)
 
 test-slow: $(VENV)/.tools
-	$(PYTEST) --numprocesses 3 -m "slow and not release_check" $(ARGS)
+	$(PYTEST) --numprocesses 3 -m "slow and not release_check" $(TESTS) $(ARGS)
 
 # The half year also changes the season. faketime 0.9.10 would break `time.sleep` or the timeouts of locks.
 test-future: $(VENV)/.tools
@@ -132,7 +134,7 @@ e2e: $(VENV)/.tools
 else
 e2e: $(E2E_TOOLS)
 	$(BIN)/python -m tests.cluster.binary
-	$(PYTEST) --numprocesses 3 --dist loadgroup -m "not release_check" tests/e2e $(ARGS)
+	$(PYTEST) --numprocesses 3 --dist loadgroup -m "not release_check" $(or $(TESTS),tests/e2e) $(ARGS)
 endif
 
 e2e-oldest: $(VENV)/.tools $(VENV)/.go $(OLDEST_PREFIX)/.installed
@@ -152,7 +154,7 @@ docs: $(VENV)/.installed $(DOCS_VENV)/.installed
 	@echo "The manual is at file://$(CURDIR)/build/docs/index.html"
 
 test-docs: docs $(VENV)/.tools
-	$(BIN)/python -m pytest tests/website $(ARGS)
+	$(BIN)/python -m pytest $(or $(TESTS),tests/website) $(ARGS)
 
 screenshots: $(VENV)/.tools
 	$(BIN)/python -m tests.e2e.dashboard.screenshots $(ARGS)
@@ -166,7 +168,7 @@ dist: $(VENV)/.tools $(HELM_PREFIX)/.installed
 	cd deploy/client && "$(abspath $(BIN))/python" -m hatchling build --target wheel --directory ../../dist
 	$(HELM_PREFIX)/bin/helm package deploy/chart --destination dist
 	$(HELM_PREFIX)/bin/helm lint --strict --quiet --kube-version $(OLDEST) dist/*.tgz
-	$(BIN)/python -m pytest tests/release $(ARGS)
+	$(BIN)/python -m pytest $(or $(TESTS),tests/release) $(ARGS)
 
 lint-workflow: $(ACTIONLINT_PREFIX)/.installed
 	$(ACTIONLINT_PREFIX)/bin/actionlint .github/workflows/*.yaml

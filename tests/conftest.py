@@ -6,6 +6,7 @@ import gc
 import inspect
 import os
 from collections import Counter
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -80,6 +81,19 @@ def pytest_runtest_setup(item):
     forking.is_enabled = not item.get_closest_marker("real_start")
     stall.begin_test()
     avoid_midnight(HANG_SECONDS)
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    """With `--durations`, also list the slowest files, since one worker runs all tests of a file."""
+    if (count := config.getoption("durations")) is None:
+        return
+    seconds = Counter()
+    for report in chain.from_iterable(terminalreporter.stats.values()):
+        if isinstance(report, pytest.TestReport):
+            seconds[report.fspath] += report.duration
+    terminalreporter.section("slowest files")
+    for file, total in seconds.most_common(count or None):
+        terminalreporter.line(f"{total:.1f}s {file}")
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages:
+        stages: # together, these are `.ci/run all`
           - test test-future
           - lint-workflow test-docs dist test-newest
           - test-slow

@@ -76,7 +76,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-attention-ignores-a-run-by-hand",
         "projections/runs/folds.py",
-        "    state.schedules.record_trigger(event, version.definition.args, state.level)\n",
+        "    state.schedules.record_trigger(event, version.definition, state.level)\n",
         "",
         CALLERS,
     ),

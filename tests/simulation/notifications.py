@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, Not
 from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
-from slimjobs.projections.schedules.inputs import has_input
+from slimjobs.projections.schedules.inputs import input_matcher
 from slimjobs.projections.work.folds import failed_schedules
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.lapses import LapseChecker
@@ -126,11 +126,8 @@ class Receivers:
             if enqueued.scheduled_at is not None:
                 is_own, through = state.owed.schedule_of(run) == schedule.schedule, enqueued.scheduled_at
             else:
-                default_args = state.versions[enqueued.definition].definition.args
-                is_own, through = (
-                    has_input(schedule.plan.overrides, enqueued, default_args),
-                    state.active[run].enqueued_at,
-                )
+                has_input = input_matcher(enqueued, state.versions[enqueued.definition].definition, state.level)
+                is_own, through = has_input(schedule.plan.overrides), state.active[run].enqueued_at
             if not is_own or through < failure.instant:
                 return True
         return False

@@ -95,7 +95,7 @@ def apply_without_runs(state: State, index: Index, record: Record) -> None:
                 work.settle_overlaps(state, event.run)
             state.schedules.finished(event.run, event.requeued_as if isinstance(event, RunFailed) else None)
         elif isinstance(event, RunEnqueued) and (version := state.versions.get(event.definition)) is not None:
-            state.schedules.record_trigger(event, version.definition.args, state.level)
+            state.schedules.record_trigger(event, version.definition, state.level)
         elif isinstance(event, ScheduleSkipped):
             schedules.skip_instants(state, event)
         elif type(event) not in runs.TOPIC.folds and type(event) not in notifications.TOPIC.folds:

@@ -61,8 +61,8 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
     packed = projection_state.pack_queued(ordinal, state.at, state.index, event.definition, queued)
     tables.enter_queue(state, event.run, ordinal, version, queued, packed)
     mark_active_runs(state, event)
-    state.schedules.record_trigger(event, version.definition.args, state.level)
-    work.note_enqueued(state, event, version.definition.args)
+    state.schedules.record_trigger(event, version.definition, state.level)
+    work.note_enqueued(state, event, version.definition)
     if event.retry_of is not None and state.level >= RETRIED_LEVEL and event.retry_of in state.finished:
         original = projection_state.unpack_finished(state.finished[event.retry_of])
         original.retried = True

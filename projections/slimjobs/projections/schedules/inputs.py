@@ -1,10 +1,24 @@
-"""Compares the input of runs and schedules. Resources, priority and the like make no difference to the work."""
+"""Compares the input of runs and schedules. Resources, priority and the like make no difference to the work.
+
+Whether a run does a schedule's work depends on their effective input. Whether a schedule was edited depends on its
+input as written: a retry gets the defaults of its own time, so two spellings that agree today may differ by then.
+"""
 
 from __future__ import annotations
 
-from slimjobs.eventlog.events.definitions import Overrides
+from collections.abc import Callable
+from typing import Final
+
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.projections.runs.parameters import canonical_text
+
+EFFECTIVE_INPUT_LEVEL: Final = 7
+"""Below this event level, a run does a schedule's work only if both spell their input alike."""
+
+TRACE_VARIABLES: Final = ("TRACEPARENT", "TRACESTATE")
+"""A run gets these from the headers of its trigger. They make no difference to the work."""
 
 
 def input_of(overrides: Overrides) -> tuple[object, ...]:
@@ -17,12 +31,48 @@ def encoded_input(overrides: Overrides) -> bytes:
     return encode(input_of(overrides))
 
 
-def has_input(scheduled: Overrides, run: RunEnqueued, default_args: tuple[str, ...]) -> bool:
-    """Whether a run has the same input as a schedule. Omitted arguments count as the definition's `default_args`."""
-    own = run.overrides
-    if (default_args if scheduled.args is None else scheduled.args) != (default_args if own.args is None else own.args):
-        return False
-    return not run.path and input_of(scheduled)[1:] == input_of(own)[1:]
+def effective_input(overrides: Overrides, definition: Definition) -> tuple[object, ...]:
+    """What the input changes of a definition. It is equal for all spellings that give the job the same values."""
+    return (
+        None if overrides.args == definition.args else overrides.args,
+        None if overrides.image in ("", definition.image) else overrides.image,
+        _changed_variables(overrides.environments, definition) if overrides.environments else [],
+        _changed_parameters(overrides, definition) if overrides.parameters else [],
+    )
+
+
+def _changed_variables(given: tuple[EnvironmentVariable, ...], definition: Definition) -> list[EnvironmentVariable]:
+    variables = [each for each in given if each.name not in TRACE_VARIABLES]
+    # What `$(NAME)` and `$$` become depends on the order of the variables, and on who wrote them.
+    if any(each.value and ("$(" in each.value or "$$" in each.value) for each in variables):
+        return variables
+    defined, by_name = ({each.name: each for each in part} for part in (definition.environments, variables))
+    return [each for name, each in sorted(by_name.items()) if each != defined.get(name)]
+
+
+def _changed_parameters(overrides: Overrides, definition: Definition) -> list[tuple[str, str | None]]:
+    values = {each.name: each.value for each in overrides.parameters or ()}
+    for each in definition.parameters:
+        text = values.pop(each.name, None)
+        if text is not None and (value := canonical_text(each.type, text)) != each.default:
+            values[each.name] = value
+    return sorted(values.items())
+
+
+def _written_input(overrides: Overrides, definition: Definition) -> tuple[object, ...]:
+    return definition.args if overrides.args is None else overrides.args, *input_of(overrides)[1:]
+
+
+def input_matcher(run: RunEnqueued, definition: Definition, level: int) -> Callable[[Overrides], bool]:
+    """A test of whether a schedule's overrides give the job the same input as this run, under the run's definition."""
+    form = effective_input if level >= EFFECTIVE_INPUT_LEVEL else _written_input
+    own = form(run.overrides, definition)
+    return lambda scheduled: not run.path and form(scheduled, definition) == own
+
+
+def is_written_alike(scheduled: Overrides, run: RunEnqueued, definition: Definition) -> bool:
+    """Whether a run and a schedule spell their input alike. Omitted arguments count as the definition's."""
+    return not run.path and _written_input(scheduled, definition) == _written_input(run.overrides, definition)
 
 
 def is_by_hand(run: RunEnqueued) -> bool:

@@ -19,10 +19,10 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events import schedules
-from slimjobs.eventlog.events.definitions import Overrides, Source
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
-from slimjobs.projections.schedules.inputs import encoded_input, has_input, is_by_hand
+from slimjobs.projections.schedules.inputs import effective_input, input_matcher, is_by_hand
 
 ROWS_KEPT: Final = 32
 NEVER: Final = -1
@@ -78,6 +78,7 @@ _MISSED: Final = frozenset(
 _NO_RUN: Final = RunId(bytes(10))
 _UINT32_MAX: Final = (1 << 32) - 1
 _NO_OVERRIDES: Final = Overrides()
+_NO_DEFAULTS: Final = Definition()
 
 
 @added(2, "author", optional=True)
@@ -224,10 +225,6 @@ def override_bytes(plan: schedules.Plan) -> int:
     return 0 if plan.overrides == _NO_OVERRIDES else len(encode(plan.overrides))
 
 
-def _work_key(job: str, overrides: Overrides) -> int:
-    return zlib.crc32(job.encode() + encoded_input(overrides))
-
-
 def _interned(plan: schedules.Plan) -> schedules.Plan:
     """An equal plan that shares its common parts with other plans, which saves up to 140 bytes."""
     overrides = _NO_OVERRIDES if plan.overrides == _NO_OVERRIDES else plan.overrides
@@ -255,6 +252,7 @@ class Schedules:
         self._due: list[tuple[int, schedules.ScheduleId]] = []
         self._unfinished: dict[RunId, schedules.ScheduleId] = {}
         self._skipped_work: dict[int, int] = {}
+        self._indexed_with: dict[str, Definition] = {}
 
     def of(self, job: str) -> Iterator[Schedule]:
         """The schedules of a job, in the order in which they were added."""
@@ -305,6 +303,7 @@ class Schedules:
         del of_job[schedule]
         if not of_job:
             del self.by_job[removed.job]
+            self._indexed_with.pop(removed.job, None)
         for run in removed.unfinished:
             del self._unfinished[run]
         self._drop_stale()
@@ -324,16 +323,15 @@ class Schedules:
             self._add_row(schedule, row)
             schedule.missed_at, schedule.was_run_by_hand = event.last if is_missed else NEVER, False
 
-    def record_trigger(self, event: RunEnqueued, default_args: tuple[str, ...], level: int) -> None:
+    def record_trigger(self, event: RunEnqueued, definition: Definition, level: int) -> None:
         """Settles the skipped instant of each schedule that has the same job and input as a run triggered by hand."""
         if not self._skipped_work or level < SKIPS_LEVEL or event.job not in self.by_job or not is_by_hand(event):
             return
-        forms = (
-            msgspec.structs.replace(event.overrides, args=args) for args in (event.overrides.args, None, default_args)
-        )
-        if any(_work_key(event.job, each) in self._skipped_work for each in forms):
+        self._index_with(event.job, definition)
+        if self._work_key(event.job, event.overrides) in self._skipped_work:
+            has_input = input_matcher(event, definition, level)
             for schedule in self.of(event.job):
-                if has_input(schedule.plan.overrides, event, default_args):
+                if has_input(schedule.plan.overrides):
                     self.settle_skip(schedule)
 
     def settle_skip(self, schedule: Schedule) -> None:
@@ -345,9 +343,22 @@ class Schedules:
     # A job can have thousands of schedules. This index spares a trigger from comparing its input with each.
     def _count_skipped(self, schedule: Schedule, change: int) -> None:
         if schedule.skipped_at != NEVER:
-            key = _work_key(schedule.job, schedule.plan.overrides)
+            key = self._work_key(schedule.job, schedule.plan.overrides)
             if count := self._skipped_work.pop(key, 0) + change:
                 self._skipped_work[key] = count
+
+    # The key serves every event level, since inputs that are written alike have the same effective input.
+    def _work_key(self, job: str, overrides: Overrides) -> int:
+        return zlib.crc32(job.encode() + encode(effective_input(overrides, self._indexed_with.get(job, _NO_DEFAULTS))))
+
+    def _index_with(self, job: str, definition: Definition) -> None:
+        """Computes a job's keys in `_skipped_work` again, unless they already follow this definition's defaults."""
+        if self._indexed_with.get(job) is not definition:
+            for schedule in self.of(job):
+                self._count_skipped(schedule, -1)
+            self._indexed_with[job] = definition
+            for schedule in self.of(job):
+                self._count_skipped(schedule, 1)
 
     @contextmanager
     def _changing(self, schedule: Schedule) -> Iterator[None]:

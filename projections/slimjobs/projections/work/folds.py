@@ -8,11 +8,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.eventlog.events import runs, schedules
-from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.runs.listing import attempt_warnings
-from slimjobs.projections.schedules.inputs import has_input, input_of, is_by_hand
+from slimjobs.projections.schedules.inputs import input_matcher, input_of, is_by_hand, is_written_alike
 from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
@@ -118,25 +118,29 @@ def _dismissed(state: State, event: schedules.JobDismissed) -> None:
 # Runs ---------------------------------------------------------------------------------------------------------------
 
 
-def note_enqueued(state: State, event: runs.RunEnqueued, default_args: tuple[str, ...]) -> None:
+def note_enqueued(state: State, event: runs.RunEnqueued, definition: Definition) -> None:
     """Links a run that was triggered by hand, or a retry, to the schedules whose unmet times it may settle."""
+    if event.job not in state.schedules.by_job:
+        return
     if event.scheduled_at is None:
+        has_input = input_matcher(event, definition, state.level)
         for schedule, owed in owing(state, event.job) if is_by_hand(event) or event.requeues else ():
-            if owed.packed_unmet and has_input(schedule.plan.overrides, event, default_args):
+            if owed.packed_unmet and has_input(schedule.plan.overrides):
                 owed.by_hand = event.run
     elif event.retry_of is not None and not event.requeues:
-        repeated = _schedule_of_retry(state, event, default_args)
+        repeated = _schedule_of_retry(state, event, definition)
         if repeated is not None:
             state.owed.add_pending(repeated, Pending(event.scheduled_at, Claim.REPEAT, event.run))
 
 
 # The original run cannot be asked for its schedule: it may have left the state long ago, or be a retry itself.
-def _schedule_of_retry(state: State, event: runs.RunEnqueued, default_args: tuple[str, ...]) -> ScheduleId | None:
+def _schedule_of_retry(state: State, event: runs.RunEnqueued, definition: Definition) -> ScheduleId | None:
     same_work, original = None, bytes(event.retry_of or event.run)
+    has_input = input_matcher(event, definition, state.level)
     for schedule, owed in owing(state, event.job):
         if original in owed.packed_unmet or original in schedule.ledger:
             return schedule.schedule
-        if same_work is None and has_input(schedule.plan.overrides, event, default_args):
+        if same_work is None and has_input(schedule.plan.overrides):
             instants = *(each.instant for each in owed.unmet()), *(row.first for row in schedule.rows())
             same_work = schedule.schedule if event.scheduled_at in instants else None
     return same_work
@@ -213,9 +217,9 @@ def _settle(state: State, run: Run) -> None:
     if (taken := state.owed.take_pending(run.run)) is not None:
         state.owed.settle(taken[0], taken[1].instant)
     if run.scheduled_at is None and (candidates := [each for each, _ in owing(state, run.job)]):
-        enqueued, args = _enqueued(state, run), state.versions[run.definition].definition.args
+        has_input = input_matcher(_enqueued(state, run), state.versions[run.definition].definition, state.level)
         for schedule in candidates:
-            if has_input(schedule.plan.overrides, enqueued, args):
+            if has_input(schedule.plan.overrides):
                 state.owed.settle(schedule.schedule, run.enqueued_at)
 
 
@@ -241,8 +245,8 @@ def _unmet(state: State, schedule: ScheduleId, pending: Pending, cause: Cause, r
         enqueued = unpack_queued(packed).enqueued(pending.run, definition)
     else:
         enqueued = _enqueued(state, run)
-    args = state.versions[enqueued.definition].definition.args
-    is_current = has_input(state.schedules.by_id[schedule].plan.overrides, enqueued, args)
+    scheduled = state.schedules.by_id[schedule].plan.overrides
+    is_current = is_written_alike(scheduled, enqueued, state.versions[enqueued.definition].definition)
     return Unmet(pending.instant, cause, pending.run, state.at, is_outdated=not is_current)
 
 

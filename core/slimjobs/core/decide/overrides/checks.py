@@ -41,6 +41,7 @@ from slimjobs.eventlog.events.definitions import (
 )
 from slimjobs.projections.runs.effective import merged_resources
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
+from slimjobs.projections.schedules.inputs import TRACE_VARIABLES
 
 _INTEGER_FIELDS: Final = tuple(
     (field, field.read) for field in OVERRIDE_FIELDS if isinstance(field.read, IntegerReader)
@@ -49,7 +50,7 @@ _INTEGER_FIELDS: Final = tuple(
 LEADER_VARIABLES: Final = (PARENT_VARIABLE, *NOTIFICATION_VARIABLES)
 """The variables that the leader sets on the runs that it starts by itself: follow-ups and receivers."""
 
-_ADDED_VARIABLES: Final = ("TRACEPARENT", "TRACESTATE", *LEADER_VARIABLES)
+_ADDED_VARIABLES: Final = (*TRACE_VARIABLES, *LEADER_VARIABLES)
 
 UNBOUNDED_AT_ZERO: Final = frozenset({"cpu", "memory", "ephemeral-storage"})
 

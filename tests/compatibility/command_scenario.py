@@ -46,6 +46,7 @@ ITEMS = {
 CONFIGURATIONS = {
     "jobs.json": json.dumps(CONFIGURATION),
     "other.yaml": "Configurations:\n  report: {Command: [other], NumberParallelJob: 2}\n",
+    "real.yaml": "Configurations:\n  day: {Command: [printenv], Parameters: {DAY: {}}}\n",
     "typo.yaml": "Configurations:\n  report: {Command: [work], BackofLimit: 1}\n",
     "cron-job.yaml": """\
 apiVersion: batch/v1
@@ -59,6 +60,7 @@ spec:
 }
 CRONTABS = {
     "user.crontab": "REGION=west\n# The nightly report\n0 3 * * MON-FRI ./report --all\n@hourly date +\\%F\n",
+    "pipe.crontab": "0 2 * * * pg_dump shop | gzip > shop.gz\n",
     "system.crontab": "*/15 * * * * root cd /srv && ./clean\n",
 }
 
@@ -156,13 +158,19 @@ def configurations(sh, _):
         sh.both(f"check {file}", f"check --strict {file}")
     sh.both("diff jobs.json", "diff other.yaml", "diff other.yaml --against jobs.json", "diff typo.yaml")
     sh.both("simulate jobs.json --from 2024-03-29 --for 3d --takes nightly=1h..2h")
+    sh.both("check --send-test jobs.json")
     sh("completion bash")
     sh("--version")
 
 
 def crontabs(sh, _):
-    for arguments in ("user.crontab", "--system system.crontab", "missing.crontab"):
+    for arguments in ("user.crontab", "--system system.crontab", "--adapt pipe.crontab", "missing.crontab"):
         sh(f"import crontab {arguments}")
+
+
+def tries(sh, _):
+    for arguments in ("day DAY --param DAY=7", "day UNSET --param DAY=7", "day DAY", "nothing"):
+        sh(f"try real.yaml {arguments}")
 
 
 def roles(sh, service):
@@ -225,6 +233,7 @@ def outage(sh, service):
     service.advance(60)
     sh.section = "after the outage"
     sh("status")
+    sh.both("dismiss nightly", "dismiss nothing", "status")
 
 
 def items(sh, _):
@@ -245,6 +254,7 @@ SECTIONS = (
     history,
     configurations,
     crontabs,
+    tries,
     roles,
     stored_data,
     cluster,

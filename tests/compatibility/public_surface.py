@@ -87,6 +87,10 @@ def run_to_success(node, job, *arguments):
     return run_id
 
 
+def jobs_needing_attention(node):
+    return {entry["Job"] for entry in node.get("/attention")}
+
+
 def metrics(node):
     """The metric families by the name under which they are queried."""
     families = text_string_to_metric_families(node.get("/metrics"))

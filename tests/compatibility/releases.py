@@ -16,6 +16,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.builds import RELEASED_CODE
+
 RELEASED = Path(__file__).parent / "released"
 
 
@@ -85,6 +87,7 @@ SECOND_RELEASE = Release(RELEASED / "9c22740")
 THIRD_RELEASE = Release(RELEASED / "3eea37c")
 FOURTH_RELEASE = Release(RELEASED / "9fd1c5c")
 FIFTH_RELEASE = Release(RELEASED / "a559167")
+RELEASE_OF = {code: Release(RELEASED / code.commit[:7]) for code in RELEASED_CODE}
 
 
 def expectations(section):

@@ -3,14 +3,7 @@
 import pytest
 
 from tests.compatibility.public_surface import json_lines, open_archive, run_json
-from tests.compatibility.releases import (
-    FIFTH_RELEASE,
-    FIRST_RELEASE,
-    FOURTH_RELEASE,
-    SECOND_RELEASE,
-    THIRD_RELEASE,
-    Archive,
-)
+from tests.compatibility.releases import RELEASE_OF, Archive
 
 HOLD = {"SlimData__HoldEventLevel": "true"}
 
@@ -20,11 +13,7 @@ def runs_of(node):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("release", "level"),
-    [(FIRST_RELEASE, 1), (SECOND_RELEASE, 2), (THIRD_RELEASE, 3), (FOURTH_RELEASE, 4), (FIFTH_RELEASE, 5)],
-    ids=str,
-)
+@pytest.mark.parametrize(("release", "level"), [(each, code.event_level) for code, each in RELEASE_OF.items()], ids=str)
 def test_backup_is_restored_without_a_needless_rise_of_the_level(release, level, tmp_path):
     archive, file = Archive(release, "stopped.tar.gz"), tmp_path / "all.backup"
     root, [name] = archive.unpack(tmp_path / "data"), archive.nodes

@@ -16,7 +16,7 @@ from tests.compatibility.next_level import build_above
 from tests.support.builds import (
     CURRENT,
     FIRST_CODE,
-    RELEASED_CODE,
+    TIERED_CODE,
     copy_with_priority_field,
     extract_release,
 )
@@ -26,7 +26,6 @@ pytestmark = pytest.mark.slow
 
 HOLD = {"SlimData__HoldEventLevel": "true"}
 MINUTE_MS = 60_000
-OLDER_RELEASES = [pytest.param(each, marks=pytest.mark.release_check) for each in RELEASED_CODE[:-1]]
 
 
 @pytest.fixture
@@ -110,7 +109,7 @@ def stop_and_audit(upgrade):
         assert all(later == earlier + 1 for earlier, later in pairwise(minutes)), f"{schedule} fired at {minutes}"
 
 
-@pytest.mark.parametrize("release", [*OLDER_RELEASES, RELEASED_CODE[-1]], ids=str)
+@pytest.mark.parametrize("release", TIERED_CODE, ids=str)
 def test_rolling_upgrade_and_rollback_lose_nothing(upgrade, release, old, tmp_path):
     a, b, c = upgrade.cluster
     founding_levels = [event["Level"] for event in upgrade.events_of_type("LevelRaised")]

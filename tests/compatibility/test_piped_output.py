@@ -15,15 +15,14 @@ from typing import NamedTuple
 import pytest
 
 from slimjobs.core.version import VERSION
-from tests.compatibility.releases import RELEASED, Release, differences
-from tests.support.builds import CURRENT, RELEASED_CODE, extract_release
+from tests.compatibility.releases import RELEASE_OF, differences
+from tests.support.builds import CURRENT, LAST_CODE, extract_release
 from tests.support.processes import environment
 from tests.timing import HANG_SECONDS
 
 pytestmark = [pytest.mark.slow, pytest.mark.dated]
 
-LAST_CODE = RELEASED_CODE[-1]
-LAST_RELEASE = Release(RELEASED / LAST_CODE.commit[:7])
+LAST_RELEASE = RELEASE_OF[LAST_CODE]
 
 
 class Correction(NamedTuple):
@@ -43,6 +42,7 @@ NOT_COMPARED = {
     "demo": "it narrates real elections, whose winners and times vary",
     "bench": "it prints measurements",
     "schema": "it describes the keys of its own version",
+    "install": "it needs root and systemd",
     "cluster transfer": "it needs several nodes",
     "cluster remove": "it needs several nodes",
     "cluster delete-jobs": "it needs a shared runner",

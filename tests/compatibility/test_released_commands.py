@@ -8,6 +8,7 @@ import csv
 import gzip
 import inspect
 import json
+import os
 import re
 import tempfile
 import time
@@ -17,11 +18,13 @@ import pytest
 
 from tests.compatibility.public_surface import (
     PRODUCT_DEFAULTS,
+    jobs_needing_attention,
     json_lines,
     run_command,
     run_json,
     run_to_success,
     single_node,
+    webhook_receiver,
 )
 from tests.compatibility.releases import (
     FIRST_RELEASE,
@@ -33,9 +36,11 @@ from tests.compatibility.releases import (
     differences,
 )
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
+from tests.deploy.cli.support.commands import slimjobs_in_process
+from tests.deploy.cli.support.machine import temporary_machine
 from tests.support.builds import CURRENT
 from tests.support.clusters import Cluster
-from tests.support.ports import unreserved_ports
+from tests.support.ports import free_port, unreserved_ports
 from tests.support.processes import Process, environment
 
 pytestmark = pytest.mark.slow
@@ -55,6 +60,7 @@ JOBS = {
         "part": {"Command": ["true"], "Parameters": {"DAY": {}}},
         "sum": {"Command": ["sh", "-c", 'printf 42 > "$SLIMFAAS_RESULT_FILE"'], "KeepResult": True},
         "whole": {"GroupOf": ["part"]},
+        "dismissed": {"Command": ["false"], "BackoffLimit": 0},
         "restricted": {"Command": ["true"], "NumberParallelJob": 4},
         "blocked": {"Command": ["true"], "DependsOn": ["absent"]},
         "listed": {"Command": ["true"], "DependsOn": ["absent"]},  # only for `list`, which compares all its runs
@@ -94,6 +100,9 @@ class Command:
 
     def process(self, log, *arguments):
         return Process([*CURRENT.program, *map(str, self._record(arguments))], log, env=environment({}))
+
+    def run_in_process(self, *arguments):
+        return slimjobs_in_process(*map(str, self._record(arguments)))
 
     def _record(self, arguments):
         self.used.update(arguments)
@@ -191,6 +200,38 @@ def check(command, old_directory):
     with_image = json.dumps({"Configurations": {"greet": {"Image": "example/app:1", "Command": ["true"]}}})
     for orchestrator, exit_code in [("Kubernetes", 0), ("Process", 1)]:
         command.run("-", "--strict", "--orchestrator", orchestrator, stdin=with_image, exit_code=exit_code)
+    with webhook_receiver() as (url, received):
+        command.run("-", "--send-test", stdin=json.dumps({**JOBS, "Webhooks": {"ops": {"Url": url}}}))
+    assert len(received) == 1
+
+
+@exercise("try")
+def try_job(command):
+    jobs = json.dumps({"Configurations": {"day": {"Command": ["printenv"], "Parameters": {"DAY": {}}}}})
+    flags = ["--param", "DAY=monday", "--orchestrator", "Process"]
+    assert command.run(*flags, "-", "day", "DAY", stdin=jobs) == "monday\n"
+    command.run(*flags, "-", "day", "UNSET", stdin=jobs, exit_code=1)
+
+
+@exercise("install")
+def install(command):
+    if os.geteuid() != 0:
+        pytest.skip("it needs root")
+    with temporary_machine() as machine:
+        machine.write("etc/slimjobs/settings", f"SlimFaas__HttpPort={free_port()}\n")
+        flags = ["--dry-run", "--user", "root", "--alert-url-file", machine.alert_url]
+        done = command.run_in_process(*flags, machine.jobs)
+    assert done.returncode == 0, done.stderr
+    assert "User=root" in done.stdout
+    assert "Faults: true" in done.stdout
+
+
+@exercise("dismiss")
+def dismiss(command, node):
+    node.until_status("dismissed", node.trigger("dismissed"), "Failed")
+    assert "dismissed" in jobs_needing_attention(node)
+    command.json("dismissed", "--url", node.url)
+    assert "dismissed" not in jobs_needing_attention(node)
 
 
 @exercise("bench")
@@ -344,6 +385,7 @@ def import_crontab(command):
         assert "Command: [/bin/sh, -c, 'echo hello']" in configuration
         assert "Schedule: '0 3 * * *'" in configuration
         assert run_json("check", "-", stdin=configuration)["Valid"]
+    assert "[/bin/bash, -o, pipefail, " in command.run("--adapt", "-", stdin="0 3 * * * pg_dump shop | gzip > dump\n")
 
 
 @exercise("diff")

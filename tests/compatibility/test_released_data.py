@@ -19,32 +19,21 @@ from tests.compatibility.public_surface import (
     single_node,
     webhook_receiver,
 )
-from tests.compatibility.releases import (
-    ARCHIVES,
-    FIFTH_RELEASE,
-    FIRST_RELEASE,
-    FOURTH_RELEASE,
-    RELEASED,
-    RELEASES,
-    SECOND_RELEASE,
-    THIRD_RELEASE,
-    Archive,
-    differences,
-    expectations,
-)
+from tests.compatibility.releases import ARCHIVES, RELEASE_OF, RELEASED, RELEASES, Archive, differences, expectations
 from tests.support.clocks import shifted_clock
 
 CHECKED = {
     "archives": {"events", "commands", "answers", "keys", "new_run_of"},
     "backups": {"configuration", "answers", "restore"},
     "soon_after": {"at", "answers", "webhook_variables", "notifications"},
-    "continued": {"as", "method", "path", "body", "status", "holds"},
+    "continued": {"as", "method", "path", "status", "holds"},
     "folders": {"definitions", "answers"},
     "full_backups": {"configuration", "at", "recover", "new_run_of", "keys", "answers_of", "continued"},
     "histories": {"only_in_store", "answers", "commands"},  # in test_released_history
+    "installations": {"at", "answers", "mails", "new_run_of"},  # in test_released_installations
     "signed": {"log", "run", "verify", "verify_proof", "commands"},  # in test_released_signed_archives
 }
-OPTIONAL_IN_STEPS = {"hides", "headers", "source"}
+OPTIONAL_IN_STEPS = {"body", "hides", "headers", "source"}
 # The directory of a killed node has the most to recover, so the fast tier opens that one.
 TIERED_ARCHIVES = [
     pytest.param(
@@ -122,14 +111,15 @@ def test_fixtures_are_unchanged(release):
 
 
 def test_no_release_is_removed():
-    assert {FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE} <= set(RELEASES)
+    assert set(RELEASE_OF.values()) == set(RELEASES)
     assert {file.stem for file in RELEASED.glob("*.sha256")} == set(map(str, RELEASES))
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_every_archive_has_expectations(release):
     expected = release.load("expected.json")
-    assert {file.name for file in release.folder.glob("*.tar.gz")} == set(expected["archives"])
+    described = {*expected["archives"], *expected.get("installations", ())}
+    assert {file.name for file in release.folder.glob("*.tar.gz")} == described
     assert {file.name for file in release.folder.glob("*.tgz")} == set(expected.get("signed", ()))
 
 

@@ -9,18 +9,13 @@ import pytest
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.next_level import build_above
 from tests.compatibility.public_surface import assert_prints, assert_responses, json_lines, open_archive, single_node
-from tests.compatibility.releases import (
-    FIFTH_RELEASE,
-    FOURTH_RELEASE,
-    SECOND_RELEASE,
-    THIRD_RELEASE,
-    Archive,
-    expectations,
-)
-from tests.support.builds import CURRENT, FIFTH_CODE, FOURTH_CODE, SECOND_CODE, THIRD_CODE, extract_release
+from tests.compatibility.releases import RELEASE_OF, Archive, expectations
+from tests.support.builds import CURRENT, FIFTH_CODE, RELEASED_CODE, extract_release
 from tests.support.nodes import Node, configuration
 
 pytestmark = pytest.mark.slow
+
+CODE_WITH_HISTORY = RELEASED_CODE[1:]
 
 every_history = pytest.mark.parametrize(("release", "name", "expected"), expectations("histories"))
 
@@ -57,16 +52,7 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
     assert_prints(commands, "--directory", directory)
 
 
-@pytest.mark.parametrize(
-    ("release", "code"),
-    [
-        (SECOND_RELEASE, SECOND_CODE),
-        (THIRD_RELEASE, THIRD_CODE),
-        (FOURTH_RELEASE, FOURTH_CODE),
-        (FIFTH_RELEASE, FIFTH_CODE),
-    ],
-    ids=str,
-)
+@pytest.mark.parametrize(("release", "code"), [(RELEASE_OF[code], code) for code in CODE_WITH_HISTORY], ids=str)
 def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path):
     """A single node has no peer from which it could copy rows that it has lost."""
     archive = Archive(release, "killed.tar.gz")

@@ -14,6 +14,7 @@ from tests.compatibility.openapi_changes import breaking_changes
 from tests.compatibility.openapi_client import ReleasedClient
 from tests.compatibility.public_surface import (
     forbidding_server,
+    jobs_needing_attention,
     json_lines,
     metrics,
     run_to_success,
@@ -21,6 +22,7 @@ from tests.compatibility.public_surface import (
     until_healthy,
 )
 from tests.compatibility.releases import (
+    FIFTH_RELEASE,
     FIRST_RELEASE,
     FOURTH_RELEASE,
     RELEASES,
@@ -46,6 +48,8 @@ JOBS = {
         "yearly": GREET,
         "blocked": {"Command": ["true"], "DependsOn": ["absent"]},
         "later": GREET,
+        "noisy": {"Command": ["sh", "-c", "echo first; echo last; exit 1"], "BackoffLimit": 0},
+        "sum": {"Command": ["sh", "-c", 'printf 42 > "$SLIMFAAS_RESULT_FILE"'], "KeepResult": True},
         "hooked": {"Command": ["false"], "BackoffLimit": 0, "Hook": {"When": {"/status": "firing"}}},
         "part": {"Command": ["true"], "DependsOn": ["absent"], "Parameters": {"DAY": {}}},
         "whole": {"GroupOf": ["part"], "Parameters": {"DAY": {}}},
@@ -368,6 +372,27 @@ def use_attention_and_comparisons(client):
     client.call("GET", template, 304, {**run, **stale, "If-None-Match": compared.headers["ETag"]})
 
 
+def use_outcomes_and_dismissals(client):
+    node = client.node
+    run_to_success(node, "sum")
+    [run] = client.call("GET", "/runs", 200, {"job": "sum", "results": "true"}).body
+    assert run["Result"] == "42"
+    period = {"from": run["InQueueTimestamp"] - DAY_MS, "to": run["InQueueTimestamp"] + DAY_MS}
+    for summed in ("jobs", "steps"):
+        rows = client.call("GET", "/stats", 200, {"job": "sum", "sum": summed, **period}).body
+        assert [row["Succeeded"] for row in rows] == [1]
+
+    node.until_status("noisy", node.trigger("noisy"), "Failed")
+
+    def tail():
+        return client.call("GET", "/runs", 200, {"job": "noisy", "tail": 1}).body[0].get("Output")
+
+    assert node.until(tail, "the output is kept") == "last\n"
+    assert "noisy" in jobs_needing_attention(node)
+    client.call("POST", "/queues/{name}/dismiss", 204, {"name": "noisy"})
+    assert "noisy" not in jobs_needing_attention(node)
+
+
 @pytest.fixture(scope="module")
 def shared_node(tmp_path_factory):
     """For tests that do not depend on the node's history."""
@@ -416,6 +441,8 @@ def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
             use_lists_for_audits(client)
         if release not in (FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE):
             use_attention_and_comparisons(client)
+        if release not in (FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE):
+            use_outcomes_and_dismissals(client)
     assert client.unused() == set()
 
 

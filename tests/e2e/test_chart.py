@@ -25,11 +25,13 @@ from slimjobs.client import Client
 from tests.cluster.api import AdminApi
 from tests.cluster.binary import KUBERNETES
 from tests.cluster.control_plane import ControlPlane
+from tests.e2e.host.support.installed import manual_yaml
 from tests.e2e.support.chart import CHART, helm, in_order, release, rendered
 from tests.e2e.support.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, identity, one, path_of, post, read
 from tests.e2e.support.manifests import built as kustomized
 from tests.e2e.support.namespaces import new_namespace, remove_namespace
 from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
+from tests.support.builds import FIRST_CODE, RELEASED_CODE
 
 MONITORING: Final = CHART.parent / "monitoring"
 TOKENS: Final = KUSTOMIZATIONS / "components" / "tokens"
@@ -431,8 +433,8 @@ def test_own_labels_replace_recommended_ones() -> None:
 @pytest.mark.parametrize(
     ("commit", "values"),
     [
-        ("32f4a49", {}),
-        *((commit, {"archive": CHOSEN["archive"]}) for commit in ("9c22740", "3eea37c", "9fd1c5c", "a559167")),
+        (FIRST_CODE.commit[:7], {}),
+        *((each.commit[:7], {"archive": CHOSEN["archive"]}) for each in RELEASED_CODE[1:]),
     ],
 )
 def test_released_installation_can_be_upgraded(
@@ -447,6 +449,13 @@ def test_released_installation_can_be_upgraded(
         result = admin.request("PATCH", f"{path_of(each)}/{each['metadata']['name']}", each)
         assert result.status == 200, (identity(each), result)
     remove_namespace(admin, namespace)
+
+
+def test_values_for_production_give_a_node_128_mib_and_one_processor() -> None:
+    objects = release("jobs", "jobs", **yaml.safe_load(manual_yaml("On Kubernetes")))
+    [node] = one(objects, "StatefulSet", "jobs-slimfaas")["spec"]["template"]["spec"]["containers"]
+    size = {"cpu": "1", "memory": "128Mi"}
+    assert node["resources"] == {"requests": size, "limits": size}
 
 
 def test_long_release_name_is_rejected() -> None:

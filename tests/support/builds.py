@@ -39,7 +39,11 @@ SECOND_CODE = ReleasedCode("0.2.0.dev0", "9c22740f737e30934c028210f9dadfcef86bc2
 THIRD_CODE = ReleasedCode("0.3.0", "3eea37c4154669fe808ad69ca24f38fd8df1e8a5", 3)
 FOURTH_CODE = ReleasedCode("0.4.0", "9fd1c5c66e77bd813f1d6f6b39ea1d6e250d0682", 4)
 FIFTH_CODE = ReleasedCode("0.5.0", "a559167e06ff9abb1f8b137d4e9acbd3105a1dd3", 5)
-RELEASED_CODE = (FIRST_CODE, SECOND_CODE, THIRD_CODE, FOURTH_CODE, FIFTH_CODE)
+SIXTH_CODE = ReleasedCode("0.6.0", "93083becd54cb77c0e93028384a76b86150e589a", 6)
+RELEASED_CODE = (FIRST_CODE, SECOND_CODE, THIRD_CODE, FOURTH_CODE, FIFTH_CODE, SIXTH_CODE)
+LAST_CODE = RELEASED_CODE[-1]
+TIERED_CODE = (*(pytest.param(each, marks=pytest.mark.release_check) for each in RELEASED_CODE[:-1]), LAST_CODE)
+"""Parameters for a test that CI runs only with the last release."""
 
 # `slimjobs` is a namespace package, so an editable install adds the working tree to every process. This program limits
 # the package to one tree. At exit, it fails if it has imported a file of another.
@@ -64,9 +68,6 @@ def check_imports():
     if foreign or not files:
         os.write(2, f"imported slimjobs from outside {tree}: {foreign}\\n".encode())
         os._exit(99)
-
-from slimjobs.deploy.entry import main
-main()
 """
 
 
@@ -96,9 +97,9 @@ def patched(code):
     return Build("patched", (sys.executable, "-c", f"{code}\n{forking.MAIN}"))
 
 
-def from_tree(name, tree):
-    """The code in a tree with the import roots of the repository. Its bytecode is cached."""
-    return Build(name, (sys.executable, "-P", "-c", FROM_TREE, str(tree)), tree)
+def from_tree(name, tree, main=forking.MAIN):
+    """The code in a tree with the import roots of the repository. Its bytecode is cached. `main` is what it runs."""
+    return Build(name, (sys.executable, "-P", "-c", FROM_TREE + main, str(tree)), tree)
 
 
 def extract_release(tree, *more_paths, release=FIRST_CODE):

@@ -4,7 +4,6 @@ import os
 import re
 import shutil
 import socket
-import tempfile
 from pathlib import Path
 
 import pytest
@@ -12,70 +11,22 @@ import pytest
 from slimjobs.core.configuration.document.jobs import read_texts
 from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.node.configuration.files import load_path
-from slimjobs.deploy.cli.operations.install import command, steps, units
+from slimjobs.deploy.cli.operations.install import units
 from slimjobs.deploy.cli.operations.install.crontabs import duplicates
 from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
-from slimjobs.deploy.cli.operations.install.package import Package
-from slimjobs.deploy.cli.operations.install.plan import Request, make_plan
 from slimjobs.deploy.cli.operations.install.root_files import tree_weakness
 from slimjobs.deploy.cli.operations.install.settings_file import variables_in
-from slimjobs.deploy.exits import CommandError
 from tests.deploy.cli.support.commands import slimjobs_in_process
+from tests.deploy.cli.support.machine import JOBS, URL, as_root, temporary_machine
 from tests.support.ports import free_port
 
-as_root = pytest.mark.skipif(os.geteuid() != 0, reason="it needs files of root and of another user")
-
 UNITS = Path(__file__).resolve().parents[4] / "deploy/systemd"
-JOBS = "# my comment\nConfigurations:\n  dump: {Command: [/bin/true]}\n"
-URL = "smtp://me:hunter2@localhost?from=jobs@example.com&to=ops@example.com"
-
-
-class Machine:
-    """A root folder that looks like a machine with systemd. Only files are ever installed in it."""
-
-    def __init__(self, root):
-        self.root, self.layout = root, Layout(root)
-        self.layout.systemd_marker.mkdir(parents=True)
-        program = self.write("opt/bin/slimjobs", "#!/bin/sh\n")
-        program.chmod(0o755)
-        self.package = Package.running()._replace(program=program, folders=(root / "opt",))
-        self.jobs, self.alert_url = self.write("home/jobs.yaml", JOBS), self.write("home/alert-url", URL)
-
-    def write(self, name, text):
-        path = self.root / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text)
-        return path
-
-    def plan(self, file=None, user=None, alert_url=None):
-        return make_plan(Request(file, user, alert_url), self.layout, self.package)
-
-    def install(self, *arguments, count=None):
-        for step in [each for each in self.plan(*arguments).steps if not isinstance(each, steps.Run)][:count]:
-            step.apply()
-
-    def refusal(self, *arguments):
-        with pytest.raises(CommandError) as raised:
-            self.plan(*arguments)
-        assert raised.value.code == 2
-        return str(raised.value)
-
-    def files(self):
-        return {path: path.read_bytes() for path in self.root.rglob("*") if path.is_file()}
 
 
 @pytest.fixture
-def machine(monkeypatch):
-    """Not below `tmp_path`, which other users cannot enter."""
-    umask = os.umask(0o022)
-    with tempfile.TemporaryDirectory() as folder:
-        os.chmod(folder, 0o755)
-        made = Machine(Path(folder).resolve())
-        monkeypatch.setattr(command, "Layout", lambda: made.layout)
-        monkeypatch.setattr(Package, "running", lambda: made.package)
-        monkeypatch.setattr(steps, "GROUP", "daemon")
+def machine():
+    with temporary_machine() as made:
         yield made
-    os.umask(umask)
 
 
 @pytest.fixture

@@ -14,14 +14,13 @@ from pathlib import Path
 from typing import Final
 
 from tests.e2e.support.image import PROJECT_ROOT, Image, build, built_image
+from tests.support.builds import LAST_CODE
 
 BUSYBOX: Final = Path("/bin/busybox")
 PAUSE: Final = "localhost/pause:1"
 FIBONACCI: Final = "localhost/fibonacci-batch:1"
 NODE: Final = "localhost/slimjobs:test"
 RELEASED_NODE: Final = "localhost/slimjobs:released"
-RELEASE: Final = "a559167"
-"""The commit of the release from which the tests upgrade."""
 ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
@@ -39,9 +38,9 @@ def write_archives(directory: Path) -> None:
 
 
 def released_tree(directory: Path) -> Path:
-    """Extract the files of `RELEASE` into this new directory, and return it."""
+    """Extract the files of the last release into this new directory, and return it."""
     directory.mkdir()
-    archive = subprocess.check_output(["git", "archive", RELEASE, ":!tests", ":!docs"], cwd=PROJECT_ROOT)
+    archive = subprocess.check_output(["git", "archive", LAST_CODE.commit, ":!tests", ":!docs"], cwd=PROJECT_ROOT)
     subprocess.run(["tar", "--extract", "--directory", directory], input=archive, check=True)
     return directory
 

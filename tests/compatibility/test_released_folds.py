@@ -1,0 +1,68 @@
+"""After every record of a released event level, this version has the same state as the last release.
+
+Otherwise a node would stop during a rolling upgrade, since its snapshot differs from the majority's. A change of a fold
+must therefore check `state.level`.
+"""
+
+import json
+from itertools import product
+
+import pytest
+
+from tests.compatibility.public_surface import run_command
+from tests.compatibility.releases import ARCHIVES, RELEASE_OF
+from tests.support.builds import LAST_CODE, REPOSITORY, SIXTH_CODE, TIERED_CODE, extract_release, from_tree
+from tests.support.clocks import seconds_to_midday, shifted_clock
+from tests.support.nodes import node
+
+pytestmark = pytest.mark.slow
+
+PRINT_HASHES = """
+import json, pathlib, sys
+from slimjobs.deploy.cli.sources.event_log import open_replayer
+from slimjobs.projections.snapshot import state_hash
+
+logs = {directory: open_replayer(pathlib.Path(directory)) for directory in sys.argv[1:]}
+print(json.dumps({name: {log.state.index: state_hash(log.state).hex() for _ in log} for name, log in logs.items()}))
+"""
+
+
+def assert_same_states(tree, *directories):
+    """Fold the logs of these data directories with the code in this tree, and with the working tree."""
+    builds = from_tree("released", tree, PRINT_HASHES), from_tree("current", REPOSITORY, PRINT_HASHES)
+    released, current = (json.loads(run_command(*directories, build=build).stdout) for build in builds)
+    for directory in map(str, directories):
+        assert released[directory], f"{directory} has no record to fold"
+        assert current[directory] == released[directory], directory
+
+
+@pytest.mark.parametrize("code", TIERED_CODE, ids=str)
+def test_released_logs_give_the_states_of_the_last_release(code, tmp_path):
+    archives = [each for each in ARCHIVES if each.release == RELEASE_OF[code]]
+    directories = [each.unpack(tmp_path / each.name) / each.nodes[0] for each in archives]
+    assert_same_states(extract_release(tmp_path / "code", release=LAST_CODE).tree, *directories)
+
+
+def test_runs_by_hand_settle_the_same_schedules_at_level_6(tmp_path):
+    """That level compares input as it is spelled. Each spelling has a schedule that is skipped, and one that fails."""
+    old, repaired = extract_release(tmp_path / "code", release=SIXTH_CODE), tmp_path / "repaired"
+    a, b = ({"name": name, "value": "1"} for name in "AB")
+    job = {"Command": ["test", "-e"], "Args": [str(repaired)], "BackoffLimit": 0, "Environments": [a]}
+    job |= {"Image": "app:1", "ImagesWhitelist": ["app:*"], "Parameters": {"DAYS": {"Default": "30"}}}
+    spellings = [{"Image": "app:1"}, {"Parameters": {"DAYS": "30"}}, {"Args": job["Args"]}, {}]
+    spellings += [{"Environments": each} for each in ([a], [a, b], [b, a])]
+    skipped, late = ({"Schedule": "0 3 * * *", "StartingDeadlineSeconds": seconds} for seconds in (60, 86_400))
+    midday = seconds_to_midday()
+
+    with node(tmp_path / "data", {"work": job}, build=old, **shifted_clock(midday)) as service:
+        for schedule, spelling in product((skipped, late), spellings):
+            assert service.request("POST", "/job-schedules/work", schedule | spelling).status == 201
+        service.stop()
+        service.start(**shifted_clock(midday + 86_400))
+        service.until(lambda: len(service.get("/runs?status=Failed")) == len(spellings), "the late runs have failed")
+        assert {"RunFailed", "ScheduleSkipped"} <= {each["Kind"] for each in service.get("/attention")}
+        repaired.touch()
+        for spelling in spellings:
+            service.until_status("work", service.trigger("work", **spelling), "Succeeded")
+        service.stop()
+    assert_same_states(old.tree, service.directory)

@@ -94,6 +94,10 @@ def test_every_dependency_has_a_lower_bound():
     assert [name for name, requirement in DECLARED.items() if lower_bound(requirement) is None] == []
 
 
+def test_h2_has_the_fix_for_cve_2026_71554():
+    assert lower_bound(DECLARED["h2"]) >= Version("4.4.1")
+
+
 def test_libraries_whose_internals_we_use_have_an_upper_bound():
     names = ("flask", "h2", "hypercorn", "kubernetes", "pyyaml", "quart", "quart-trio", "trio", "werkzeug")
     assert [name for name in names if not any(each.operator in ("<", "==") for each in DECLARED[name].specifier)] == []

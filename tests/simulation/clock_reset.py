@@ -22,6 +22,9 @@ JUMPS_MS: Final = (150_000, 600_000, 1_800_000)
 NOTICED_MS: Final = 65_000
 """The operator acts on a log that is further ahead than this."""
 
+MAX_AHEAD_MS: Final = 70_000
+"""The clocks are corrected within this time."""
+
 
 class ClockOperator:
     """Injects the fault, repairs it, and checks the log against the true time.
@@ -35,6 +38,7 @@ class ClockOperator:
         self._clocks_are_ahead = self._is_watching = False
         self._fired: set[tuple[bytes, int]] = set()
         self._reset_to = 0
+        self._jumped_to_ms: list[int] = []
 
     @property
     def _true_ms(self) -> int:
@@ -48,7 +52,12 @@ class ClockOperator:
         for host in world.hosts.values():
             host.clock.skew_ms += jump_ms
         world.record_line("all clocks are ahead by", jump_ms, "ms")
-        simulation.later((500, 70_000), self.correct_clocks)
+        self._jumped_to_ms.append(self._true_ms + jump_ms)
+        simulation.later((500, MAX_AHEAD_MS), self.correct_clocks)
+
+    def was_ahead(self, seconds: float) -> bool:
+        """Whether a clock may have shown this Unix time while it was set ahead. Other faults add up to `NOTICED_MS`."""
+        return any(-NOTICED_MS <= seconds * 1000 - each <= MAX_AHEAD_MS + NOTICED_MS for each in self._jumped_to_ms)
 
     def correct_clocks(self) -> None:
         world = self._simulation.world

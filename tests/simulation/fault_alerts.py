@@ -65,7 +65,7 @@ class FaultAlerts:
         self._simulation, self._world = simulation, simulation.world
         self._random = rng = Random(f"{simulation.scenario.seed} fault alerts")
         names = rng.choice([WEBHOOKS[:1], WEBHOOKS]) if rng.random() < SHARE else ()
-        self.receivers = {name: FaultReceiver() for name in names}
+        self.receivers = {name: FaultReceiver(simulation.clock_operator.was_ahead) for name in names}
         self._received: set[bytes] = set()
         self._pending = 0
         self._resets: list[int] = []

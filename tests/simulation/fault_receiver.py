@@ -27,7 +27,13 @@ def described(payload):
 
 
 class FaultReceiver:
-    def __init__(self):
+    """`was_clock_ahead` tells whether a timestamp may come from a clock that was set ahead.
+
+    A message has the time of the leader's clock, so the one after such a message may have an earlier time.
+    """
+
+    def __init__(self, was_clock_ahead=lambda _: False):
+        self._was_clock_ahead = was_clock_ahead
         self.payloads = []
         self.open = {}
         """The latest entry of each fault that has begun and not ended, by its key."""
@@ -61,7 +67,7 @@ class FaultReceiver:
         """Take a message that is not a repeated delivery. Returns the rules that it breaks."""
         data, at = payload["data"], time_of(payload)
         broken = [*_malformed(payload)]
-        if at - self._last_at < MINUTE:
+        if abs(at - self._last_at) < MINUTE or (at < self._last_at and not self._was_clock_ahead(self._last_at)):
             broken.append(f"it comes {at - self._last_at} s after the last message")
         self._last_at = at
         self.payloads.append(payload)

@@ -18,6 +18,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Grant, Right
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.core.machine.support.alert_scene import AlertScene
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
+from tests.simulation.fault_receiver import FaultReceiver, time_of
 
 FAILED, PROBLEM, LATE = ("RunFailed", "dump"), ("Problem", None), ("WorkLate", "dump")
 LOOK = 11
@@ -387,6 +388,23 @@ def test_clock_that_was_set_back_is_reported():
     scene.outage(-2 * HOUR)
     [began] = scene.wait(3 * MINUTE)
     assert "slimjobs cluster reset-clock" in began.data["Began"][0]["Text"]
+
+
+def test_messages_follow_a_corrected_clock_before_the_log_is_reset():
+    scene = AlertScene(jobs=many_jobs(3), wakes_when_idle=True)
+    scene.fail_once("job-0")
+    [ahead] = scene.wait(LOOK)
+    scene.world.now = replace(scene.world.now, wall_ms=scene.world.now.wall_ms - 30 * MINUTE * 1000)
+    scene.fail_once("job-1")
+    [corrected] = scene.wait(LOOK)
+    scene.fail_once("job-2")
+    [following] = scene.wait(MINUTE + LOOK)
+    payloads = [each.message.payload for each in (ahead, corrected, following)]
+    assert [round(time_of(each) - time_of(payloads[0])) for each in payloads] == [0, -1790, -1730]
+
+    informed, uninformed = FaultReceiver(was_clock_ahead=lambda at: at == time_of(payloads[0])), FaultReceiver()
+    assert [informed.receive(each) for each in payloads] == [[], [], []]
+    assert [len(uninformed.receive(each)) for each in payloads] == [0, 1, 0]
 
 
 # What is never sent -------------------------------------------------------------------------------------------------

@@ -95,6 +95,7 @@ EVENTS = {
     "second container": ("Killing", "Container upload failed liveness probe", {}, "'upload'"),
     "one failed probe": ("Unhealthy", "Liveness probe failed: ", {}, ""),
     "end of a native sidecar": ("Killing", "Stopping container proxy", {}, ""),
+    "end of an ephemeral container": ("Killing", "Stopping container debugger-x7k2p", {}, ""),
     "probe of a native sidecar": ("Killing", "Init container proxy failed liveness probe", {}, ""),
     "probe of another sidecar": ("Killing", "Container upload failed liveness probe", STOPS_SIDECARS, ""),
     "eviction with FinishesOnStop": (*EVICTION, FINISHES, ""),

@@ -32,11 +32,7 @@ def in_status(pod: objects.PodObject) -> str:
     """The warning to show if the pod succeeds, when its status shows an OOM kill or an eviction. Otherwise empty."""
     for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         ended = each.state.terminated
-        if (
-            ended is not None
-            and (ended.reason, ended.exit_code) == ("OOMKilled", 0)
-            and not _is_sidecar(pod, each.name)
-        ):
+        if ended is not None and (ended.reason, ended.exit_code) == ("OOMKilled", 0) and _does_work(pod, each.name):
             return f"a process in the container '{each.name}' was killed for lack of memory, {_DOUBT}"
     return _eviction_warning(pod) if pod.status.reason == _EVICTED else ""
 
@@ -64,7 +60,7 @@ def in_event(event: objects.WarningEvent, pod: objects.PodObject) -> str:
     if killing is None:
         return _eviction_warning(pod)
     container = killing["stopped"] or killing["probed"]
-    if _finishes_on_stop(pod) or _is_sidecar(pod, container):
+    if _finishes_on_stop(pod) or not _does_work(pod, container):
         return ""
     return f"the kubelet stopped the container '{container}', as it does after a failed liveness probe, {_DOUBT}"
 
@@ -88,8 +84,8 @@ def _finishes_on_stop(pod: objects.PodObject) -> bool:
     return pod.metadata.annotations.finishes_on_stop == "true"
 
 
-def _is_sidecar(pod: objects.PodObject, container: str) -> bool:
-    is_beside_main = container != main_container_name(pod) and any(
-        each.name == container for each in pod.spec.containers
-    )
-    return container in pod.spec.sidecars or (is_beside_main and pod.metadata.annotations.stop_sidecars == "true")
+def _does_work(pod: objects.PodObject, container: str) -> bool:
+    """Whether a container does part of the job's work. Sidecars do not, nor does one that `kubectl debug` has added."""
+    if any(each.name == container for each in pod.spec.containers):
+        return container == main_container_name(pod) or pod.metadata.annotations.stop_sidecars != "true"
+    return any(each.name == container for each in pod.spec.init_containers) and container not in pod.spec.sidecars

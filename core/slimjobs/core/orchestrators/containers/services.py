@@ -21,7 +21,7 @@ from slimjobs.core.configuration.document.services import Service
 from slimjobs.core.orchestrators.containers import engine
 from slimjobs.core.orchestrators.containers.objects import InspectedContainer
 from slimjobs.core.orchestrators.containers.own_container import PROJECT_LABEL, OwnContainer
-from slimjobs.core.orchestrators.kubernetes.discovery.annotations import parse_integer
+from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
 from slimjobs.core.orchestrators.process.watch import Watch, Watchers
 
 _log = structlog.get_logger("slimjobs.runner")

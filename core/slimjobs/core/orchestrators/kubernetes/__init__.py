@@ -10,6 +10,7 @@ the supervisor, the log or the HTTP layer. Its modules are imported only where t
 memory.
 
 - `api_server/` sends requests, and lists and watches objects. `objects.py` declares what is read of Jobs and pods.
+- `annotations.py` parses the booleans, numbers and lists in annotations.
 - `status/` derives the status of a run from its Job and pods, without I/O.
 - `runs/` creates, observes and deletes Jobs, and reads their output.
 - `discovery/` finds definitions in CronJobs, the services that runs depend on, and the node's own StatefulSet.

@@ -62,6 +62,13 @@ def test_documented_cron_job_is_read() -> None:
         (f"{NOTE}|SlimFaas/JobImagesWhitelist", "a:*, b:1,", "images_whitelist", ("a:*", "b:1")),
         (f"{NOTE}|SlimFaas/DefaultVisibility", None, "visibility", definitions.Visibility.PRIVATE),
         (f"{NOTE}|SlimFaas/NumberParallelJob", "7", "number_parallel_job", 7),
+        (f"{NOTE}|SlimFaas/NumberParallelJob", " +7\n", "number_parallel_job", 7),
+        (f"{NOTE}|SlimFaas/NumberParallelJob", " ", "number_parallel_job", 1),
+        (f"{NOTE}|SlimFaas/DefaultVisibility", " public\n", "visibility", definitions.Visibility.PUBLIC),
+        (f"{NOTE}|SlimFaas/DefaultVisibility", "", "visibility", definitions.Visibility.PRIVATE),
+        (f"{NOTE}|SlimFaas/KeepResult", " True ", "keep_result", True),
+        (f"{NOTE}|SlimFaas/Pool", " db ", "pool", "db"),
+        (f"{NOTE}|SlimFaas/AllowedOverrides", " ", "allowed_overrides", ()),
         (f"{NOTE}|SlimFaas/DependsOn", None, "depends_on", ()),
         (f"{CONTAINER}|command", ["sh", "-c"], "command", ("sh", "-c")),
         (f"{CONTAINER}|args", ["42"], "args", ("42",)),
@@ -75,6 +82,25 @@ def test_documented_cron_job_is_read() -> None:
 )
 def test_fields_map_to_the_definition(path: str, value: object, field: str, expected: object) -> None:
     assert getattr(definition(changed(path, value)), field) == expected
+
+
+@pytest.mark.parametrize("value", [" true ", "True\n", "\tTRUE", "true\u00a0"])
+def test_declaration_ignores_case_and_surrounding_space(value: str) -> None:
+    written = changed(f"{NOTE}|SlimFaas/Job", value)
+    assert read(written).declares
+    assert definition(written) == definition(FIBONACCI)
+
+
+@pytest.mark.parametrize("key", ["SlimFaas/Job", "slimfaas/job", "SlimFaas/UseCronJobSchedule", "SlimFaas/Schedules"])
+@pytest.mark.parametrize("value", [" False ", " "])
+def test_annotation_that_is_switched_off_declares_nothing(key: str, value: str) -> None:
+    assert not read(changed(NOTE, {key: value})).declares
+
+
+@pytest.mark.parametrize(("name", "value"), [("Job", "tr ue"), ("NumberParallelJob", "+ 7"), ("MaxPriority", " ")])
+def test_space_is_no_part_of_a_value(name: str, value: str) -> None:
+    found = found_definition(read(changed(f"{NOTE}|SlimFaas/{name}", value)))
+    assert (found.definition, f"SlimFaas/{name}" in found.problems[0]) == (None, True)
 
 
 def test_all_variable_kinds_are_read() -> None:

@@ -92,5 +92,10 @@ def test_invalid_annotation_disables_scaling(name: str, value: str) -> None:
     assert f"its annotation SlimFaas/{name} must be a whole number" in found.reason
 
 
+def test_annotations_may_have_space_or_a_plus_sign_or_be_blank() -> None:
+    notes = {"Function": " True\n", "ReplicasAtStart": " +2 ", "ReplicasMin": " "}
+    assert workloads.observed_service(workload(0, 0, notes=notes)).scaling == Scaling(2)
+
+
 def test_unscalable_workload_has_no_version() -> None:
     assert workloads.observed_service(workload(1, 1)).version == ""

@@ -244,6 +244,13 @@ def test_overrides_are_not_expanded() -> None:
         assert [each["value"] for each in container["env"][1:]] == ["a$$$$b $$(PASSWORD)", given, other]
 
 
+@pytest.mark.parametrize(("written", "expected"), [(" True ", "true"), (" false ", " false ")])
+def test_finishes_on_stop_in_a_template_ignores_case_and_space(written: str, expected: str) -> None:
+    template = msgspec.json.encode({"metadata": {"annotations": {"SlimFaas/FinishesOnStop": written}}})
+    pod = rendered(definitions.Definition(pod_template=template))["spec"]["template"]
+    assert pod["metadata"]["annotations"]["SlimFaas/FinishesOnStop"] == expected
+
+
 def test_public_job_pod_is_untrusted_by_default() -> None:
     def trust(definition: definitions.Definition) -> str | None:
         given: str | None = rendered(definition)["spec"]["template"]["metadata"]["annotations"].get(TRUST)

@@ -10,6 +10,7 @@ from slimjobs.core.configuration.fields.job_fields import ANNOTATION_PREFIX, DEF
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.core.configuration.severity import strict_warning
 from slimjobs.core.json.tree import printable
+from slimjobs.core.orchestrators.kubernetes.annotations import is_true
 from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_problems import (
     CronJobError,
     CronJobWarning,
@@ -60,17 +61,20 @@ def declaration_error(annotations: Mapping[str, str], spec: bytes) -> CronJobErr
     None if the CronJob declares a job, or was not meant to.
     """
     if (value := annotations.get(DECLARES)) is not None:
-        is_clear = value.lower() == "true" or value.strip().lower() in _OFF
-        return None if is_clear else not_boolean(DECLARES, value)
+        return None if is_true(value) or _is_off(value) else not_boolean(DECLARES, value)
     for key, text in annotations.items():
-        if is_ours(key) and _meant(key) == DECLARES and text.lower() not in _OFF:
+        if is_ours(key) and _meant(key) == DECLARES and not _is_off(text):
             return _error(key, f"is not known; did you mean '{DECLARES}'?")
     if _DECLARES_IN_SPEC.search(spec):
         return _error(DECLARES, "is in spec.jobTemplate; move it to the CronJob's own metadata.annotations")
     for key in (ADOPTS, SCHEDULES):
-        if annotations.get(key, "").lower() not in _OFF:
+        if not _is_off(annotations.get(key, "")):
             return _error(key, f'has no effect without {DECLARES}: "true"; add that, or say "false"')
     return None
+
+
+def _is_off(text: str) -> bool:
+    return text.strip().lower() in _OFF
 
 
 def _error(key: str, predicate: str) -> CronJobError:

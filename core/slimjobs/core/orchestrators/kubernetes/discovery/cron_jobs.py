@@ -31,7 +31,7 @@ from slimjobs.core.configuration.readers import MAX_INTEGER
 from slimjobs.core.configuration.severity import strict_warning
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.tree import printable
-from slimjobs.core.orchestrators.kubernetes.discovery.annotations import parse_integer, parse_list
+from slimjobs.core.orchestrators.kubernetes.annotations import is_true, parse_boolean, parse_integer, parse_list
 from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_annotations import (
     ADOPTS,
     DECLARES,
@@ -87,7 +87,7 @@ class CronJob(msgspec.Struct, frozen=True):
     def declares(self) -> bool:
         """Whether it declares a job, or was evidently meant to."""
         annotations = self.metadata.annotations
-        return annotations.get(DECLARES, "").lower() == "true" or bool(declaration_error(annotations, bytes(self.spec)))
+        return is_true(annotations.get(DECLARES, "")) or bool(declaration_error(annotations, bytes(self.spec)))
 
 
 class _Metadata(msgspec.Struct):
@@ -290,16 +290,19 @@ def _is_annotation(field: JobField) -> bool:
 
 def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
     """The annotation as a value of the field's type. An invalid one stays text, so that the reader reports it."""
-    text = annotations.get(field.cron_job)
-    if text is not None and text.lstrip().startswith("{"):
+    if (text := annotations.get(field.cron_job)) is None:
+        return None
+    if not (text := text.strip()) and field.key in ("Visibility", "NumberParallelJob"):
+        return None  # SlimFaas uses their defaults
+    if text.startswith("{"):
         with suppress(msgspec.DecodeError, RecursionError):
             return msgspec.json.decode(text)
-    if text is not None and get_origin(field.type) is tuple and field.key != "Parameters":
+    if get_origin(field.type) is tuple and field.key != "Parameters":
         return parse_list(text)
-    if text is not None and field.type is int and (number := parse_integer(text)) is not None:
+    if field.type is int and (number := parse_integer(text)) is not None:
         return number
-    if text is not None and field.type is bool:
-        return {"true": True, "false": False}.get(text.strip().lower(), text)
+    if field.type is bool and (boolean := parse_boolean(text)) is not None:
+        return boolean
     return text
 
 

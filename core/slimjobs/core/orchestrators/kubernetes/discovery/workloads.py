@@ -8,8 +8,8 @@ from urllib.parse import quote
 
 import msgspec
 
+from slimjobs.core.orchestrators.kubernetes.annotations import is_true, parse_integer, parse_list
 from slimjobs.core.orchestrators.kubernetes.api_server.server_messages import WithMessage
-from slimjobs.core.orchestrators.kubernetes.discovery.annotations import parse_integer, parse_list
 from slimjobs.core.orchestrators.kubernetes.objects import object_path
 from slimjobs.core.ports import ObservedService, Scaling
 
@@ -87,7 +87,7 @@ def observed_service(workload: Workload) -> ObservedService:
         reason = f"{reason}; {error}" if reason else ""
         scaling = None
     version = workload.metadata.resource_version if scaling is not None else ""
-    depends_on = tuple(dict.fromkeys(parse_list(_annotation(workload, DEPENDS_ON) or "")))
+    depends_on = tuple(dict.fromkeys(parse_list(_annotation(workload, DEPENDS_ON))))
     return ObservedService(workload.metadata.name, is_ready, reason, replicas, version, scaling, depends_on)
 
 
@@ -103,7 +103,7 @@ def _unready_reason(replicas: int, status: WorkloadStatus, minimum: int, is_curr
 
 def _scaling(workload: Workload, minimum: int) -> tuple[Scaling | None, str]:
     """How the workload is scaled, if its annotations declare that, and an error if they are invalid."""
-    if (_annotation(workload, FUNCTION) or "").lower() != "true":
+    if not is_true(_annotation(workload, FUNCTION)):
         return None, ""
     at_start, first = _integer_annotation(workload, REPLICAS_AT_START, 1)
     sleep_after, second = _integer_annotation(workload, SLEEP_AFTER, 300)
@@ -113,14 +113,14 @@ def _scaling(workload: Workload, minimum: int) -> tuple[Scaling | None, str]:
 def _integer_annotation(workload: Workload, name: str, default: int) -> tuple[int, str]:
     """The integer in an annotation, and an error if it is invalid. The default replaces an invalid one."""
     text = _annotation(workload, name)
-    if text is None:
+    if not text.strip():
         return default, ""
     if (number := parse_integer(text)) is not None and number <= MAX_VALUE:
         return number, ""
     return default, f"its annotation {name} must be a whole number, not '{text[:40]}', so it is not scaled"
 
 
-def _annotation(workload: Workload, name: str) -> str | None:
-    """An annotation of the pod template, where SlimFaas has them, or else of the object itself."""
+def _annotation(workload: Workload, name: str) -> str:
+    """An annotation of the pod template, where SlimFaas has them, or else of the object itself. Empty if absent."""
     template = workload.spec.template.metadata.annotations
-    return template.get(name, workload.metadata.annotations.get(name))
+    return template.get(name, workload.metadata.annotations.get(name, ""))

@@ -16,6 +16,7 @@ from slimjobs.core.configuration.fields.job_template import KUEUE_QUEUE, TRACKIN
 from slimjobs.core.job_context import RESULT_VARIABLE
 from slimjobs.core.orchestrators.expansion import escape, without_references
 from slimjobs.core.orchestrators.kubernetes import objects
+from slimjobs.core.orchestrators.kubernetes.annotations import is_true
 from slimjobs.core.orchestrators.kubernetes.status.results import DEFAULT_RESULT_PATH
 from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
@@ -102,7 +103,7 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject, 
     metadata["labels"] = labels = {**_recommended_labels(job), **labels, **_identity_labels(job, installation)}
     if job.definition.keep_result:
         annotations[objects.KEEP_RESULT] = "true"
-    if job.definition.finishes_on_stop:
+    if job.definition.finishes_on_stop or is_true(str(annotations.get(objects.FINISHES_ON_STOP, ""))):
         annotations[objects.FINISHES_ON_STOP] = "true"
     if job.definition.stop_sidecars:  # restarts within a pod would count against the limit that `sidecars.py` lowers
         spec["restartPolicy"], annotations[objects.STOP_SIDECARS] = RestartPolicy.NEVER.value, "true"

@@ -1,11 +1,23 @@
-"""Reads values from annotations. They are unvalidated user input."""
+"""Reads values from annotations. They are unvalidated user input.
+
+SlimFaas uses .NET's `bool.TryParse` and `int.TryParse`, which allow any case, surrounding white space and a plus sign.
+"""
 
 from __future__ import annotations
 
 import re
 from typing import Final
 
-_INTEGER: Final = re.compile(r"\s*([0-9]{1,18})\s*")
+_INTEGER: Final = re.compile(r"\s*\+?([0-9]{1,18})\s*")
+
+
+def parse_boolean(text: str) -> bool | None:
+    """The boolean in this text; None if it is neither `true` nor `false`."""
+    return {"true": True, "false": False}.get(text.strip().lower())
+
+
+def is_true(text: str) -> bool:
+    return parse_boolean(text) is True
 
 
 def parse_integer(text: str) -> int | None:

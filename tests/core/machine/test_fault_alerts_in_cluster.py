@@ -8,6 +8,8 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands, errors
 from slimjobs.core.machine.inputs import DeliveryEnded, HandOver, ProblemsReported, TokensLoaded, WebhooksLoaded
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.faults import FAULTS_LEVEL
@@ -219,7 +221,8 @@ def test_problem_of_a_follower_names_it_and_outlasts_its_absence(cause):
 def test_webhook_is_told_that_a_follower_cannot_use_it():
     scene = Scene()
     odd, unusable = followers(scene.world)[0].name, "Webhook 'ops' cannot be used on this node: its UrlFile is missing"
-    scene.world.set_input(odd, "webhooks", WebhooksLoaded(frozenset({"ops"}), (unusable,), faults={"ops": 0}))
+    problem = Problem(unusable, ProblemKind.WEBHOOK_SETUP, name="ops")
+    scene.world.set_input(odd, "webhooks", WebhooksLoaded(frozenset({"ops"}), (problem,), faults={"ops": 0}))
     assert [(each["Text"], each["Nodes"]) for each in scene.next_message()["Began"]] == [(unusable, [odd])]
 
 

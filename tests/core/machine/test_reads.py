@@ -7,7 +7,8 @@ from collections.abc import Sequence
 import msgspec
 
 from slimjobs.core.attention import AttentionEntry
-from slimjobs.core.machine.problems.problem import problem
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.machine.requests.queries import ListRuns, ListSchedules, ShowRun, ShowStatus
 from slimjobs.core.machine.requests.reads import ReadContext, show_status
 from slimjobs.core.machine.requests.table import QUERIES
@@ -36,7 +37,7 @@ def test_problems_are_computed_only_on_demand() -> None:
 
     def problems(state: State) -> Sequence[AttentionEntry]:
         calls.append(state)
-        return (problem("the disk is full"),)
+        return (Problem("the disk is full", ProblemKind.DISK_FULL),)
 
     log.configure({"fib": FIB})
     run = log.enqueue("fib")

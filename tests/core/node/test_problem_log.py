@@ -4,8 +4,13 @@ import pytest
 import trio
 from structlog.testing import capture_logs
 
-from slimjobs.core.machine.problems.problem import problem
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem, released_problems
 from slimjobs.core.node.problem_log import INTERVAL_SECONDS, log_problems_forever, new_problems
+
+
+def problem(text, subject=""):
+    return next(released_problems([Problem(text, ProblemKind.CONFIGURATION, subject=subject)]))
 
 
 def test_changed_count_is_no_new_problem():

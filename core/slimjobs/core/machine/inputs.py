@@ -9,6 +9,7 @@ import msgspec
 from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.machine.cluster.messages import PeerMessage
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.ports import DiscoveryEvent, Observation, Outcome
 from slimjobs.core.supervisor.output_reads import OutputRead
@@ -105,7 +106,7 @@ class WebhooksLoaded(msgspec.Struct, frozen=True):
     """
 
     names: frozenset[str]
-    problems: tuple[str, ...] = ()
+    problems: tuple[Problem, ...] = ()
     rate_limited: frozenset[str] = frozenset()
     jobs: dict[str, str] = {}
     """The job of each webhook that has one."""
@@ -171,7 +172,7 @@ class HistoryReport(msgspec.Struct, frozen=True):
     """The condition of this node's history store, its problems, and whether it could free space for the log."""
 
     condition: HistoryCondition = HistoryCondition.UNKNOWN
-    problems: tuple[AttentionEntry, ...] = ()
+    problems: tuple[Problem, ...] = ()
     has_rows_to_drop: bool = False
 
 

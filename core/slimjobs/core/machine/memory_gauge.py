@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import QueueFull, Refusal, Unavailable, UnavailableKind
@@ -20,7 +19,8 @@ from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.journal import Journal
-from slimjobs.core.machine.problems.problem import ProblemKind, problem
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.machine.requests.queries import View
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued
@@ -187,15 +187,17 @@ class MemoryGauge:
         self._view_bytes += size
         return view
 
-    def problems(self) -> Iterator[AttentionEntry]:
+    def problems(self) -> Iterator[Problem]:
         """Describe what is refused for lack of memory."""
         if short := self._short_nodes():
             names = ", ".join(short)
             text = f"Memory is short on {names}: new runs, idempotency keys and schedules are refused. {REMEDY}"
-            yield problem(text, ProblemKind.MEMORY_SHORT)
+            yield Problem(text, ProblemKind.MEMORY_SHORT)
         if self._measured is not None and self._measured.refuses_requests:
-            yield problem(
-                f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {REMEDY}"
+            yield Problem(
+                f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {REMEDY}",
+                ProblemKind.MEMORY_SHORT_FOR_REQUESTS,
+                name=self._name,
             )
 
 

@@ -47,7 +47,7 @@ async def test_lack_of_space_is_listed_only_if_it_lasts(tmp_path, monkeypatch):
             while node.history.health.condition is not HistoryCondition.UNAVAILABLE:
                 await node.next_turn()
             await trigger(node)
-            assert NO_SPACE not in node.problems()
+            assert NO_SPACE.text not in node.problems()
             monkeypatch.setattr(live, "NO_SPACE_GRACE_SECONDS", 1)
-            while NO_SPACE not in node.problems():
+            while NO_SPACE.text not in node.problems():
                 await node.next_turn()

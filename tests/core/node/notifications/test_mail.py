@@ -49,7 +49,7 @@ class Sender(WebhookSender):
         return await self.problems()
 
     async def problems(self):
-        return await self.reload(self.webhooks)
+        return tuple(each.text for each in await self.reload(self.webhooks))
 
     async def error(self, number=0, subject="dump failed", text="It failed.", webhook="ops"):
         async def make_message():

@@ -45,7 +45,8 @@ class Sender(WebhookSender):
         return await self.configure_all({"ops": webhook})
 
     async def configure_all(self, webhooks):
-        return await self.reload(read_configuration(json.dumps({"Webhooks": webhooks})).configuration.webhooks)
+        problems = await self.reload(read_configuration(json.dumps({"Webhooks": webhooks})).configuration.webhooks)
+        return tuple(each.text for each in problems)
 
     async def error(self, notification=FAILED, webhook="ops"):
         return (await self.send(StartDelivery(webhook, b"\xff" * 10, notification))).error

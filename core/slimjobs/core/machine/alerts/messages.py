@@ -11,8 +11,9 @@ from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.machine.alerts.changes import Changes, Part
-from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, delivery_subject, setup_subject
+from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, alert_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
+from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.eventlog.events.faults import Fault, FaultList, FaultMessageQueued, ReportedFault
 from slimjobs.projections.state import State
 
@@ -55,9 +56,9 @@ def _is_own_failure(webhook: str, leader: str, fault: Sighting | ReportedFault) 
 
     A setup problem that only followers have is still sent, since it would stop the alerts after a failover.
     """
-    if fault.key == fault_key(AttentionKind.PROBLEM, "", setup_subject(webhook)):
+    if fault.key == fault_key(AttentionKind.PROBLEM, "", alert_subject(ProblemKind.WEBHOOK_SETUP, webhook)):
         return leader in (fault if isinstance(fault, ReportedFault) else fault.describe()).nodes
-    return fault.key == fault_key(AttentionKind.PROBLEM, "", delivery_subject(webhook))
+    return fault.key == fault_key(AttentionKind.PROBLEM, "", alert_subject(ProblemKind.WEBHOOK_DELIVERY, webhook))
 
 
 def _listed(state: State, part: Part, is_own: Callable[[Sighting | ReportedFault], bool]) -> FaultList:

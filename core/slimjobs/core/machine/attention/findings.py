@@ -18,6 +18,7 @@ from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.reports import MemberReports, ReceivedReport
 from slimjobs.core.machine.inputs import AttentionReported, ConfigurationAccepted, Now
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.raft import Raft, Role
@@ -93,12 +94,12 @@ class Findings:
         A restart forgets how long a dependency or a member has been missing. So each missing one also gets a notice,
         which keeps its reported fault from ending.
         """
-        from slimjobs.core.machine.alerts.problems import dependency_subject, merged_problems
+        from slimjobs.core.machine.alerts.problems import alert_subject, merged_problems
 
         by_node = {name: each.problems for name, each in self._received(now).items()}
         by_node[self._name] = self._sendable_problems(now)
         notice = partial(AttentionEntry, severity=AttentionSeverity.NOTICE, text="", remedy="")
-        awaited = map(dependency_subject, self._problems.awaited_dependencies)
+        awaited = (alert_subject(ProblemKind.DEPENDENCY, name) for name in self._problems.awaited_dependencies)
         unreachable = sorted(self._members.unreachable(now))
         return [
             *(notice(AttentionKind.PROBLEM, subject=subject) for subject in awaited),

@@ -17,7 +17,6 @@ from __future__ import annotations
 from itertools import islice
 from typing import Final, NamedTuple
 
-from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.decide.runs.deadlines import MAX_EXPIRIES_PER_RECORD
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.members import Members
@@ -26,7 +25,8 @@ from slimjobs.core.machine.disk_gauge import Demand
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
-from slimjobs.core.machine.problems.problem import ProblemKind, problem
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.runs import RunsExpired
 from slimjobs.eventlog.raft import Index, Raft, Role
@@ -100,7 +100,7 @@ class Compaction:
         self._members = members
         self._reports = reports
         self._outbox = outbox
-        self.problems: tuple[AttentionEntry, ...] = ()
+        self.problems: tuple[Problem, ...] = ()
         self.next_wake_ns: int | None = None
         self.space_demand = SpaceDemand()
         self.can_history_shrink = False
@@ -334,12 +334,14 @@ class Compaction:
         elif self._full_since_ns is None:
             self._full_since_ns = now.monotonic_ns
         full = self._full_members()
-        kind = ProblemKind.DISK_FULL if full and not self._majority_has_space() else AttentionKind.PROBLEM
-        problems = [problem(f"The disk of {name} is full, so it may fall behind. {REMEDY}", kind) for name in full]
+        kind = ProblemKind.DISK_FULL if full and not self._majority_has_space() else ProblemKind.MINORITY_DISK_FULL
+        problems = [
+            Problem(f"The disk of {name} is full, so it may fall behind. {REMEDY}", kind, name=name) for name in full
+        ]
         # Writable bytes run out for a moment whenever a burst of writes outruns preallocation.
         if is_refusing or (self._full_since_ns is not None and now.monotonic_ns - self._full_since_ns >= SECOND_NS):
             text = f"This node's disk is full: new work gets 507 while it leads. {REMEDY}"
-            problems.insert(0, problem(text, ProblemKind.DISK_FULL))
+            problems.insert(0, Problem(text, ProblemKind.DISK_FULL))
         self.problems = tuple(problems)
 
     def _majority_has_space(self) -> bool:

@@ -7,13 +7,13 @@ from collections.abc import Callable, Collection, Iterator
 from itertools import filterfalse
 from typing import Final
 
-from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.clock import time_ahead
-from slimjobs.core.decide.runs.idempotency import key_problems
 from slimjobs.core.machine.inputs import Now, ProblemSource, ProblemsReported, TokensLoaded, WebhooksLoaded
 from slimjobs.core.machine.problems.archives import archive_problems
-from slimjobs.core.machine.problems.problem import ProblemKind, problem, problem_of_jobs, released_problems
+from slimjobs.core.machine.problems.idempotency_keys import key_problems
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem, released_problems
 from slimjobs.core.machine.problems.revoked_owners import revoked_owner_problems
 from slimjobs.core.machine.problems.stalled_work import StalledWork, overdue_problems
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
@@ -44,8 +44,8 @@ class KnownProblems:
         self,
         settings: MachineSettings,
         unavailable_reason: Callable[[], str],
-        member_problems: Callable[[], Iterator[str]],
-        memory_problems: Callable[[], Iterator[AttentionEntry]],
+        other_clusters: Callable[[], Iterator[str]],
+        memory_problems: Callable[[], Iterator[Problem]],
     ) -> None:
         self._limits = settings.limits
         self._shared_runner = settings.shared_runner
@@ -53,11 +53,11 @@ class KnownProblems:
         self.wall_ms = 0
         self._stalled = StalledWork(settings)
         self._unavailable_reason = unavailable_reason
-        self._member_problems = member_problems
+        self._other_clusters = other_clusters
         self._memory_problems = memory_problems
         self._reported: dict[ProblemSource, tuple[str, ...]] = {}
-        self.of_history: tuple[AttentionEntry, ...] = ()
-        self.of_disks: tuple[AttentionEntry, ...] = ()
+        self.of_history: tuple[Problem, ...] = ()
+        self.of_disks: tuple[Problem, ...] = ()
         self._token_names: frozenset[str] | None = None
         self._unknown_authors = UnknownAuthors()
         self._time_zones = StateCache(lambda state: state.schedules.time_zones())
@@ -89,7 +89,7 @@ class KnownProblems:
         """Note which dependencies runs wait for, so that each wait is timed even if nobody asks for the problems."""
         self._stalled.observe(state, self.wall_ms)
 
-    def describe(self, state: State) -> tuple[AttentionEntry, ...]:
+    def describe(self, state: State) -> tuple[Problem, ...]:
         """All problems of this node, and those that are in the log."""
         self.observe(state)
         of_cron_jobs = (
@@ -110,64 +110,68 @@ class KnownProblems:
 
     def of_node(self, state: State) -> Iterator[str]:
         """The problems of this node's own files, disk and memory, which other nodes cannot find in the state."""
-        entries = (*self._of_parts(), *self._of_stores(), *self._unknown_time_zones(state))
-        yield from (each.text for each in released_problems(entries))
-        yield from unusable_webhooks(self._webhooks_in_use(state), self.webhooks)
+        of_webhooks = unusable_webhooks(self._webhooks_in_use(state), self.webhooks)
+        problems = (*self._of_parts(), *self._of_stores(), *self._unknown_time_zones(state), *of_webhooks)
+        return (each.text for each in released_problems(problems))
 
-    def _of_parts(self) -> Iterator[AttentionEntry]:
+    def _of_parts(self) -> Iterator[Problem]:
         if reason := self._unavailable_reason():
-            yield problem(f"No run is accepted or started: {reason}", ProblemKind.NO_QUORUM)
-        yield from map(problem, self._member_problems())
-        yield from (problem(text, ProblemKind.CONFIGURATION) for text in self._reported.get("configuration", ()))
-        yield from (problem(text, ProblemKind.ACCESS_TOKENS) for text in self._reported.get("access tokens", ()))
-        yield from map(problem, self._reported.get("proxy", ()))
+            yield Problem(f"No run is accepted or started: {reason}", ProblemKind.NO_QUORUM)
+        yield from (Problem(text, ProblemKind.TWO_CLUSTERS) for text in self._other_clusters())
+        yield from (Problem(text, ProblemKind.CONFIGURATION) for text in self._reported.get("configuration", ()))
+        yield from (Problem(text, ProblemKind.ACCESS_TOKENS) for text in self._reported.get("access tokens", ()))
+        yield from (Problem(text, ProblemKind.HIDDEN_PROXY) for text in self._reported.get("proxy", ()))
         yield from self.of_disks
         yield from self._memory_problems()
 
-    def _of_stores(self) -> Iterator[AttentionEntry]:
-        yield from (problem(text, ProblemKind.BACKUPS) for text in self._reported.get("backups", ()))
+    def _of_stores(self) -> Iterator[Problem]:
+        yield from (Problem(text, ProblemKind.BACKUPS) for text in self._reported.get("backups", ()))
         yield from self.of_history
 
-    def _unknown_time_zones(self, state: State) -> Iterator[AttentionEntry]:
+    def _unknown_time_zones(self, state: State) -> Iterator[Problem]:
         for zone in sorted(filterfalse(is_time_zone, self._time_zones(state))):
             jobs: dict[str, bool] = {}
             for each in state.schedules.by_id.values():
                 if each.plan.time_zone == zone and not each.is_paused:
                     jobs[each.job] = jobs.get(each.job, True) and each.author is Author.EXTERNAL
             text = f"This node does not know the time zone '{zone}': its schedules do not fire while this node leads"
-            yield from problem_of_jobs(text, ProblemKind.TIME_ZONE, jobs)
+            for job, by_stranger in jobs.items():
+                yield Problem(text, ProblemKind.TIME_ZONE, name=job, job=job, by_stranger=by_stranger)
+            if not jobs:
+                yield Problem(text, ProblemKind.TIME_ZONE_OF_NO_JOB, name=zone)
 
-    def _of_service(self, state: State) -> Iterator[AttentionEntry]:
+    def _of_service(self, state: State) -> Iterator[Problem]:
         yield from self._stalled.problems(state)
         yield from self._of_stores()
         if (ahead := time_ahead(state, self.wall_ms)) is not None:
-            yield problem(
+            yield Problem(
                 f"The log's time is ahead of this node's clock: {utc_offset_seconds(ahead)}. Until then no schedule "
                 "is due and nothing expires. If the clocks of the nodes are right now, run "
                 "'slimjobs cluster reset-clock'",
                 ProblemKind.LOG_AHEAD,
                 subject="log ahead",
             )
-        yield from map(problem, key_problems(state, self._limits, self.wall_ms))
+        yield from key_problems(state, self._limits, self.wall_ms)
         yield from self._unknown_time_zones(state)
         if (expected := state.schedules.expected) is not None:
-            yield problem(
+            yield Problem(
                 f"The schedules in the backup of {expected.node} are not restored yet", ProblemKind.RESTORE_PENDING
             )
-        yield from (problem(text, ProblemKind.UNKNOWN_AUTHOR) for text in self._unknown_authors.problems(state))
+        yield from (Problem(text, ProblemKind.UNKNOWN_AUTHOR) for text in self._unknown_authors.problems(state))
         if self._token_names is not None:
-            yield from map(problem, revoked_owner_problems(state, self._token_names))
+            yield from revoked_owner_problems(state, self._token_names)
         yield from archive_problems(state)
-        yield from map(problem, unusable_webhooks(self._webhooks_in_use(state), self.webhooks))
+        yield from unusable_webhooks(self._webhooks_in_use(state), self.webhooks)
         yield from delivery_problems(state, self.webhooks, self.wall_ms)
         if self.webhooks is not None and self.webhooks.jobs and state.configured:
             from slimjobs.core.machine.problems.receivers import receiver_problems  # most nodes never need it
 
             yield from receiver_problems(state, self.webhooks.jobs, self._image_required, self.wall_ms)
         for row in state.foreign_clusters or self.of_foreign_jobs:
-            yield problem(_describe_foreign_jobs(row, self._shared_runner), subject=f"foreign jobs {row.cluster}")
+            text = _describe_foreign_jobs(row, self._shared_runner)
+            yield Problem(text, ProblemKind.FOREIGN_JOBS, name=row.cluster, subject=f"foreign jobs {row.cluster}")
 
-    def _orchestrator_failures(self, state: State) -> Iterator[AttentionEntry]:
+    def _orchestrator_failures(self, state: State) -> Iterator[Problem]:
         for resource, condition in sorted(state.conditions.items()):
             if not condition.detail:
                 continue
@@ -177,16 +181,17 @@ class KnownProblems:
                     queue.name for queue in state.queues.values() if queue.holders
                 )
                 text = f"A write to the orchestrator has been failing {cause}"
-                yield problem(text, ProblemKind.WRITES_FAILING, by_stranger=by_stranger)
+                yield Problem(text, ProblemKind.WRITES_FAILING, by_stranger=by_stranger)
             else:
-                yield problem(f"{resource} cannot be read {cause}", _UNREADABLE.get(resource, AttentionKind.PROBLEM))
+                kind = _UNREADABLE.get(resource, ProblemKind.OTHER_UNREADABLE)
+                yield Problem(f"{resource} cannot be read {cause}", kind, name=resource)
 
 
 # The state does not distinguish a CronJob's errors from its warnings. So every problem that needs action is treated as
 # one that may stop the job's work.
-def _cron_job_problem(name: str, stored: str) -> AttentionEntry:
-    kind = AttentionKind.HARMLESS_PROBLEM if is_marked_harmless(stored) else ProblemKind.CRON_JOB
-    return problem(f"CronJob '{name}': {stored}", kind, job=name)
+def _cron_job_problem(name: str, stored: str) -> Problem:
+    kind = ProblemKind.CRON_JOB_HARMLESS if is_marked_harmless(stored) else ProblemKind.CRON_JOB
+    return Problem(f"CronJob '{name}': {stored}", kind, job=name)
 
 
 def _describe_foreign_jobs(row: ForeignCluster, shared_runner: str) -> str:

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from itertools import islice
 
-from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.configuration.document.receivers import public_sender_errors
 from slimjobs.core.decide.runs.receivers import why_unusable
-from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, ProblemKind, problem
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, Problem
 from slimjobs.core.machine.problems.webhooks import BEHIND_MS
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.queues.restrictions import is_halted
@@ -20,19 +20,20 @@ from slimjobs.projections.state import State, queued_numbers, unpack_queued
 
 def receiver_problems(
     state: State, receivers: Mapping[str, str], image_required: bool, wall_ms: int
-) -> Iterator[AttentionEntry]:
+) -> Iterator[Problem]:
     """`receivers`: the job of each of this node's webhooks that has one."""
     definitions = {name: state.versions[number].definition for name, number in state.current.items()}
     for webhook, job in receivers.items():
         if error := why_unusable(state, job, receivers, image_required):
-            yield problem(
-                f"Webhook '{webhook}' cannot start its job '{job}': {error}", ProblemKind.RECEIVER_UNUSABLE, job=job
-            )
+            text = f"Webhook '{webhook}' cannot start its job '{job}': {error}"
+            yield Problem(text, ProblemKind.RECEIVER_UNUSABLE, name=webhook, job=job)
             continue
         for each in islice(public_sender_errors(definitions, {webhook: job}), LISTED_PER_KIND):
-            yield problem(f"Webhook '{webhook}' refuses the notifications of '{each.job}': {each.text}")
+            text = f"Webhook '{webhook}' refuses the notifications of '{each.job}': {each.text}"
+            yield Problem(text, ProblemKind.WEBHOOK_SETUP, name=webhook)
         for name in (job, *definitions[job].group_of):
-            yield from (problem(f"Webhook '{webhook}': {text}") for text in _run_problems(state, name, wall_ms))
+            for text in _run_problems(state, name, wall_ms):
+                yield Problem(f"Webhook '{webhook}': {text}", ProblemKind.WEBHOOK_SETUP, name=webhook)
 
 
 def _run_problems(state: State, job: str, wall_ms: int) -> Iterator[str]:

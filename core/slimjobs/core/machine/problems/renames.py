@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from slimjobs.core.attention import AttentionEntry
-from slimjobs.core.machine.problems.problem import ProblemKind, problem
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, Problem
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued
@@ -15,34 +15,48 @@ REMOVAL_LISTED_MS: Final = 3_600_000
 """A pause ends with the last run of a removed job. It is still listed for this long after the removal."""
 
 
-def void_pauses(state: State) -> list[str]:
-    """The pauses whose job or pool is no longer declared under that name."""
+def void_pauses(state: State) -> list[Problem]:
+    """The first pauses whose job or pool is no longer declared under that name, and the number of the others."""
     jobs = (
-        f"Job '{name}' is paused, but no longer defined. If it was renamed, pause the new name. Its remaining runs "
-        f"wait until you cancel them or use 'slimjobs queue resume {name}'"
+        Problem(
+            f"Job '{name}' is paused, but no longer defined. If it was renamed, pause the new name. Its remaining runs "
+            f"wait until you cancel them or use 'slimjobs queue resume {name}'",
+            ProblemKind.REMOVED_JOB_PAUSED,
+            name=name,
+        )
         for name in sorted(state.restrictions.pauses)
         if name in state.queues and name not in state.current
     )
     pools = (
-        f"The pool '{pool}' is paused, but no longer declared. If it was renamed, pause the new name. End the old "
-        f"pause with 'slimjobs pool resume {pool}'"
+        Problem(
+            f"The pool '{pool}' is paused, but no longer declared. If it was renamed, pause the new name. End the old "
+            f"pause with 'slimjobs pool resume {pool}'",
+            ProblemKind.REMOVED_POOL_PAUSED,
+            name=pool,
+        )
         for pool in sorted(state.pools.pauses.keys() - state.declared_pools().keys() - {POOL_OF_ALL})
     )
-    return [*jobs, *pools]
+    pauses = [*jobs, *pools]
+    if (more := len(pauses) - LISTED_PER_KIND) > 0:
+        text = f"{more} more removed jobs or pools are paused"
+        pauses[LISTED_PER_KIND:] = [Problem(text, ProblemKind.MORE_REMOVED_PAUSED, subject="more pauses")]
+    return pauses
 
 
-def lost_restrictions(state: State, now_ms: int) -> Iterator[str]:
+def lost_restrictions(state: State, now_ms: int) -> Iterator[Problem]:
     """The restricted jobs that were removed recently, unless they are in `void_pauses` or are back and restricted."""
     for name, at in sorted(state.removed_while_restricted.items()):
         remains = state.is_restricted(name) if name in state.current else name in state.restrictions.pauses
         if now_ms - at < REMOVAL_LISTED_MS and not remains:
-            yield (
+            yield Problem(
                 f"Job '{name}' was removed while it had a pause, a limit or a paused schedule. If it was renamed or "
-                "added again, check whether you need to set that again"
+                "added again, check whether you need to set that again",
+                ProblemKind.RESTRICTION_LOST,
+                name=name,
             )
 
 
-def deadlocked_groups(state: State) -> list[AttentionEntry]:
+def deadlocked_groups(state: State) -> list[Problem]:
     """The groups that cannot end, since an item of each needs a slot that only these groups can free.
 
     That takes queues with both groups and ordinary runs, as after a group and its job have swapped names.
@@ -55,10 +69,11 @@ def deadlocked_groups(state: State) -> list[AttentionEntry]:
     while len(stuck) > 1 and (free := {run for run in stuck if not _waits_for(state, run, stuck)}):
         stuck -= free
     return [
-        problem(
+        Problem(
             f"The group {state.job_of(run)}/{run_id_text(run)} and others wait for each other's slots, since names of "
             "jobs were swapped. Cancel one of them, or raise the limits of their jobs",
             ProblemKind.GROUPS_DEADLOCKED,
+            name=state.job_of(run) or "",
             job=state.job_of(run) or "",
         )
         for run in (sorted(stuck) if len(stuck) > 1 else ())

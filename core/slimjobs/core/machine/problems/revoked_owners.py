@@ -6,6 +6,8 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator
 from typing import Final
 
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.eventlog.events.roles import is_token_name
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.projections.schedules.tables import Schedule
@@ -15,7 +17,7 @@ MAX_NAMES: Final = 20
 MAX_SCHEDULES: Final = 5
 
 
-def revoked_owner_problems(state: State, token_names: Collection[str]) -> Iterator[str]:
+def revoked_owner_problems(state: State, token_names: Collection[str]) -> Iterator[Problem]:
     """One problem for each of the first names that have schedules but no token."""
     by_name: dict[str, list[Schedule]] = defaultdict(list)
     for schedule in state.schedules.by_id.values():
@@ -25,9 +27,12 @@ def revoked_owner_problems(state: State, token_names: Collection[str]) -> Iterat
         listed = ", ".join(f"{each.job}/{schedule_id_text(each.schedule)}" for each in by_name[name][:MAX_SCHEDULES])
         if (more := len(by_name[name]) - MAX_SCHEDULES) > 0:
             listed += f" and {more} more"
-        yield (
+        yield Problem(
             f"The token '{name}' no longer exists, but its schedules do: {listed}. "
-            f"To remove them: slimjobs schedule remove --owner {name}"
+            f"To remove them: slimjobs schedule remove --owner {name}",
+            ProblemKind.OWNER_REVOKED,
+            name=name,
         )
     if len(by_name) > MAX_NAMES:
-        yield f"{len(by_name) - MAX_NAMES} more tokens that no longer exist have schedules"
+        text = f"{len(by_name) - MAX_NAMES} more tokens that no longer exist have schedules"
+        yield Problem(text, ProblemKind.MORE_OWNERS_REVOKED)

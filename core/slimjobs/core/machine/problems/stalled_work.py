@@ -6,12 +6,12 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.trigger import validate_runs
-from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, ProblemKind, capped, problem, problem_of_jobs
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, Problem, capped
 from slimjobs.core.machine.problems.renames import deadlocked_groups, lost_restrictions, void_pauses
 from slimjobs.core.machine.problems.strangers import StrangersSchedules
 from slimjobs.core.machine.settings import MachineSettings
@@ -34,9 +34,6 @@ REFUSAL_LISTED_MS: Final = 3_600_000
 
 DEPENDENCY_WAIT_MS: Final = 900_000
 """A dependency may take this long to become ready, as after a scale-up, before it is a problem."""
-
-MORE_OVERDUE: Final = "more overdue"
-"""The subject of the problem that counts the overdue jobs which are not named."""
 
 
 class StalledWork:
@@ -65,39 +62,42 @@ class StalledWork:
             self.awaited = awaited
             self._awaited_since = {name: min(self._awaited_since.get(name, now_ms), now_ms) for name in awaited}
 
-    def problems(self, state: State) -> Iterator[AttentionEntry]:
+    def problems(self, state: State) -> Iterator[Problem]:
         """The problems besides `overdue_problems`, one sentence each."""
         yield from self._schedule_problems(state)
         yield from capped(self._queue_problems(state), "queues are full")
         yield from capped(self._dependency_problems(state), "dependencies are not ready")
-        yield from capped(map(problem, self._void_pauses(state)), "removed jobs or pools are paused")
-        yield from map(problem, lost_restrictions(state, self._now_ms))
+        yield from self._void_pauses(state)
+        yield from lost_restrictions(state, self._now_ms)
         yield from capped(self._deadlocked_groups(state), "groups wait for each other")
         yield from self._follow_up_problems(state)
 
-    def _queue_problems(self, state: State) -> Iterator[AttentionEntry]:
+    def _queue_problems(self, state: State) -> Iterator[Problem]:
         limits = self._settings.limits
         if state.queued and len(state.queued) >= limits.of(may_use_reserve=False).queued_jobs:
-            yield problem(
+            yield Problem(
                 f"{len(state.queued)} runs are queued: external triggers and schedules from the API are refused, and "
                 f"all triggers at {limits.queued_jobs} (SlimFaas__MaxQueuedJobs)",
                 ProblemKind.QUEUES_FULL,
+                name="runs",
                 subject="runs",
                 # A stranger's schedule cannot use the reserve, so it cannot fill the queue up to the limit.
                 by_stranger=len(state.queued) < limits.queued_jobs and self._may_strangers_wait(state),
             )
         if 100 * state.queued_bytes >= QUEUED_BYTES_PERCENT * limits.queued_bytes:
-            yield problem(
+            yield Problem(
                 f"The overrides and paths of queued runs take {state.queued_bytes} of {limits.queued_bytes} bytes "
                 "(SlimFaas__MaxQueuedBytes); triggers that do not fit are refused",
                 ProblemKind.QUEUES_FULL,
+                name="bytes",
                 subject="bytes",
                 by_stranger=self._may_strangers_wait(state),
             )
         for queue in self._full_queues(state):
-            yield problem(
+            yield Problem(
                 f"The queue of '{queue.name}' is at its MaxQueuedJobs of {queue.max_queued}; triggers are refused",
                 ProblemKind.QUEUE_FULL,
+                name=queue.name,
                 job=queue.name,
                 by_stranger=self.strangers(state).exist_for([queue.name]),
             )
@@ -105,22 +105,25 @@ class StalledWork:
     def _may_strangers_wait(self, state: State) -> bool:
         return self.strangers(state).exist_for(queue.name for queue in state.waiting_queues())
 
-    def _dependency_problems(self, state: State) -> Iterator[AttentionEntry]:
+    def _dependency_problems(self, state: State) -> Iterator[Problem]:
         for name, since in self._awaited_since.items():
             dependency = state.dependencies.get(name)
             if dependency is not None and not dependency.ready and self._now_ms - since >= DEPENDENCY_WAIT_MS:
                 minutes = DEPENDENCY_WAIT_MS // 60_000
                 text = f"Runs have waited over {minutes} minutes for the dependency '{name}': {dependency.reason}"
-                strangers = self.strangers(state)
-                jobs = {job: strangers.alone_need(job, name) for job in self._waiting_jobs(state).get(name, ())}
-                yield from problem_of_jobs(text, ProblemKind.DEPENDENCY, jobs, subject=name)
+                jobs = self._waiting_jobs(state).get(name, ())
+                for job in jobs:
+                    by_stranger = self.strangers(state).alone_need(job, name)
+                    yield Problem(text, ProblemKind.DEPENDENCY, name, job, subject=name, by_stranger=by_stranger)
+                if not jobs:
+                    yield Problem(text, ProblemKind.DEPENDENCY_OF_NO_JOB, name=name, subject=name)
 
-    def _follow_up_problems(self, state: State) -> Iterator[AttentionEntry]:
+    def _follow_up_problems(self, state: State) -> Iterator[Problem]:
         for target, dropped in state.dropped_follow_ups.items():
             if self._now_ms - dropped.at < DROPS_LISTED_MS:
                 runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
                 last = f"last after run {run_id_text(dropped.parent)}"
-                yield problem(
+                yield Problem(
                     f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}",
                     ProblemKind.FOLLOW_UP_DROPPED,
                     job=target,
@@ -129,7 +132,7 @@ class StalledWork:
                 )
 
     # A schedule that was only refused has the entry `ScheduleSkipped`, so a role needs no second one.
-    def _schedule_problems(self, state: State) -> Iterator[AttentionEntry]:
+    def _schedule_problems(self, state: State) -> Iterator[Problem]:
         by_id, since = state.schedules.by_id, max(self._now_ms, state.at) - REFUSAL_LISTED_MS
         failed = (by_id[each] for each in self._failed_schedules(state))
         stalled = [each for each in failed if each.schedule in self._invalid or each.refused_at > since]
@@ -139,10 +142,10 @@ class StalledWork:
                 yield _invalid_schedule(f"{name} cannot fire: {reason}", schedule)
             else:
                 text = f"{name} was refused when it was last due; 'slimjobs schedule audit' shows why"
-                yield problem(text, ProblemKind.SCHEDULE_REFUSED)
+                yield Problem(text, ProblemKind.SCHEDULE_REFUSED)
         if others := stalled[LISTED_PER_KIND:]:  # not `capped`, since validating thousands of schedules is slow
             text = f"{len(others)} more schedules do not fire"
-            yield problem(text, ProblemKind.SCHEDULE_REFUSED, subject="more schedules")
+            yield Problem(text, ProblemKind.SCHEDULE_REFUSED, subject="more schedules")
             invalid = {(each.job, each.author): each for each in others if each.schedule in self._invalid}
             yield from (_invalid_schedule(text, each) for each in invalid.values())
 
@@ -209,12 +212,12 @@ def _with_parents(state: State, job: str) -> Iterator[str]:
             yield name
 
 
-def _invalid_schedule(text: str, schedule: Schedule) -> AttentionEntry:
-    subject, is_external = schedule_id_text(schedule.schedule), schedule.author is Author.EXTERNAL
-    return problem(text, ProblemKind.SCHEDULE_INVALID, job=schedule.job, subject=subject, by_stranger=is_external)
+def _invalid_schedule(text: str, schedule: Schedule) -> Problem:
+    name, is_external = schedule_id_text(schedule.schedule), schedule.author is Author.EXTERNAL
+    return Problem(text, ProblemKind.SCHEDULE_INVALID, name, schedule.job, subject=name, by_stranger=is_external)
 
 
-def overdue_problems(state: State) -> Iterator[AttentionEntry]:
+def overdue_problems(state: State) -> Iterator[Problem]:
     """The first overdue jobs, and the number of the others."""
     for name in sorted(state.health.overdue)[:LISTED_PER_KIND]:
         health = state.health.of(name)
@@ -226,6 +229,6 @@ def overdue_problems(state: State) -> Iterator[AttentionEntry]:
             text += ". Its pool is paused"
         elif health.failing:
             text += ". Its last run failed"
-        yield problem(text, AttentionKind.JOB_OVERDUE)
+        yield Problem(text, ProblemKind.JOB_OVERDUE)
     if (more := len(state.health.overdue) - LISTED_PER_KIND) > 0:
-        yield problem(f"{more} more jobs are overdue", subject=MORE_OVERDUE)
+        yield Problem(f"{more} more jobs are overdue", ProblemKind.MORE_JOBS_OVERDUE, subject="more overdue")

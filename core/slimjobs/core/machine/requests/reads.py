@@ -7,13 +7,13 @@ from functools import partial
 
 import msgspec
 
-from slimjobs.core.attention import AttentionEntry, AttentionKind
+from slimjobs.core.attention import AttentionKind
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide import access
 from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownRun, UnknownSchedule
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.core.decide.runs.trigger import undefined_name
-from slimjobs.core.machine.problems.problem import released_problems
+from slimjobs.core.machine.problems.problem import Problem, released_problems
 from slimjobs.core.machine.requests import queries
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.roles import Right, Rights
@@ -44,7 +44,7 @@ class ReadContext(msgspec.Struct, frozen=True):
     state: State
     observed: Collection[str]
     """The dependencies whose readiness is up to date."""
-    problems: Callable[[State], Sequence[AttentionEntry]]
+    problems: Callable[[State], Sequence[Problem]]
     """Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
     now_ms: int
     """Estimates count from this time, or from the log's time if it is 0."""

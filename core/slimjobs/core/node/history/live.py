@@ -24,7 +24,8 @@ from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.inputs import HistoryReport
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
-from slimjobs.core.machine.problems.problem import problem
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.node.history import api
 from slimjobs.core.node.history.copies import transfer
 from slimjobs.core.node.history.problems import NO_SPACE, Losses, StoreFacts
@@ -103,7 +104,8 @@ class LiveHistory:
         self._is_rebuilding = self._is_starting = True
         self._is_disposable = False
         self._generation = 0
-        self._damage = self._failure = ""
+        self._damage = ""
+        self._failure: Problem | None = None
         self._failing_since = 0.0
         self._max_age_ms = int(retention.days * DAY_MS)
         self._facts = StoreFacts()
@@ -210,7 +212,7 @@ class LiveHistory:
 
     def _why_behind(self, index: int) -> str:
         if self._failure:
-            return self._failure
+            return self._failure.text
         doing = "is being rebuilt from the log" if self._is_rebuilding else "is catching up with the log"
         return f"The history of this node {doing}: it has reached index {max(self._index, 0)} of {index}."
 
@@ -302,8 +304,8 @@ class LiveHistory:
     def _report(self) -> None:
         """Tell the machine what has changed, and advance `revision`."""
         losses = self._losses.describe(self._facts, self._is_copying, self._node.wall_ms)
-        is_brief = self._failure == NO_SPACE and trio.current_time() - self._failing_since < NO_SPACE_GRACE_SECONDS
-        failures = [problem(self._failure)] if self._failure and not is_brief else []
+        is_brief = self._failure is NO_SPACE and trio.current_time() - self._failing_since < NO_SPACE_GRACE_SECONDS
+        failures = [self._failure] if self._failure and not is_brief else []
         report = HistoryReport(self.health.condition, (*failures, *losses), self._facts.has_rows_to_drop)
         if (self._facts, report.condition) != self._revised_for:
             self._revised_for = self._facts, report.condition
@@ -312,7 +314,7 @@ class LiveHistory:
             self._reported = report
             self._node.report_history(report)
 
-    def _set_failure(self, failure: str) -> None:
+    def _set_failure(self, failure: Problem | None) -> None:
         if not self._failure:
             self._failing_since = trio.current_time()
         self._failure = failure
@@ -367,7 +369,7 @@ class LiveHistory:
             elif index >= node.through > 0:
                 pause, self._is_rebuilding, self._is_disposable = 0.0, False, False
                 self._is_starting &= not is_ready
-            self._set_failure("")
+            self._set_failure(None)
             if not has_more:
                 await self._wait_for_work(node)
 
@@ -400,7 +402,8 @@ class LiveHistory:
             dispose, self._losses.displaced_at = schema.remove_store, self._node.wall_ms
             self._set_failure(NO_SPACE)
         elif is_repeated or not (is_unusable or isinstance(error, FileNotFoundError)):
-            self._set_failure(f"The history of this node cannot be written, and is not available: {error}")
+            text = f"The history of this node cannot be written, and is not available: {error}"
+            self._set_failure(Problem(text, ProblemKind.HISTORY_UNWRITABLE))
         else:
             _log.warning("the history store cannot be used; building a new one from the log", reason=str(error))
             self._report()

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from slimjobs.core.attention import AttentionEntry
-from slimjobs.core.machine.problems.problem import problem
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.node.history.rendering import describe_gaps
 from slimjobs.eventlog.utc import utc_millis
 from slimjobs.projections.history.gaps import gaps_of
@@ -15,7 +15,10 @@ from slimjobs.projections.history.views import HistoryGap, HistoryStart
 
 LOSS_REPORTED_MS: Final = DAY_MS
 
-NO_SPACE: Final = "The history of this node cannot be written, and lacks the latest records: the disk is full"
+NO_SPACE: Final = Problem(
+    "The history of this node cannot be written, and lacks the latest records: the disk is full",
+    ProblemKind.HISTORY_DISK_FULL,
+)
 
 
 class StoreFacts(NamedTuple):
@@ -45,30 +48,34 @@ class Losses:
         self.displaced_at = 0
         self._noticed_at: dict[int, int] = {}
 
-    def describe(self, store: StoreFacts, is_copying: bool, now_ms: int) -> Iterator[AttentionEntry]:
+    def describe(self, store: StoreFacts, is_copying: bool, now_ms: int) -> Iterator[Problem]:
         """The problems of a store at this time."""
         gaps = store.inner_gaps
         self._noticed_at = {gap.first: self._noticed_at.get(gap.first, now_ms) for gap in gaps}
         if is_copying:
-            yield problem(
+            yield Problem(
                 f"The history of this node is incomplete: it is copying {describe_gaps(store.wanted)} from other "
                 "nodes. Replace no other volume until 'slimjobs cluster status' exits with 0",
+                ProblemKind.HISTORY_COPYING,
                 subject="history copying",
             )
         elif recent := [gap for gap in gaps if now_ms - self._noticed_at[gap.first] < LOSS_REPORTED_MS]:
             text = f"The history of this node has a gap that it cannot fill from other nodes: {describe_gaps(recent)}"
-            yield problem(text, subject="history gap")
+            yield Problem(text, ProblemKind.HISTORY_GAP, subject="history gap")
         lost_at = max(store.space_lost_at, self.displaced_at)
         if lost_at and now_ms - lost_at < LOSS_REPORTED_MS:
             rest = f". It is now complete from {utc_millis(store.start.at)} on" if store.start.at else ""
             text = f"This node dropped its oldest history at {utc_millis(lost_at)}, because the disk was full{rest}"
-            yield problem(text, subject="history dropped")
+            yield Problem(text, ProblemKind.HISTORY_DROPPED, subject="history dropped")
         elif store.lacks_space and not lost_at:
-            yield problem(
-                "The history of this node is incomplete: its disk lacks the space to copy the rest from other nodes"
+            yield Problem(
+                "The history of this node is incomplete: its disk lacks the space to copy the rest from other nodes",
+                ProblemKind.HISTORY_COPY_LACKS_SPACE,
             )
         for folder in store.set_aside:
-            yield problem(
+            yield Problem(
                 f"This node could not use its history store, and moved it to the folder {folder} of its data "
-                "directory. It may have rows that the new store lacks. Delete the folder when you no longer need it"
+                "directory. It may have rows that the new store lacks. Delete the folder when you no longer need it",
+                ProblemKind.HISTORY_SET_ASIDE,
+                name=folder,
             )

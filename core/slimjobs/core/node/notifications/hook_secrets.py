@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from slimjobs.core.configuration.fields.webhooks import MAX_SECRETS, Credential, parse_secrets
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.node.notifications.endpoints import WebhookError, load_credential
 from slimjobs.eventlog.events.definitions import Hook, HookSignature
 
@@ -38,12 +40,13 @@ def _parse_lines(text: str) -> tuple[bytes, ...]:
     return tuple(line.encode() for line in lines)
 
 
-def secret_problems(hooks: Mapping[str, Hook]) -> tuple[str, ...]:
+def secret_problems(hooks: Mapping[str, Hook]) -> tuple[Problem, ...]:
     """A problem for each of these signed hooks, given by job, whose secret this node lacks."""
     problems = []
     for job, hook in hooks.items():
         try:
             load_keys(hook)
         except WebhookError as error:
-            problems.append(f"The hook of job '{job}' refuses all requests at this node: {error}")
+            text = f"The hook of job '{job}' refuses all requests at this node: {error}"
+            problems.append(Problem(text, ProblemKind.HOOK_SECRET, name=job))
     return tuple(problems)

@@ -14,6 +14,8 @@ import trio
 from slimjobs.core.configuration.fields.webhooks import Webhook, Webhooks, http_webhooks, keys_unused_by_mail
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, HistoryService
 from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, ReceiverConnection, connect, describe_failure
 from slimjobs.core.node.notifications.endpoints import DeliveryResult, Endpoint, WebhookError, load_endpoint
@@ -59,7 +61,7 @@ class WebhookSender:
         self._idle: list[tuple[Endpoint, ReceiverConnection]] = []
         self._threads: dict[str, trio.CapacityLimiter] = defaultdict(lambda: trio.CapacityLimiter(1))
 
-    async def reload(self, webhooks: Webhooks) -> tuple[str, ...]:
+    async def reload(self, webhooks: Webhooks) -> tuple[Problem, ...]:
         """Read the URLs and secrets again, and close idle connections. Returns the problems of the webhooks."""
         with_url = http_webhooks(webhooks)
         loaded = await trio.to_thread.run_sync(_load_endpoints, with_url, abandon_on_cancel=True)
@@ -71,7 +73,11 @@ class WebhookSender:
         for name in self._threads.keys() - webhooks.keys():
             del self._threads[name]
         self.close_idle()
-        return tuple(f"Webhook '{name}' {text}" for name in with_url for text in self._problems(name, with_url[name]))
+        return tuple(
+            Problem(f"Webhook '{name}' {text}", ProblemKind.WEBHOOK_SETUP, name=name)
+            for name in with_url
+            for text in self._problems(name, with_url[name])
+        )
 
     def _mailer(self, name: str, url: MailUrl) -> Mailer:
         from slimjobs.core.node.notifications.mailer import Mailer  # most nodes never need it

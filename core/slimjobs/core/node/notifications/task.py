@@ -20,6 +20,7 @@ from slimjobs.core.configuration.fields.webhooks import (
 )
 from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
 from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.node.attention import last_failures
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.history.api import HistoryError
@@ -109,7 +110,7 @@ class WebhookTask:
 
 
 def webhooks_loaded(
-    webhooks: Webhooks, problems: tuple[str, ...] = (), earlier_failures: tuple[AttentionEntry, ...] | None = ()
+    webhooks: Webhooks, problems: tuple[Problem, ...] = (), earlier_failures: tuple[AttentionEntry, ...] | None = ()
 ) -> WebhooksLoaded:
     """What the machine needs to know of these webhooks."""
     slack = frozenset(name for name, each in http_webhooks(webhooks).items() if each.format is WebhookFormat.SLACK)

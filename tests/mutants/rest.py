@@ -62,8 +62,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-attention-lacks-skipped-schedules",
         "core/machine/attention/schedules.py",
-        "if (skip := _skip(state, schedule)) is not None or schedule.is_paused:",
-        "if (skip := None) is not None or schedule.is_paused:",
+        "elif (skip := _skip(state, each)) is not None:",
+        "elif (skip := None) is not None:",
         CALLERS,
     ),
     Mutant(

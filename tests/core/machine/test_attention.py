@@ -8,7 +8,7 @@ from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine import inputs
 from slimjobs.core.machine.attention.hooks import MESSAGES_PER_MINUTE
-from slimjobs.core.machine.attention.schedules import MAX_LISTED
+from slimjobs.core.machine.attention.listing import MAX_LISTED
 from slimjobs.core.machine.requests.queries import ShowAttention, ShowBackup, ShowCluster, ShowGauges, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Changed, Listed, Unobserved

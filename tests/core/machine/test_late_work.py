@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.machine import inputs
-from slimjobs.core.machine.attention.schedules import MAX_LISTED
+from slimjobs.core.machine.attention.listing import MAX_LISTED
 from slimjobs.core.ports import Changed
 from slimjobs.eventlog.events.definitions import Overrides, Requeue, Visibility
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueuePaused, QueueResumed

@@ -1,32 +1,24 @@
-"""Finds the faults that there are now.
-
-There may be 10,000, and a message names only a few. So the text of a fault is made only when it is needed.
-"""
+"""Takes the faults from an administrator's `WorkList`, and gives each its key and the time when it may be sent."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import partial
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
-from slimjobs.core.machine.attention.failures import Failures, failure_entry
-from slimjobs.core.machine.attention.late_work import LateWork
+from slimjobs.core.machine.attention.failures import failure_entry
+from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lateness import Lateness
-from slimjobs.core.machine.attention.queues import job_entries, pool_entries
-from slimjobs.core.machine.attention.remedies import Remedies
-from slimjobs.core.machine.attention.schedules import missed_schedules, skip_entry
+from slimjobs.core.machine.attention.work_list import WorkList
 from slimjobs.core.machine.requests.queries import Holdups
-from slimjobs.core.machine.requests.reads import visible_pools
 from slimjobs.eventlog.events.faults import ReportedFault
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
-from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.projections.queues.restrictions import is_halted
-from slimjobs.projections.runs.listing import existing_definitions
 from slimjobs.projections.state import State
+from slimjobs.projections.views import Restriction
 from slimjobs.projections.work.folds import failed_schedules, owing
 from slimjobs.projections.work.outcomes import Outcome
 from slimjobs.projections.work.owed import MISSED, Cause
@@ -69,6 +61,14 @@ def sighting_of(entry: AttentionEntry, due_at: int | None = 0) -> Sighting:
     return Sighting(key, entry.kind, entry.job, entry.at or 0, lambda: entry, due_at)
 
 
+def _of_job(item: AttentionItem, due_at: int | None = 0) -> Sighting:
+    return Sighting(fault_key(item.kind, item.job), item.kind, item.job, item.at, item.describe, due_at)
+
+
+def _of_restriction(entry: AttentionEntry, by_name: Mapping[str, Restriction]) -> Sighting:
+    return sighting_of(entry, by_name[entry.job or entry.subject].since + RESTRICTION_MS)
+
+
 def _not_ended(row: ReportedFault) -> Sighting:
     """A sighting that only keeps a reported fault from ending.
 
@@ -88,13 +88,11 @@ class WorkFaults:
         self._state = state
         self._now_ms = now_ms
         self._kept_since = kept_since
-        self._remedies = Remedies(state, ADMINISTRATOR, kept_since)
-        self._jobs = existing_definitions(state)
-        self._of_jobs = [each for job in self._jobs for each in job_entries(state, job, ADMINISTRATOR, self._remedies)]
+        self._work = WorkList(state, ADMINISTRATOR, now_ms, kept_since)
 
     def conditions(self) -> Iterator[AttentionEntry]:
         """The faults that often pass within a minute: images that cannot be pulled. `find` leaves them out."""
-        return (each for each in self._of_jobs if each.kind == AttentionKind.IMAGE_NOT_PULLED)
+        return (each for each in self._work.of_queues if each.kind == AttentionKind.IMAGE_NOT_PULLED)
 
     def find(
         self, holdups: Holdups, findings: Iterable[AttentionEntry], from_history: Iterable[AttentionEntry] | None
@@ -103,43 +101,47 @@ class WorkFaults:
 
         `from_history` has the failures from before event level 6, and is None while they are unknown.
         """
-        yield from self._restrictions()
-        yield from (sighting_of(each) for each in self._of_jobs if each.kind == AttentionKind.JOB_OVERDUE)
-        yield from self._failures(from_history)
-        yield from self._skips()
-        yield from self._late_work(holdups, findings)
+        holdups = replace(holdups, reasons=tuple((run, _HELD_UP) for run, _ in holdups.reasons))
+        kept = (each for each in from_history or () if (each.at or 0) >= self._kept_since)
+        keys = {each.schedule: key for key, each in self._state.faults.by_key.items() if each.schedule is not None}
+        late = set[str]()
+        for item in self._work.items(holdups, findings, kept):
+            if item.is_fault and (sighting := self._sighting(item, keys)) is not None:
+                yield sighting
+                if item.kind == AttentionKind.WORK_LATE:
+                    late.add(item.job)
+        if from_history is None:
+            for job in sorted(self._work.failures.unknown_jobs()):
+                yield sighting_of(failure_entry(job, "", 0), None)
+        yield from self._hidden_skips()
+        yield from self._hidden_late_work(holdups, late)
 
-    def _restrictions(self) -> Iterator[Sighting]:
-        state = self._state
-        tables = {
-            AttentionKind.QUEUE_PAUSED.value: state.restrictions.pauses,
-            AttentionKind.QUEUE_LIMITED.value: state.restrictions.limits,
-            AttentionKind.POOL_PAUSED.value: state.pools.pauses,
-        }
-        pools = visible_pools(state, ADMINISTRATOR, with_holders=False) if state.pools.pauses else ()
-        for entry in (*self._of_jobs, *pool_entries(pools, ADMINISTRATOR)):
-            if entry.kind in tables:
-                yield sighting_of(entry, tables[entry.kind][entry.job or entry.subject].since + RESTRICTION_MS)
+    def _sighting(self, item: AttentionItem, keys: Mapping[ScheduleId, str]) -> Sighting | None:
+        """None if another sighting stands for this fault. `keys` has those of reported skips, which outlast edits."""
+        match item.kind:
+            case AttentionKind.IMAGE_NOT_PULLED:
+                return None
+            case AttentionKind.QUEUE_PAUSED:
+                return _of_restriction(item.describe(), self._state.restrictions.pauses)
+            case AttentionKind.QUEUE_LIMITED:
+                return _of_restriction(item.describe(), self._state.restrictions.limits)
+            case AttentionKind.POOL_PAUSED:
+                return _of_restriction(item.describe(), self._state.pools.pauses)
+            case AttentionKind.RUN_FAILED:
+                return self._of_failure(item)
+            case AttentionKind.SCHEDULE_SKIPPED if item.schedule is not None:
+                key = keys.get(item.schedule) or fault_key(item.kind, item.job, schedule_id_text(item.schedule))
+                return Sighting(key, item.kind, item.job, item.at, item.describe, schedule=item.schedule)
+        return _of_job(item)
 
-    def _failures(self, from_history: Iterable[AttentionEntry] | None) -> Iterator[Sighting]:
-        state, kind = self._state, AttentionKind.RUN_FAILED
-        latest = dict(self._latest_failures())
-        of_schedule = Failures(state, ADMINISTRATOR, self._kept_since).of_schedule
-        for job in state.schedules.by_job if state.owed.by_id else ():
-            failed = next(failed_schedules(state, job), None)
-            if failed is not None and not (job in latest and self._is_final(latest[job])):
-                latest.pop(job, None)
-                yield Sighting(fault_key(kind, job), kind, job, failed[1].ended_at, partial(of_schedule, *failed))
-        for job, outcome in latest.items():
-            describe = partial(failure_entry, job, run_id_text(outcome.run), outcome.at)
-            yield Sighting(fault_key(kind, job), kind, job, outcome.at, describe, self._due_at(job, outcome))
-        yield from self._failures_from_history(from_history)
-
-    def _latest_failures(self) -> Iterator[tuple[str, Outcome]]:
-        """The name of each definition that has a failure within the retention period, with that failure."""
-        for job in self._jobs:
-            if (failure := self._state.work.of(job).failure) is not None and failure.at >= self._kept_since:
-                yield job, failure
+    def _of_failure(self, item: AttentionItem) -> Sighting | None:
+        """If both a job's last run and its schedule have failed, the run is sent, unless a further try follows it."""
+        if (latest := self._work.failures.latest(item.job)) is None:
+            return _of_job(item)
+        prefers_schedule = not self._is_final(latest) and any(failed_schedules(self._state, item.job))
+        if item.schedule is not None:
+            return _of_job(item) if prefers_schedule else None
+        return None if prefers_schedule else _of_job(item, self._due_at(item.job, latest))
 
     def _is_final(self, outcome: Outcome) -> bool:
         """Whether no further try of a failed run is queued or active, for example because that try was cancelled."""
@@ -157,19 +159,8 @@ class WorkFaults:
         has_own_name = outcome.job != job and any(failed_schedules(self._state, outcome.job))
         return 0 if self._is_final(outcome) and not has_own_name else None
 
-    def _failures_from_history(self, entries: Iterable[AttentionEntry] | None) -> Iterator[Sighting]:
-        unknown = {job for job in self._jobs if not self._state.work.of(job).is_known}
-        if entries is None:
-            return (sighting_of(failure_entry(job, "", 0), None) for job in sorted(unknown))
-        return (sighting_of(each) for each in entries if each.job in unknown and (each.at or 0) >= self._kept_since)
-
-    def _skips(self) -> Iterator[Sighting]:
-        state, kind = self._state, AttentionKind.SCHEDULE_SKIPPED
-        keys: Mapping[ScheduleId | None, str] = {each.schedule: key for key, each in state.faults.by_key.items()}
-        for schedule, skip in missed_schedules(state):
-            key = keys.get(schedule.schedule) or fault_key(kind, schedule.job, schedule_id_text(schedule.schedule))
-            describe = partial(skip_entry, state, schedule, skip, self._remedies)
-            yield Sighting(key, kind, schedule.job, skip.instant, describe, schedule=schedule.schedule)
+    def _hidden_skips(self) -> Iterator[Sighting]:
+        state = self._state
         # `GET /attention` hides a skip while a run that would settle it is under way. The alert must not end yet, since
         # that run may still fail or hang.
         for row in (each for each in state.faults.by_key.values() if each.ended_at is None):
@@ -177,13 +168,8 @@ class WorkFaults:
             if row.schedule and owed and owed.has(*MISSED) and not state.schedules.by_id[row.schedule].is_paused:
                 yield _not_ended(row)
 
-    def _late_work(self, holdups: Holdups, findings: Iterable[AttentionEntry]) -> Iterator[Sighting]:
+    def _hidden_late_work(self, holdups: Holdups, late: Collection[str]) -> Iterator[Sighting]:
         state, kind = self._state, AttentionKind.WORK_LATE
-        holdups = replace(holdups, reasons=tuple((run, _HELD_UP) for run, _ in holdups.reasons))
-        work = LateWork(state, holdups, ADMINISTRATOR, self._now_ms, self._kept_since)
-        late = {each.job: each for each in work.by_job((*findings, *self._of_jobs)) if each.is_fault}
-        for job, each in late.items():
-            yield Sighting(fault_key(kind, job), kind, job, each.since, partial(work.entry, each))
         reported = (each for each in state.faults.by_key.values() if each.kind == kind and each.ended_at is None)
         if hidden := [each for each in reported if each.job not in late]:
             # `GET /attention` hides late work that a restart, a pause or another fault explains. The alert must not end

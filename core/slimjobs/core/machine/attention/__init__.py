@@ -15,5 +15,6 @@ forgets them when it restarts. `node.attention` gets them from the leader, and p
 - `lateness`: the rule that needs no known cause: work that is not done in time. `pace` has its thresholds, `holdups`
   what only the leader knows of it, and `late_work` its entries
 - `remedies`: the commands that do the work which a schedule owes
-- `listing`: the list for one caller
+- `work_list`: all that follows from the state, for callers and for alerts. Each `item` makes its text on demand
+- `listing`: the response for one caller, which adds `service` to that list and limits its length
 """

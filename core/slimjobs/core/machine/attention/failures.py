@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from functools import partial
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
+from slimjobs.core.machine.attention.item import AttentionItem, item_of
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
@@ -26,30 +28,43 @@ def failure_entry(job: str, run: str, ended_at: int) -> AttentionEntry:
 class Failures:
     """Builds the entries of failures and warnings that one caller may see.
 
+    `jobs`: the definitions that the caller may see.
     `kept_since`: the history has the runs that ended since then (Unix ms).
     """
 
-    def __init__(self, state: State, viewer: Rights, kept_since: int) -> None:
+    def __init__(self, state: State, viewer: Rights, jobs: Collection[str], kept_since: int) -> None:
         self._state = state
         self._viewer = viewer
+        self._jobs = jobs
         self._kept_since = kept_since
         self._remedies = Remedies(state, viewer, kept_since)
 
-    def entries(self, jobs: Collection[str], from_history: Iterable[AttentionEntry]) -> Iterator[AttentionEntry]:
-        """At most one failure for each name. `jobs`: the definitions that the caller may see."""
-        state = self._state
-        listed = {each.job: each for each in from_history if each.job in jobs and not state.work.of(each.job).is_known}
-        for job in jobs & state.work.keys():
-            if (failure := self._visible(job, state.work[job].failure)) is not None:
-                listed[job] = failure_entry(job, run_id_text(failure.run), failure.at)
+    def items(self, from_history: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
+        """The failure of each job's last run, then the first of each job's schedules, then the warnings.
+
+        A job can have both failures, and they can be of the same run.
+        """
+        state, unknown = self._state, self.unknown_jobs()
+        listed = {each.job: item_of(each) for each in from_history if each.job in unknown}
+        for job in self._jobs:
+            if (failure := self.latest(job)) is not None:
+                describe = partial(failure_entry, job, run_id_text(failure.run), failure.at)
+                listed[job] = AttentionItem(AttentionKind.RUN_FAILED, True, job, failure.at, describe)
         yield from listed.values()
-        runs = {each.subject for each in listed.values()}
-        for job in state.schedules.by_job if state.owed.by_id else ():
-            if job not in listed and (entry := self._of_schedules(job)) is not None and entry.subject not in runs:
-                yield entry
-        for job in jobs & state.work.keys() if self._viewer.has_role else ():
-            if (last := self._visible(job, state.work[job].ended_last)) is not None and last.warning:
-                yield from () if job in listed else (self._warning(job, last),)
+        if state.owed.by_id:
+            yield from filter(None, map(self._of_schedules, state.schedules.by_job))
+        for job in self._jobs if self._viewer.has_role else ():
+            last = self._visible(job, state.work.of(job).ended_last)
+            if last is not None and last.warning and job not in listed:
+                yield item_of(self._warning(job, last))
+
+    def unknown_jobs(self) -> set[str]:
+        """The jobs whose last run only the history knows."""
+        return {job for job in self._jobs if not self._state.work.of(job).is_known}
+
+    def latest(self, job: str) -> Outcome | None:
+        """The failure of the job's last run, if the state has one."""
+        return self._visible(job, self._state.work.of(job).failure) if job in self._jobs else None
 
     def _visible(self, job: str, outcome: Outcome | None) -> Outcome | None:
         if outcome is None or outcome.at < self._kept_since or not self._may_read(outcome.job):
@@ -64,15 +79,19 @@ class Failures:
         private_until = None if version is None else self._state.work.of(version.name).private_until
         return self._viewer.has_role or private_until is None or at > private_until
 
-    def _of_schedules(self, job: str) -> AttentionEntry | None:
+    def _of_schedules(self, job: str) -> AttentionItem | None:
         """The first failure of a schedule that later runs of the job have not settled."""
         schedule, failure = next(failed_schedules(self._state, job), (None, None))
-        if schedule is None or failure is None or failure.run is None:
+        if (
+            schedule is None
+            or failure is None
+            or not (self._may_read(job) and self._is_public_at(job, failure.ended_at))
+        ):
             return None
-        is_visible = self._may_read(job) and self._is_public_at(job, failure.ended_at)
-        return self.of_schedule(schedule, failure) if is_visible else None
+        describe = partial(self._of_schedule, schedule, failure)
+        return AttentionItem(AttentionKind.RUN_FAILED, True, job, failure.ended_at, describe, schedule.schedule)
 
-    def of_schedule(self, schedule: Schedule, failure: Unmet) -> AttentionEntry:
+    def _of_schedule(self, schedule: Schedule, failure: Unmet) -> AttentionEntry:
         """The entry of a schedule whose run for an instant has failed."""
         return AttentionEntry(
             AttentionKind.RUN_FAILED,

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from functools import partial
 from typing import Final
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
+from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lateness import Late, Lateness
 from slimjobs.core.machine.attention.remedies import Remedies
-from slimjobs.core.machine.attention.schedules import MAX_LISTED
 from slimjobs.core.machine.problems.stalled_work import DEPENDENCY_WAIT_MS
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.redaction import wait_detail
@@ -45,7 +46,13 @@ class LateWork:
         self._now_ms = now_ms
         self._remedies = Remedies(state, viewer, kept_since)
 
-    def by_job(self, others: Iterable[AttentionEntry]) -> Collection[Late]:
+    def items(self, others: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
+        """An item for each late job that none of the `others` explains, by name."""
+        for late in sorted(self._by_job(others), key=lambda late: late.job):
+            describe = partial(self._entry, late)
+            yield AttentionItem(AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe)
+
+    def _by_job(self, others: Iterable[AttentionEntry]) -> Collection[Late]:
         """The most serious late work of each job, unless one of the `others` explains it."""
         watch = self._state.conditions.get("Jobs")
         if self._viewer.has_role and watch is not None and watch.detail:
@@ -57,16 +64,6 @@ class LateWork:
             if is_worse and late.job not in explained and self._may_see(late) and not self._lacks_dependency(late):
                 worst[late.job] = late
         return worst.values()
-
-    def entries(self, others: Iterable[AttentionEntry]) -> Iterator[AttentionEntry]:
-        """An entry for each of the first `MAX_LISTED` late jobs of each severity, and one that counts the rest."""
-        found = sorted(self.by_job(others), key=lambda late: late.job)
-        for severity in AttentionSeverity:
-            same = [each for each in found if each.is_fault == (severity is AttentionSeverity.FAULT)]
-            yield from (self.entry(late) for late in same[:MAX_LISTED])
-            if len(same) > MAX_LISTED:
-                text = f"{len(same) - MAX_LISTED} more jobs are late"
-                yield AttentionEntry(AttentionKind.WORK_LATE, severity, text, "resolve the listed ones first")
 
     def _rank(self, late: Late) -> tuple[bool, bool, int]:
         return late.is_fault, late.run in self._reasons, -late.since
@@ -88,7 +85,7 @@ class LateWork:
         known = filter(None, map(state.dependencies.get, names))
         return any(not each.ready and self._now_ms - each.since >= DEPENDENCY_WAIT_MS for each in known)
 
-    def entry(self, late: Late) -> AttentionEntry:
+    def _entry(self, late: Late) -> AttentionEntry:
         severity = AttentionSeverity.FAULT if late.is_fault else AttentionSeverity.NOTICE
         since, chain = utc_offset_seconds(late.since), list(self._chain(late.run))
         lead = f"its work has not moved since {since}" if late.schedule is None else f"its work for {since} is not done"

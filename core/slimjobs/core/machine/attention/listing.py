@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from functools import partial
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import Final
 
-from slimjobs.core.attention import AttentionEntry
-from slimjobs.core.decide import access
-from slimjobs.core.machine.attention.failures import Failures
-from slimjobs.core.machine.attention.late_work import LateWork
-from slimjobs.core.machine.attention.queues import job_entries, pool_entries
-from slimjobs.core.machine.attention.remedies import Remedies
-from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_entries
+from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.service import service_entries
+from slimjobs.core.machine.attention.work_list import WorkList
 from slimjobs.core.machine.requests.queries import AttentionList, Holdups, ShowAttention
-from slimjobs.core.machine.requests.reads import ReadContext, visible_pools
-from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right
-from slimjobs.projections.runs.listing import existing_definitions
+from slimjobs.core.machine.requests.reads import ReadContext
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.projections.state import State
+
+MAX_LISTED: Final = 100
+"""One outage can skip thousands of schedules. Beyond this many of a kind and severity, they are only counted."""
+
+_SUMMARIES: Final[dict[str, tuple[str, str]]] = {
+    AttentionKind.SCHEDULE_PAUSED: ("schedules are paused", "slimjobs schedule list"),
+    AttentionKind.SCHEDULE_SKIPPED: ("schedules were skipped", "slimjobs schedule list"),
+    AttentionKind.WORK_LATE: ("jobs are late", "resolve the listed ones first"),
+}
+"""The kinds to which `MAX_LISTED` applies, with the text and the remedy of the entry that counts the rest."""
 
 
 def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since: int) -> AttentionList:
@@ -25,31 +31,45 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
 
     `kept_since`: the history has the runs that ended since then (Unix ms).
     """
-    state, viewer, now_ms = ctx.state, query.rights, max(ctx.now_ms, ctx.state.at)
-    jobs = set(filter(partial(access.may_use_job, state, viewer, Right.SEE), existing_definitions(state)))
-    with_schedules = list(filter(partial(access.may_use_job, state, viewer, Right.READ), state.schedules.by_job))
-    of_service = service_entries(ctx, query.findings, viewer, node)
-    remedies = Remedies(state, viewer, kept_since)
+    of_service = service_entries(ctx, query.findings, query.rights, node)
+    work = WorkList(ctx.state, query.rights, ctx.now_ms, kept_since)
     entries = [
-        *(each for each in query.failures if not each.job),
-        *Failures(state, viewer, kept_since).entries(jobs, query.failures),
-        *(each for each in of_service if not each.job),
-        *pool_entries(visible_pools(state, viewer, with_holders=False), viewer),
-        *(entry for job in jobs for entry in job_entries(state, job, viewer, remedies)),
-        *schedule_entries(state, with_schedules, remedies),
-        *lost_pauses(state, with_schedules, now_ms),
+        *(each for each in (*query.failures, *of_service) if not each.job),
+        *_capped(_without_repeated_failures(work.items(query.holdups or Holdups(), of_service, query.failures))),
         *(each for each in of_service if each.job),
     ]
-    entries += list(LateWork(state, query.holdups or Holdups(), viewer, ctx.now_ms, kept_since).entries(entries))
-    return AttentionList(tuple(sorted(entries, key=lambda each: (not each.is_fault, each.job))))
+    entries.sort(key=lambda each: (not each.is_fault, each.job, each.kind == AttentionKind.WORK_LATE))
+    return AttentionList(tuple(entries))
 
 
 def count_late_jobs(state: State, holdups: Holdups, findings: Iterable[AttentionEntry], now_ms: int) -> int:
     """The number of jobs for which an administrator's list has the fault `WorkLate`."""
-    remedies = Remedies(state, ADMINISTRATOR, 0)
-    of_jobs = (
-        entry for job in existing_definitions(state) for entry in job_entries(state, job, ADMINISTRATOR, remedies)
-    )
-    return sum(
-        each.is_fault for each in LateWork(state, holdups, ADMINISTRATOR, now_ms, 0).by_job((*findings, *of_jobs))
-    )
+    return sum(each.is_fault for each in WorkList(state, ADMINISTRATOR, now_ms, 0).late_work(holdups, findings))
+
+
+def _without_repeated_failures(items: Iterable[AttentionItem]) -> Iterator[AttentionItem]:
+    """Keeps the failure of a schedule only if it has a run, and neither its job nor that run is listed already."""
+    jobs, runs = set[str](), set[str]()
+    for item in items:
+        if item.kind == AttentionKind.RUN_FAILED:
+            run = item.describe().subject
+            if item.schedule is None:
+                jobs.add(item.job)
+                runs.add(run)
+            elif not run or item.job in jobs or run in runs:
+                continue
+        yield item
+
+
+def _capped(items: Iterable[AttentionItem]) -> Iterator[AttentionEntry]:
+    counts = Counter[tuple[str, bool]]()
+    for item in items:
+        if item.kind in _SUMMARIES:
+            counts[item.kind, item.is_fault] += 1
+        if counts[item.kind, item.is_fault] <= MAX_LISTED:
+            yield item.describe()
+    for (kind, is_fault), count in counts.items():
+        if count > MAX_LISTED:
+            text, remedy = _SUMMARIES[kind]
+            severity = AttentionSeverity.FAULT if is_fault else AttentionSeverity.NOTICE
+            yield AttentionEntry(kind, severity, f"{count - MAX_LISTED} more {text}", remedy)

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lateness import skip_is_under_way
 from slimjobs.core.machine.attention.remedies import Remedies, make_up
 from slimjobs.eventlog.events.definitions import Source
@@ -15,9 +16,6 @@ from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.schedules.tables import NEVER, LedgerOutcome, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.owed import MISSED
-
-MAX_LISTED: Final = 100
-"""One outage can skip thousands of schedules. Beyond this many of a kind and severity, they are only counted."""
 
 LOST_PAUSE_LISTED_MS: Final = 86_400_000
 
@@ -37,34 +35,23 @@ class Skip(NamedTuple):
     is_fault: bool
 
 
-def missed_schedules(state: State) -> Iterator[tuple[Schedule, Skip]]:
-    """The schedules that have a fault."""
-    for each in state.schedules.by_id.values():
-        is_candidate = each.missed_at != NEVER or each.schedule in state.owed.by_id
-        if is_candidate and (skip := _skip(state, each)) is not None and skip.is_fault:
-            yield each, skip
-
-
 def count_missed(state: State) -> int:
-    return sum(1 for _ in missed_schedules(state))
+    """The number of schedules whose skip is a fault."""
+    schedules, owed = state.schedules.by_id.values(), state.owed.by_id
+    skips = (_skip(state, each) for each in schedules if each.missed_at != NEVER or each.schedule in owed)
+    return sum(skip.is_fault for skip in skips if skip is not None)
 
 
-def schedule_entries(state: State, jobs: Iterable[str], remedies: Remedies) -> Iterator[AttentionEntry]:
-    """At most one entry for each schedule of these jobs."""
-    counts = Counter[tuple[AttentionKind, AttentionSeverity]]()
-    for schedule in (each for job in jobs for each in state.schedules.of(job)):
-        if (skip := _skip(state, schedule)) is not None or schedule.is_paused:
-            kind = AttentionKind.SCHEDULE_PAUSED if skip is None else AttentionKind.SCHEDULE_SKIPPED
-            severity = AttentionSeverity.FAULT if skip is not None and skip.is_fault else AttentionSeverity.NOTICE
-            counts[kind, severity] += 1
-            if counts[kind, severity] <= MAX_LISTED:
-                yield _paused(schedule) if skip is None else skip_entry(state, schedule, skip, remedies)
-    for (kind, severity), count in counts.items():
-        if count > MAX_LISTED:
-            what = "are paused" if kind is AttentionKind.SCHEDULE_PAUSED else "were skipped"
-            yield AttentionEntry(
-                kind, severity, f"{count - MAX_LISTED} more schedules {what}", "slimjobs schedule list"
-            )
+def schedule_items(state: State, jobs: Iterable[str], remedies: Remedies) -> Iterator[AttentionItem]:
+    """At most one item for each schedule of these jobs."""
+    for job in jobs:
+        for each in state.schedules.of(job):
+            if each.is_paused:
+                kind, describe = AttentionKind.SCHEDULE_PAUSED, partial(_paused, each)
+                yield AttentionItem(kind, False, job, each.paused_since, describe, each.schedule)
+            elif (skip := _skip(state, each)) is not None:
+                kind, describe = AttentionKind.SCHEDULE_SKIPPED, partial(_skipped, state, each, skip, remedies)
+                yield AttentionItem(kind, skip.is_fault, job, skip.instant, describe, each.schedule)
 
 
 def lost_pauses(state: State, jobs: Iterable[str], now_ms: int) -> Iterator[AttentionEntry]:
@@ -114,7 +101,7 @@ def _paused(schedule: Schedule) -> AttentionEntry:
     )
 
 
-def skip_entry(state: State, schedule: Schedule, skip: Skip, remedies: Remedies) -> AttentionEntry:
+def _skipped(state: State, schedule: Schedule, skip: Skip, remedies: Remedies) -> AttentionEntry:
     subject, cause = schedule_id_text(schedule.schedule), _CAUSES.get(skip.outcome, "")
     remedy = make_up(schedule, skip.instant)
     if skip.is_fault and (latest := state.owed.latest_unmet(schedule.schedule)) is not None:

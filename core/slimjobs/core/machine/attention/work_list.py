@@ -1,0 +1,62 @@
+"""Assembles the faults and notices of jobs, schedules and pools. `listing` and `alerts.sightings` both read this."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from functools import partial
+
+from slimjobs.core.attention import AttentionEntry
+from slimjobs.core.decide import access
+from slimjobs.core.machine.attention.failures import Failures
+from slimjobs.core.machine.attention.item import AttentionItem, item_of
+from slimjobs.core.machine.attention.late_work import LateWork
+from slimjobs.core.machine.attention.queues import job_entries, pool_entries
+from slimjobs.core.machine.attention.remedies import Remedies
+from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_items
+from slimjobs.core.machine.requests.queries import Holdups
+from slimjobs.core.machine.requests.reads import visible_pools
+from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.projections.runs.listing import existing_definitions
+from slimjobs.projections.state import State
+
+
+class WorkList:
+    """What follows from one state and the clock, as far as one caller may see it.
+
+    `kept_since`: the history has the runs that ended since then (Unix ms).
+    """
+
+    def __init__(self, state: State, viewer: Rights, now_ms: int, kept_since: int) -> None:
+        self._state = state
+        self._viewer = viewer
+        self._now_ms = now_ms
+        self._kept_since = kept_since
+        self._remedies = Remedies(state, viewer, kept_since)
+        jobs = dict.fromkeys(self._allowed(Right.SEE, existing_definitions(state)))
+        self.failures = Failures(state, viewer, jobs, kept_since)
+        self.of_queues = [each for job in jobs for each in job_entries(state, job, viewer, self._remedies)]
+
+    def items(
+        self, holdups: Holdups, of_service: Iterable[AttentionEntry], from_history: Iterable[AttentionEntry]
+    ) -> Iterator[AttentionItem]:
+        """The whole list, however long.
+
+        `of_service` has the findings that may explain late work, and `from_history` the failures from before event
+        level 6.
+        """
+        state, viewer = self._state, self._viewer
+        with_schedules = list(self._allowed(Right.READ, state.schedules.by_job))
+        pools = visible_pools(state, viewer, with_holders=False) if state.pools.pauses else ()
+        yield from self.failures.items(from_history)
+        yield from map(item_of, (*self.of_queues, *pool_entries(pools, viewer)))
+        yield from schedule_items(state, with_schedules, self._remedies)
+        yield from map(item_of, lost_pauses(state, with_schedules, max(self._now_ms, state.at)))
+        yield from self.late_work(holdups, of_service)
+
+    def late_work(self, holdups: Holdups, of_service: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
+        """Only the `items` of the kind `WorkLate`."""
+        work = LateWork(self._state, holdups, self._viewer, self._now_ms, self._kept_since)
+        return work.items((*of_service, *self.of_queues))
+
+    def _allowed(self, right: Right, jobs: Iterable[str]) -> Iterator[str]:
+        return filter(partial(access.may_use_job, self._state, self._viewer, right), jobs)

@@ -48,6 +48,3 @@ def too_many_keys(state: State, definition: str, limits: Limits, wall_ms: int) -
             free_at = state.keys.below_limit_at(limit, at, owner) if limit else at + limits.key_lifetime_ms
             refusals.append(TooManyKeys(limit, (free_at - wall_ms + 999) // 1000, owner or ""))
     return max(refusals, key=lambda refusal: refusal.retry_after_seconds, default=None)
-
-
-# The texts have no counts, so that a problem stays the same while it lasts.

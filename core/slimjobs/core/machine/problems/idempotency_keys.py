@@ -15,6 +15,7 @@ from slimjobs.projections.state import State
 WARNING_PERCENT: Final = 80
 
 
+# The texts have no counts, so that a problem stays the same while it lasts.
 def key_problems(state: State, limits: Limits, wall_ms: int) -> Iterator[Problem]:
     """Describe the settings that the event level does not allow yet, and each limit that is nearly reached."""
     at, total, per_job = max(state.at, wall_ms), limits.total_keys(state.level), limits.idempotency_keys_per_job

@@ -43,6 +43,7 @@ def capped(entries: Iterable[Problem], summary: str) -> Iterator[Problem]:
         for each in same:
             first_of_job.setdefault((each.kind, each.job, each.by_stranger), each)
     # Each remaining job gets the summary, so that a role still learns that its job is affected.
+    # Problems without a subject share its name, so they are one fault for webhooks.
     for each in first_of_job.values():
         subject = each.subject or summary
         yield replace(each, text=f"{count} more {summary}", name=subject, subject=subject)

@@ -11,6 +11,7 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lateness import Lateness
+from slimjobs.core.machine.attention.schedules import possibly_missed
 from slimjobs.core.machine.attention.work_list import WorkList
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.eventlog.events.faults import ReportedFault
@@ -105,7 +106,7 @@ class WorkFaults:
         kept = (each for each in from_history or () if (each.at or 0) >= self._kept_since)
         keys = {each.schedule: key for key, each in self._state.faults.by_key.items() if each.schedule is not None}
         late = set[str]()
-        for item in self._work.items(holdups, findings, kept):
+        for item in self._work.items(possibly_missed(self._state), holdups, findings, kept):
             if item.is_fault and (sighting := self._sighting(item, keys)) is not None:
                 yield sighting
                 if item.kind == AttentionKind.WORK_LATE:

@@ -33,9 +33,11 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
     """
     of_service = service_entries(ctx, query.findings, query.rights, node)
     work = WorkList(ctx.state, query.rights, ctx.now_ms, kept_since)
+    schedules = (each for job in ctx.state.schedules.by_job for each in ctx.state.schedules.of(job))
+    items = work.items(schedules, query.holdups or Holdups(), of_service, query.failures)
     entries = [
         *(each for each in (*query.failures, *of_service) if not each.job),
-        *_capped(_without_repeated_failures(work.items(query.holdups or Holdups(), of_service, query.failures))),
+        *_capped(_without_repeated_failures(items)),
         *(each for each in of_service if each.job),
     ]
     entries.sort(key=lambda each: (not each.is_fault, each.job, each.kind == AttentionKind.WORK_LATE))

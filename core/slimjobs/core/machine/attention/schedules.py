@@ -35,23 +35,26 @@ class Skip(NamedTuple):
     is_fault: bool
 
 
+def possibly_missed(state: State) -> Iterator[Schedule]:
+    """The schedules that may have a fault. This is fast, while finding the notices decodes every schedule's ledger."""
+    owed = state.owed.by_id
+    return (each for each in state.schedules.by_id.values() if each.missed_at != NEVER or each.schedule in owed)
+
+
 def count_missed(state: State) -> int:
     """The number of schedules whose skip is a fault."""
-    schedules, owed = state.schedules.by_id.values(), state.owed.by_id
-    skips = (_skip(state, each) for each in schedules if each.missed_at != NEVER or each.schedule in owed)
-    return sum(skip.is_fault for skip in skips if skip is not None)
+    return sum(skip.is_fault for each in possibly_missed(state) if (skip := _skip(state, each)) is not None)
 
 
-def schedule_items(state: State, jobs: Iterable[str], remedies: Remedies) -> Iterator[AttentionItem]:
-    """At most one item for each schedule of these jobs."""
-    for job in jobs:
-        for each in state.schedules.of(job):
-            if each.is_paused:
-                kind, describe = AttentionKind.SCHEDULE_PAUSED, partial(_paused, each)
-                yield AttentionItem(kind, False, job, each.paused_since, describe, each.schedule)
-            elif (skip := _skip(state, each)) is not None:
-                kind, describe = AttentionKind.SCHEDULE_SKIPPED, partial(_skipped, state, each, skip, remedies)
-                yield AttentionItem(kind, skip.is_fault, job, skip.instant, describe, each.schedule)
+def schedule_items(state: State, schedules: Iterable[Schedule], remedies: Remedies) -> Iterator[AttentionItem]:
+    """At most one item for each of these schedules."""
+    for each in schedules:
+        if each.is_paused:
+            kind, describe = AttentionKind.SCHEDULE_PAUSED, partial(_paused, each)
+            yield AttentionItem(kind, False, each.job, each.paused_since, describe, each.schedule)
+        elif (skip := _skip(state, each)) is not None:
+            kind, describe = AttentionKind.SCHEDULE_SKIPPED, partial(_skipped, state, each, skip, remedies)
+            yield AttentionItem(kind, skip.is_fault, each.job, skip.instant, describe, each.schedule)
 
 
 def lost_pauses(state: State, jobs: Iterable[str], now_ms: int) -> Iterator[AttentionEntry]:

@@ -17,6 +17,7 @@ from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.requests.reads import visible_pools
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.projections.runs.listing import existing_definitions
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
 
@@ -37,19 +38,23 @@ class WorkList:
         self.of_queues = [each for job in jobs for each in job_entries(state, job, viewer, self._remedies)]
 
     def items(
-        self, holdups: Holdups, of_service: Iterable[AttentionEntry], from_history: Iterable[AttentionEntry]
+        self,
+        schedules: Iterable[Schedule],
+        holdups: Holdups,
+        of_service: Iterable[AttentionEntry],
+        from_history: Iterable[AttentionEntry],
     ) -> Iterator[AttentionItem]:
         """The whole list, however long.
 
-        `of_service` has the findings that may explain late work, and `from_history` the failures from before event
-        level 6.
+        Only these `schedules` are searched for skips and pauses. `of_service` has the findings that may explain late
+        work, and `from_history` the failures from before event level 6.
         """
         state, viewer = self._state, self._viewer
-        with_schedules = list(self._allowed(Right.READ, state.schedules.by_job))
+        with_schedules = dict.fromkeys(self._allowed(Right.READ, state.schedules.by_job))
         pools = visible_pools(state, viewer, with_holders=False) if state.pools.pauses else ()
         yield from self.failures.items(from_history)
         yield from map(item_of, (*self.of_queues, *pool_entries(pools, viewer)))
-        yield from schedule_items(state, with_schedules, self._remedies)
+        yield from schedule_items(state, (each for each in schedules if each.job in with_schedules), self._remedies)
         yield from map(item_of, lost_pauses(state, with_schedules, max(self._now_ms, state.at)))
         yield from self.late_work(holdups, of_service)
 

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 import msgspec
 
-from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.machine.requests.queries import ListRuns, ListSchedules, ShowRun, ShowStatus
@@ -35,7 +34,7 @@ def test_private_name_is_hidden_in_shared_queue() -> None:
 def test_problems_are_computed_only_on_demand() -> None:
     log, calls = LogBuilder(), list[State]()
 
-    def problems(state: State) -> Sequence[AttentionEntry]:
+    def problems(state: State) -> Sequence[Problem]:
         calls.append(state)
         return (Problem("the disk is full", ProblemKind.DISK_FULL),)
 

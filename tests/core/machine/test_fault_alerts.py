@@ -506,6 +506,13 @@ def test_rejected_message_holds_back_no_later_one():
     assert summaries(scene.wait(3 * MINUTE)) == [{"Began": [FAILED]}]
 
 
+def test_message_that_is_longer_than_the_whole_limit_is_still_sent():
+    scene = AlertScene(jobs=many_jobs(10), webhooks=("chat", "ops"), max_pending_notifications=2)
+    for job in scene.jobs:
+        scene.fail_once(job)
+    assert sorted(each.webhook for each in scene.wait(90)) == ["chat", "ops"]
+
+
 def test_messages_for_a_dead_receiver_take_bounded_memory():
     scene = AlertScene(jobs=many_jobs(60), max_pending_notifications=20)
     scene.errors["ops"] = "no response"

@@ -272,14 +272,14 @@ class Notifier:
     # The longest queue loses its oldest notification, so each webhook can always use an equal share of the limit.
     def _overflow(self, _: Now) -> Iterator[Event]:
         queues = self._journal.state.notifications.queues
-        lengths = {name: _weight(queue.pending.values()) for name, queue in queues.items()}
+        lengths = {name: _weight(queue.pending.values(), self._max_pending) for name, queue in queues.items()}
         oldest = {name: iter(queue.pending) for name, queue in queues.items()}
         while sum(lengths.values()) > self._max_pending:
             name = max(lengths, key=lengths.__getitem__)
             key = next((key for key in oldest[name] if key not in self._receivers[name].in_flight), None)
             if key is None:
                 return
-            lengths[name] -= _weight([queues[name].pending[key]])
+            lengths[name] -= _weight([queues[name].pending[key]], self._max_pending)
             yield _given_up(queues[name], key, GiveUpReason.OVERFLOW)
 
     def _forget(self, recorded: tuple[Event, ...]) -> None:
@@ -355,11 +355,14 @@ class Notifier:
         return min(due, default=None)
 
 
-def _weight(pending: Collection[bytes]) -> int:
-    """How much these notifications count towards the limit. This runs in every pass, and most have no long one."""
+def _weight(pending: Collection[bytes], limit: int) -> int:
+    """How much these notifications count towards the limit. One alone never exceeds it, or it could not be sent.
+
+    This runs in every pass, and most have no long one.
+    """
     if max(map(len, pending), default=0) < NOTIFICATION_BYTES:
         return len(pending)
-    return sum(1 + len(each) // NOTIFICATION_BYTES for each in pending)
+    return sum(min(1 + len(each) // NOTIFICATION_BYTES, limit) for each in pending)
 
 
 # Jitter spreads the retries of requests that failed together. It is derived from the notification's id, a hash.

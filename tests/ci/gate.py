@@ -17,7 +17,9 @@ GATE = (
     # The stored data and the interface of every release, and the rolling upgrade from the last.
     "compatibility/test_released_commands.py",
     "compatibility/test_released_data.py",
+    "compatibility/test_released_folds.py",
     "compatibility/test_released_history.py",
+    "compatibility/test_released_installations.py",
     "compatibility/test_released_interface.py",
     "compatibility/test_released_settings.py",
     "compatibility/test_released_signed_archives.py",

@@ -278,7 +278,7 @@ def test_runner_listens_only_locally(tmp_path: Path, wrong: str) -> None:
 
 
 def test_runner_flags_match_the_settings_it_uses() -> None:
-    used = set(re.findall(r"\bsettings\.(\w+)", inspect.getsource(runner_module)))
+    used = set(re.findall(r"(?<!configuration\.)\bsettings\.(\w+)", inspect.getsource(runner_module)))
     assert {each.name for each in serve_and_runner.runner.params} == used
 
 

@@ -143,7 +143,7 @@ def test_every_refusal_has_an_example() -> None:
 
 def test_every_declared_route_is_in_the_table() -> None:
     modules = [
-        importlib.import_module(f"{routes.__name__}.{each.name}") for each in pkgutil.iter_modules(routes.__path__)
+        importlib.import_module(each.name) for each in pkgutil.walk_packages(routes.__path__, f"{routes.__name__}.")
     ]
     groups = [each for module in modules for each in vars(module).values() if isinstance(each, RouteGroup)]
     assert {route.name for group in groups for route in group.routes} == {route.name for route in ROUTES}

@@ -252,7 +252,7 @@ def test_every_setting_is_used() -> None:
     table_itself = REPOSITORY / "core/slimjobs/core/configuration/settings/settings.py"
     sources = {path for root in ("core", "http", "deploy") for path in (REPOSITORY / root).rglob("*.py")}
     text = "".join(path.read_text(encoding="utf-8") for path in sources - {table_itself})
-    used = set(re.findall(r"\bsettings\.(?=(\w+))", text))
+    used = set(re.findall(r"(?<!configuration\.)\bsettings\.(?=(\w+))", text))
     assert [setting.key for setting in SETTINGS if setting.field not in used] == []
 
 

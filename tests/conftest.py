@@ -105,3 +105,9 @@ def held(tmp_path):
 def _no_screen_width():
     """Tables follow `COLUMNS`, which the shell or readline may have set."""
     os.environ.pop("COLUMNS", None)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _no_inherited_options():
+    """Some tests start pytest and read its output, which an option such as `-v` would change."""
+    os.environ.pop("PYTEST_ADDOPTS", None)

@@ -77,7 +77,7 @@ def test_wrong_argument_is_an_error(arguments, message):
 )
 def test_areas_divide_the_collected_tests_and_the_gate_is_among_them(stage, arguments):
     command = [sys.executable, "-m", "pytest", "--collect-only", "-q", *arguments]
-    printed = subprocess.check_output(command, cwd=REPOSITORY, env={**os.environ, "PYTEST_ADDOPTS": ""}, text=True)
+    printed = subprocess.check_output(command, cwd=REPOSITORY, text=True)
     collected = [line for line in printed.splitlines() if fnmatch(line, "tests/*::*")]
     files = {area: plan([area])[stage] for area in AREAS if stage in plan([area])}
     tests = {area: [each for each in collected if each.partition("::")[0] in own] for area, own in files.items()}

@@ -23,6 +23,7 @@ RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
  && pip uninstall --quiet --yes hatchling packaging pathspec pluggy tomlkit trove-classifiers setuptools pip \
  && cd /slimjobs/lib/python*/site-packages/kubernetes \
  && rm -r aio client/api client/models/[!_]* \
+ && rm -f */*_test.py */test_*.py \
  && for service in ../botocore/data/*/ ../boto3/data/*/; do \
       case $service in */s3/ | */sts/ | */sso*/ | */signin/) ;; *) rm -r "$service" ;; esac; \
     done

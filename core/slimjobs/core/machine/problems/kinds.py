@@ -1,4 +1,4 @@
-"""The table of problems: for each kind, what webhooks and roles are told. Administrators get a problem's own text."""
+"""The table of problems: for each kind, what webhooks and roles get. Administrators get a problem's own text."""
 
 from __future__ import annotations
 
@@ -36,9 +36,9 @@ class ProblemRow(msgspec.Struct, frozen=True):
     """How the problems of one kind are shown."""
 
     alert: ProblemAlert | None
-    """None if webhooks are not told."""
+    """None if webhooks do not get it."""
     role_text: str | None = None
-    """None if roles are not told. The text is fixed, so that it cannot name a path, a node or another job.
+    """None if roles do not see it. The text is fixed, so that it cannot name a path, a node or another job.
 
     `{name}` is filled in only for a role with the right `read`.
     """

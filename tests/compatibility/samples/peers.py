@@ -170,7 +170,7 @@ from tests.compatibility.samples.common import (
     WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
-from tests.eventlog.events.support.samples import WITH_EVENT_HEADER, WITH_HOOKS
+from tests.eventlog.events.support.samples import WITH_EVENT_HEADER, WITH_HOOKS, WITH_SHOWN_PARAMETER
 
 SENDER, RECEIVER = 1 << 59, 2
 ROUTE = {"sender": SENDER, "to": RECEIVER}
@@ -446,6 +446,7 @@ VIEWS = {
     "RunDetail/description": RunDetail(FAILED, "fib", "", "", Definition(description="a"), (), ()),
     **{f"RunDetail/{name}-hook": RunDetail(FAILED, "fib", "", "", each, (), ()) for name, each in WITH_HOOKS.items()},
     "RunDetail/event-header": RunDetail(FAILED, "fib", "", "", WITH_EVENT_HEADER, (), ()),
+    "RunDetail/shown-key": RunDetail(FAILED, "fib", "", "", WITH_SHOWN_PARAMETER, (), ()),
     "RunDetail/parameters": RunDetail(FAILED, "fib", "", "", WITH_PARAMETERS, (), (), parameters=(("A", "1"),)),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),

@@ -72,7 +72,8 @@ class ParameterType(enum.StrEnum):
     BOOLEAN = "boolean"
 
 
-@event_part(archive="name type required default:secret enum minimum maximum description")
+@event_part(archive="name type required default:secret enum minimum maximum description shown")
+@added(7, "shown")
 class Parameter(msgspec.Struct, frozen=True, array_like=True):
     """A checked input of a job. `default` and `choices` (its `Enum`) are the texts that the job would get."""
 
@@ -84,6 +85,8 @@ class Parameter(msgspec.Struct, frozen=True, array_like=True):
     minimum: int | None = None
     maximum: int | None = None
     description: str = ""
+    shown: bool = False
+    """The value is no secret: every role that sees a run sees it."""
 
 
 @event_part(archive="name value:secret")

@@ -49,6 +49,23 @@ def parameter_variables(definition: Definition, overrides: Overrides) -> tuple[E
     return tuple(EnvironmentVariable(*each) for each in parameter_values(definition, overrides).items())
 
 
+def shown_names(definition: Definition, present: Definition | None) -> set[str]:
+    """The parameters that have `Shown` both in a run's definition and in the present one, which a removed job lacks.
+
+    Adding the key therefore reveals no older value, and removing it hides all values again.
+    """
+    if present is None:
+        return set()
+    own = {each.name for each in definition.parameters if each.shown}
+    return {each.name for each in present.parameters if each.shown and each.name in own}
+
+
+def shown_values(definition: Definition, present: Definition | None, overrides: Overrides) -> dict[str, str]:
+    """Those of a run's `parameter_values` that are no secret. See `shown_names`."""
+    names = shown_names(definition, present)
+    return {name: value for name, value in parameter_values(definition, overrides).items() if name in names}
+
+
 def visible_values(values: Iterable[tuple[str, str]], viewer: Rights) -> dict[str, str | None] | msgspec.UnsetType:
     """The `Parameters` of a run in a response. Only administrators see the values."""
     return {name: value if viewer.is_admin else None for name, value in values} or msgspec.UNSET

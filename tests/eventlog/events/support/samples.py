@@ -44,6 +44,7 @@ WITH_HOOKS = {
     "standard": Definition(hook=Hook(HookSignature.STANDARD, secret_variable="KEY")),
     "unsigned": Definition(hook=Hook()),
 }
+WITH_SHOWN_PARAMETER = Definition(parameters=(Parameter("A", shown=True),))
 WITH_EVENT_HEADER = Definition(hook=Hook(when_headers=(HookCondition("X-GitHub-Event", "push"),)))
 AT, CAUSE = 1_700_000_000_000, "test"
 RUN = runs.RunId(b"0123456789")
@@ -293,5 +294,6 @@ EVENTS: tuple[Event, ...] = (
         follows_loss=True,
     ),
     notifications.NotificationDelivered(None, "", notifications.NotificationId(RUN), "ops", NotifyOutcome.FAULTS),
+    cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, WITH_SHOWN_PARAMETER),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -23,7 +23,7 @@ MAX_LISTED_CHOICES: Final = 20
 PARAMETER_NAME: Final = "[A-Za-z_][A-Za-z0-9_]{0,127}"
 
 _RESERVED_NAME: Final = "(?i)SLIM(FAAS|JOBS)_.*|TRACEPARENT|TRACESTATE"
-_KEYS: Final = readers.known_keys("Type", "Required", "Default", "Enum", "Minimum", "Maximum", "Description")
+_KEYS: Final = readers.known_keys("Type", "Required", "Default", "Enum", "Minimum", "Maximum", "Description", "Shown")
 
 _read_type: Final = readers.one_of(ParameterType)
 _read_bound: Final = readers.IntegerReader(-MAX_PARAMETER_INTEGER, MAX_PARAMETER_INTEGER)
@@ -64,6 +64,7 @@ def _read_parameter(name: str, location: JsonLocation) -> Parameter:
         minimum=fields.get("Minimum", _read_bound),
         maximum=fields.get("Maximum", _read_bound),
         description=fields.get_or("Description", readers.read_string, ""),
+        shown=fields.get_or("Shown", readers.read_boolean, False),
     )
     for key, bound in (("Minimum", parameter.minimum), ("Maximum", parameter.maximum)):
         if bound is not None and parameter.type is not ParameterType.INTEGER:

@@ -54,6 +54,7 @@ class ParameterJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=
     minimum: int | None = None
     maximum: int | None = None
     description: str | None = None
+    shown: bool | None = None
 
 
 class HookJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
@@ -93,6 +94,7 @@ def _render_parameter(parameter: definitions.Parameter) -> ParameterJson:
         minimum=parameter.minimum,
         maximum=parameter.maximum,
         description=parameter.description or None,
+        shown=parameter.shown or None,
     )
 
 

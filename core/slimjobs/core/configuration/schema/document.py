@@ -161,6 +161,7 @@ def _parameter() -> _Schema:
         Minimum=_key(_INTEGER, "The lowest allowed integer."),
         Maximum=_key(_INTEGER, "The highest allowed integer."),
         Description=_key(_STRING, "Shown to whoever triggers the job."),
+        Shown=_key(_BOOLEAN, "Whether notifications, and every role that sees a run, get its value.", False),
     )
 
 

@@ -41,6 +41,7 @@ def test_newer_features_are_refused_and_run_nothing(client):
     for call in (
         lambda: client.dry_run("greet"),
         lambda: client.retry(run),
+        lambda: client.status(run),
         lambda: client.cancel(run),
         lambda: client.get(run.id),
         lambda: list(client.runs()),

@@ -47,6 +47,7 @@ from .results import (
     RetryCount,
     RunRef,
     WaitCause,
+    WorkStatus,
 )
 from .transport import ClientResponse
 
@@ -84,4 +85,5 @@ __all__ = [
     "UnexpectedServer",
     "WaitCause",
     "WaitTimeout",
+    "WorkStatus",
 ]

@@ -18,7 +18,18 @@ from .errors import ClientError, InvalidArgument, LimitReached, NotFound, Reques
 from .events import read_events
 from .gaps import describe_gap, gaps_in_period
 from .output import AttemptOutput
-from .results import AttentionItem, DryRunResult, GroupProgress, JobRun, LogEvent, Pool, QueueState, RetryCount, RunRef
+from .results import (
+    AttentionItem,
+    DryRunResult,
+    GroupProgress,
+    JobRun,
+    LogEvent,
+    Pool,
+    QueueState,
+    RetryCount,
+    RunRef,
+    WorkStatus,
+)
 from .values import Seconds, Text
 from .watch import RunWatch, WaitDeadline, history_output_path, read_run, run_path
 
@@ -36,6 +47,7 @@ MAX_KEYED_RETRY_SECONDS: Final = 300.0
 """A request with a generated key must not be repeated after the service has forgotten the key."""
 
 BULK_TIMEOUT_SECONDS: Final = 120.0
+MAX_STATUS_WAIT_SECONDS: Final = 60
 
 
 class Client:
@@ -138,6 +150,20 @@ class Client:
         """The present state of a run, also of one that has expired or was deleted."""
         return read_run(self.transport, self._ref(run))
 
+    def status(self, run: RunLike, *, wait: Seconds | None = None, progress: bool = False) -> WorkStatus:
+        """How a run stands together with its automatic tries. Raises `ServerTooOld` for a node before 0.7.0.
+
+        With `wait`, this returns when the work has ended, or at the latest after that many seconds (at most 60). With
+        `progress`, it also has the percentage that the job has reported.
+        """
+        seconds = 0 if wait is None else values.to_seconds("wait", wait)
+        if not 0 <= seconds <= MAX_STATUS_WAIT_SECONDS:
+            raise InvalidArgument("wait", f"must be from 0 to {MAX_STATUS_WAIT_SECONDS} seconds, not {wait}")
+        query = {"wait": f"{seconds:.3f}" if seconds else None, "progress": "true" if progress else None}
+        with self._route("report the status of a run with its tries"):
+            path = transport.with_query(f"/runs/{self._checked_id(run)}/status", query)
+            return WorkStatus(self.transport.request("GET", path, timeout=seconds + self.transport.timeout).body)
+
     def wait(
         self,
         run: RunLike,
@@ -231,10 +257,14 @@ class Client:
                 raise ServerTooOld(self.url, "delete stored output") from None
             raise
 
-    def retry(self, run: RunLike, *, key: Text | None = None) -> RunRef:
-        """Run an ended run again, with the same overrides. Returns the new run."""
+    def retry(self, run: RunLike, *, key: Text | None = None, skip_retried: bool = False) -> RunRef:
+        """Run an ended run again, with the same overrides. Returns the new run.
+
+        With `skip_retried`, this raises `Conflict` for an unsuccessful run that already has a retry.
+        """
+        query = {"skipRetried": "true" if skip_retried else None}
         with self._route("retry runs"):
-            response = self._create(f"/runs/{self._checked_id(run)}/retry", None, key)
+            response = self._create(transport.with_query(f"/runs/{self._checked_id(run)}/retry", query), None, key)
         location = next(value for name, value in response.headers.items() if name.lower() == "location")
         return RunRef(*location.split("/")[-2:])
 

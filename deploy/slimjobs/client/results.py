@@ -224,6 +224,67 @@ class JobRun(JsonView):
         return tuple(map(WaitCause, self.raw.get("Why", open_waits)))
 
 
+class WorkStatus(JsonView):
+    """How a run stands, together with its automatic tries."""
+
+    _SHOWN = ("job", "id", "status")
+
+    id = _text("Id")
+    """The id that was asked for."""
+
+    current_id = _text("CurrentId")
+    """The id of the latest automatic try, or else `id`."""
+
+    job = _text("Job")
+    """The name of its job."""
+
+    status = _text("Status")
+    """The status of the latest try. Cancelled work is `Failed`, with the reason `Cancelled`."""
+
+    has_ended = _Field("HasEnded", bool)
+    """Whether the latest try has ended, and no other follows."""
+
+    tries = _number("Tries")
+    """The number of tries so far, including one that waits."""
+
+    position: _Field[int | None] = _Field("PositionInQueue", lambda value: value)
+    """Its place in the queue, from 1; None unless it is queued."""
+
+    parameters = _object("Parameters")
+    """The parameters by name. A value is None if the caller may not see it."""
+
+    reason = _optional_text("Reason")
+    """Why it failed, such as `BackoffLimitExceeded`."""
+
+    exit_code: _Field[int | None] = _Field("ExitCode", lambda value: value)
+    """The exit code of the last attempt, once the work has ended."""
+
+    result = _optional_text("Result")
+    """The text that the job returned."""
+
+    result_truncated = _Field("ResultTruncated", bool)
+    """Whether `result` was cut to its size limit."""
+
+    result_masked = _Field("ResultMasked", bool)
+    """Whether secrets in `result` were masked."""
+
+    replaced_by = _optional_text("ReplacedBy")
+    """The id of the run that took its place in the queue."""
+
+    retried_as = _optional_text("RetriedAs")
+    """The id of the run that a caller started as its retry."""
+
+    percent: _Field[float | None] = _Field("Percent", lambda value: value)
+    """The progress from 0 to 100, if it was asked for and the running attempt has reported it."""
+
+    progress_text = _optional_text("ProgressText")
+    """The text that the job wrote with that percentage."""
+
+    @property
+    def succeeded(self) -> bool:
+        return self.status == "Succeeded"
+
+
 class LogEvent(JsonView):
     """An event of the log. `cursor` is its place there, on every node. The fields of its type are in `raw`."""
 

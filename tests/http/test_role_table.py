@@ -23,7 +23,7 @@ ALLOWED = {
     "read trigger operate backup": """isAlive isReady showOpenApi showCaller previewSchedule showDashboard
         showDashboardFile showDashboardFileInFolder showLogIndex""",
     "read trigger operate": """listRuns showRun showOutput showStatus listAttention searchRuns showRunHistory
-        showKeptOutput compareRun""",
+        showKeptOutput compareRun showWorkStatus listWorkStatuses""",
     "read operate": """showSlimFaasStatus listSchedules showSchedule listFires showStats listChanges listRecentOutcomes
         showLoadsAt readEvents showMetrics listPools""",
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath

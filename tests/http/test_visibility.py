@@ -110,6 +110,7 @@ ROUTE_CASES: Final[tuple[RouteCase, ...]] = (
     RouteCase("GET /runs", "/runs?job={job}", 200),
     RouteCase("GET /runs", "/runs?job={job}&format=csv", 200),
     RouteCase("GET /runs/{id}", "/runs/{run}", 200, denied=404),  # a 403 would reveal that the run exists
+    RouteCase("GET /runs/{id}/status", "/runs/{run}/status", 200, denied=404),
     RouteCase("GET /runs/{id}/comparison", "/runs/{run}/comparison", 200, denied=404),
     RouteCase("GET /runs/{id}/logs", "/runs/{run}/logs", 200, denied=404),
     RouteCase("GET /jobs/status", "/jobs/status?job={job}", 200),
@@ -223,6 +224,7 @@ def test_matrix_covers_all_job_routes() -> None:
     assert {case.route for case in ROUTE_CASES} == routes - {
         "GET /attention",
         "GET /jobs/recent",
+        "GET /runs/status",  # it leaves runs out instead of refusing; see test_work_status
         "GET /schedule-preview",
         "GET /status-jobs",
     } - internal_only

@@ -180,6 +180,11 @@ class Machine:
         """The state, including records that are not committed yet."""
         return self._journal.state
 
+    @property
+    def ended_runs(self) -> Sequence[RunId]:
+        """The runs whose success, failure or deletion was committed during the last call."""
+        return self._driver.ended_runs
+
     def attempt_starts(self, run: RunId) -> dict[int, int]:
         """When the attempts of a run started (Unix ms), by their numbers in the log. Of many, the middle is missing."""
         if (known := self.state.active_or_finished(run)) is not None:

@@ -15,7 +15,7 @@ from slimjobs.core.machine.inputs import (
 )
 from slimjobs.core.machine.outputs import Stop, StopReason
 from slimjobs.eventlog.events.record import UnreadableRecord, runs_of
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RunDeleted, RunFailed, RunId, RunSucceeded
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, NodeId, Ready, Role, Term
 from slimjobs.eventlog.storage import requests
 from slimjobs.projections.runs.desired import desired_of
@@ -29,6 +29,8 @@ TIGHT_LOAD_BYTES: Final = 512 << 10
 
 APPLY_BATCH_BYTES: Final = 256 << 10
 """One call applies at most this many bytes of entries (some 30 ms of work), so that heartbeats are not delayed."""
+
+_RUN_ENDS: Final = (RunSucceeded, RunFailed, RunDeleted)
 
 
 class RaftDriver:
@@ -44,6 +46,8 @@ class RaftDriver:
         self._raft, self._journal, self._leader, self._outbox = parts.raft, parts.journal, parts.leader, parts.outbox
         self.backlog: deque[Entry] = deque()
         self.changed_runs: dict[RunId, None] = {}
+        self.ended_runs: list[RunId] = []
+        """See `Machine`."""
         self.pending_loads = 0
         self.is_full_pass = True
         self.is_stopped = False
@@ -60,6 +64,7 @@ class RaftDriver:
     def begin_call(self, is_full_pass: bool) -> None:
         """Reset the limits that apply to one call of the machine."""
         self.is_full_pass, self._is_saving, self._applied_bytes = is_full_pass, False, 0
+        self.ended_runs.clear()
 
     def advance(self, now: Now) -> None:
         """Propose new records, process every `Ready`, and release the responses that are due."""
@@ -150,6 +155,7 @@ class RaftDriver:
         parts.supervisor.commit(applied.record)
         if self.is_leader:
             self._leader.log_failures(applied.record)
+        self.ended_runs += [event.run for event in applied.record.events if isinstance(event, _RUN_ENDS)]
         if parts.queries.status_waits:
             self.changed_runs.update(dict.fromkeys(runs_of(applied.record)))
         self._is_saving = parts.checkpoints.on_committed(applied, parts.compaction.is_snapshot_premature)

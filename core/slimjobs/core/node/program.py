@@ -28,10 +28,12 @@ from slimjobs.core.node.event_feed.feed import EventFeed, ReadPage
 from slimjobs.core.node.machine_service import MachineService, MakeRequest, SnapshotFile
 from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
+from slimjobs.core.node.run_ends import RunEnds
 from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import Discovery, Orchestrator
 from slimjobs.core.ports.output import OutputPort, output_port
 from slimjobs.core.supervisor.output_reads import FollowOutput, ReadOutput, StopFollowing
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, SnapshotHeader
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
@@ -106,6 +108,7 @@ class Node(MachineService):
         self._inbox: list[machine_inputs.Input] = [machine_inputs.Started()]
         self._parked: trio.lowlevel.Task | None = None
         self._tasks = OrchestratorTasks(orchestrator, discovery, self._post, self._turn_waiters, self.memory)
+        self._run_ends = RunEnds(machine, self.next_turn)
         self._wake_at = math.inf
         self._timer_scope = trio.CancelScope()
         self._callers: dict[machine_inputs.Token, trio.lowlevel.Task] = {}
@@ -122,6 +125,12 @@ class Node(MachineService):
     def job_output(self) -> OutputPort:
         """See `NodeService`."""
         return output_port(self._orchestrator)
+
+    async def wait_for_end(self, runs: Sequence[RunId], index: int, seconds: float) -> float:
+        """See `NodeService`."""
+        with trio.move_on_after(seconds) as timeout:
+            await self._run_ends.wait(runs, index)
+        return max(0.0, timeout.deadline - trio.current_time())
 
     async def _request(self, make_request: MakeRequest) -> Reply:
         token = self._new_token()
@@ -198,6 +207,7 @@ class Node(MachineService):
                 for each in self._machine.handle(inputs, self._clock.now()):
                     self._dispatch(each, disk, nursery)
                 self.memory.forwarded.release()
+                self._run_ends.wake()
                 if self._turn_waiters:
                     self._turn_waiters.unpark_all()
 

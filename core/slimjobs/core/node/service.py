@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Protocol
 
 import msgspec
 
 from slimjobs.core.decide.commands import Command, Result
-from slimjobs.core.decide.errors import EventsGone, Refusal, Unavailable
+from slimjobs.core.decide.errors import EventsGone, NotPossible, Refusal, Unavailable
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.requests.queries import Query, View
 from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
@@ -74,6 +75,12 @@ class NodeService(Protocol):
 
         The filter must have neither `caller` nor `schedule`, which only the history knows. To filter by those, query
         the history first, and pass the concatenated ids that it finds as `among`.
+        """
+
+    async def wait_for_end(self, runs: Sequence[RunId], index: int, seconds: float) -> float | NotPossible:
+        """Wait until one of these runs may have ended, and return the seconds that are left.
+
+        All of them were unfinished at this index of the log. Only a simulation refuses, at its horizon.
         """
 
     def queue_position(self, run: RunId) -> int:

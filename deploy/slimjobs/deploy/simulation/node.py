@@ -6,7 +6,6 @@ and the result does not depend on how often callers poll.
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -144,35 +143,59 @@ class VirtualNode(MachineService):
         return Reply(reply.index, OutcomeUnknown(runs))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
-        """See `NodeService`. A query that waits for a run to change moves the virtual time.
-
-        All waits for the same status of a run add up. Once they reach the horizon, the query is refused.
-        """
+        """See `NodeService`. A query that waits for a run to change moves the virtual time."""
         if not (isinstance(query, ShowRun) and query.wait_seconds):
             return await super().query(query, stale)
-        status, began_ms, horizon_ms = (
-            status_of(self.state, query.run),
-            self.wall_ms,
-            self._world.horizon_seconds * 1000,
-        )
-        wait_ms = horizon_ms - self._waited_ms[query.run, status]
+        at_once = msgspec.structs.replace(query, wait_seconds=0.0)
+        reply = await super().query(at_once)
+        if not isinstance(reply.value, RunDetail) or reply.value.row.finish_timestamp >= 0:
+            return reply
+        at_horizon = await self._wait_for_change((query.run,), query.wait_seconds)
+        reply = await super().query(at_once)
+        return reply if at_horizon is None else Reply(reply.index, self._horizon_refusal(reply))
+
+    async def wait_for_end(self, runs: Sequence[RunId], index: int, seconds: float) -> float | NotPossible:
+        """See `NodeService`. It moves the virtual time to the next change of a run."""
+        if not all(run in self.state.active or run in self.state.queued for run in runs):
+            return seconds  # another request has moved the time
+        began_ms = self.wall_ms
+        if (run := await self._wait_for_change(runs, seconds)) is not None:
+            return self._horizon_refusal(await super().query(ShowRun(self.state.job_of(run) or "", run, internal=True)))
+        if not self._world.has_timeouts:
+            return seconds
+        return max(0, round(seconds * 1000) - (self.wall_ms - began_ms)) / 1000
+
+    async def _wait_for_change(self, runs: Sequence[RunId], seconds: float) -> RunId | None:
+        """Move the time until one of the runs has another status. Returns a run that has reached the horizon instead.
+
+        All waits for the same status of a run add up.
+        """
+        awaited = [(run, status_of(self.state, run)) for run in runs]
+        longest = max(awaited, key=self._waited_ms.__getitem__)
+        waited_ms = {each: self._waited_ms.pop(each, 0) for each in dict.fromkeys(awaited)}
+        began_ms = self.wall_ms
+        end_ms = horizon_ms = began_ms + self._world.horizon_seconds * 1000 - waited_ms[longest]
         if self._world.has_timeouts:
-            wait_ms = min(wait_ms, max(1, round(query.wait_seconds * 1000)))
-        seconds = math.nextafter(wait_ms / 1000, horizon_ms / 1000)  # the machine rounds down to nanoseconds
-        reply = await super().query(msgspec.structs.replace(query, wait_seconds=seconds))
-        waited_ms = self._waited_ms.pop((query.run, status), 0) + self.wall_ms - began_ms
-        if (
-            not isinstance(run := reply.value, RunDetail)
-            or run.row.finish_timestamp >= 0
-            or run.row.status is not status
-        ):
-            return reply
-        if waited_ms < horizon_ms:
-            self._waited_ms[query.run, status] = waited_ms
-            return reply
-        why = "".join(f" {each.kind}: {each.detail.removesuffix('.')}." for each in run.why)
+            end_ms = min(end_ms, began_ms + max(1, round(seconds * 1000)))
+
+        def has_changed() -> bool:
+            return any(status_of(self.state, run) is not status for run, status in awaited)
+
+        await self.run_until(end_ms, lambda: self.wall_ms >= end_ms or has_changed())
+        if has_changed():
+            return None
+        if self.wall_ms >= horizon_ms:
+            return longest[0]
+        for each, before_ms in waited_ms.items():
+            self._waited_ms[each] = before_ms + self.wall_ms - began_ms
+        return None
+
+    def _horizon_refusal(self, shown: Reply) -> NotPossible:
         horizon = f"The wait has reached the simulation's horizon at {utc_seconds(self.wall_ms)}"
-        return Reply(reply.index, NotPossible(f"{horizon}, and the run is still {run.row.status}.{why}"))
+        if not isinstance(run := shown.value, RunDetail):
+            return NotPossible(f"{horizon}.")
+        why = "".join(f" {each.kind}: {each.detail.removesuffix('.')}." for each in run.why)
+        return NotPossible(f"{horizon}, and the run is still {run.row.status}.{why}")
 
     @property
     def job_output(self) -> OutputPort:

@@ -23,6 +23,7 @@ from slimjobs.core.node.backups.api import SnapshotPage
 from slimjobs.core.node.backups.document import BackupHead
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.history import rendering
+from slimjobs.core.node.history.work_status import WorkStatusJson
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import (
     HookSignature,
@@ -86,6 +87,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     VariableJson: "Variable",
     Visibility: "Visibility",
     HistoryWait: "Wait",
+    WorkStatusJson: "WorkStatus",
     Why: "Why",
     WhyKind: "WhyKind",
 }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Iterable
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from slimjobs.core.decide.errors import Refusal
@@ -16,6 +16,7 @@ from slimjobs.core.node.history.rendering import (
     RecentJson,
     StatsJson,
 )
+from slimjobs.core.node.history.work_status import FoundWork
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history import views
@@ -95,6 +96,12 @@ class HistoryQueries(HistoryLookups, Protocol):
 
     def comparison(self, run: RunId) -> views.HistoryResult[ComparisonJson | None]:
         """Compare a run with the last success before it. Raises `HistoryUnavailable` if the node lacks the memory."""
+
+    def work_statuses(self, runs: Sequence[RunId]) -> views.HistoryResult[list[FoundWork]]:
+        """The status of each run with its automatic tries, in this order.
+
+        Raises `HistoryUnavailable` if rows that it needs may still arrive, or if the node lacks the memory.
+        """
 
     def last_try(self, run: RunId) -> StoredRun | None:
         """The `row` of the last automatic try of a run, which may be the run itself."""

@@ -175,6 +175,7 @@ class LiveHistory:
         meter = current_reservation().meter()
         generation, is_copying, is_cancelled = self._generation, self._awaits_rows, [False]
         groups = {run: group.progress for run, group in self._machine.state.groups.items()}
+        cluster = self._machine.state.cluster
 
         locks = ExitStack()
 
@@ -186,7 +187,11 @@ class LiveHistory:
 
         def in_thread() -> _T:
             with locks, self._connections.borrow() as connection:
-                return query(HistoryReader(connection, scope, lambda: is_cancelled[0], index, is_copying, groups, take))
+                return query(
+                    HistoryReader(
+                        connection, scope, lambda: is_cancelled[0], index, is_copying, groups, take, cluster=cluster
+                    )
+                )
 
         try:
             async with nullcontext() if scope.viewer.has_role else self._external_reading:

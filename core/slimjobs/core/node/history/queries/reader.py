@@ -13,7 +13,7 @@ from slimjobs.core.decide.runs.retries import ItemsToRetry
 from slimjobs.core.json.memory_cost import Shape, cost
 from slimjobs.core.node.history import api, rendering
 from slimjobs.core.node.history.queries import conditions as history_conditions
-from slimjobs.core.node.history.queries import overview, retries
+from slimjobs.core.node.history.queries import overview, retries, work_status
 from slimjobs.core.node.history.queries.comparison import ComparisonQuery
 from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_and_retries, result_fields, run_detail
 from slimjobs.core.node.history.queries.failures import failure_fields, while_they_fit
@@ -21,6 +21,7 @@ from slimjobs.core.node.history.queries.groups import progress_of, without_hidde
 from slimjobs.core.node.history.queries.triggers import TriggerReader
 from slimjobs.core.node.history.store.schema import is_damage
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array, within
+from slimjobs.core.node.history.work_status import FoundWork
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history import rows as history_rows
@@ -37,6 +38,13 @@ PAGE_MEMORY_BYTES: Final = 4 << 20
 STILL_COPYING: Final = (
     "This node is still copying history from other nodes, and the request may concern runs that it lacks; nothing was "
     "done. Try again when 'slimjobs cluster status' exits with 0, ask another node, or begin the period later."
+)
+
+WORK_NOT_STORED: Final = (
+    "This node's history does not have the latest state of this work yet. Try again, or ask another node."
+)
+STATUSES_TOO_LARGE: Final = (
+    "This node is short of memory for the parameters and results of so many runs. Ask for fewer."
 )
 
 _CHECK_STEPS: Final = 200_000
@@ -72,8 +80,9 @@ class HistoryReader:
         is_copying: bool = False,
         groups: Mapping[RunId, Progress] | None = None,
         take_memory: Callable[[int], bool] = lambda _: True,
+        cluster: str = "",
     ) -> None:
-        self._take_memory = take_memory
+        self._take_memory, self._cluster = take_memory, cluster
         self.tables = Tables(connection)
         self._scope, self._is_cancelled, self._min_index = scope, is_cancelled, min_index
         self._is_copying, self._groups = is_copying, groups or {}
@@ -244,6 +253,35 @@ class HistoryReader:
         """See `HistoryQueries`."""
         row = self._find(run)
         return self._result({} if row is None else result_fields(self.tables, row))
+
+    @_query
+    def work_statuses(self, runs: Sequence[RunId]) -> views.HistoryResult[list[FoundWork]]:
+        """See `HistoryQueries`."""
+        latest = work_status.latest_tries(self.tables, self._scope, runs, self._cluster)
+        lacks_outcomes = any(map(work_status.lacks_outcome, latest.values()))
+        if self._is_copying and (lacks_outcomes or len(latest) < len(set(runs))):
+            raise api.HistoryIncomplete(WORK_NOT_STORED)
+        if self.progress.events_ahead and lacks_outcomes:
+            raise api.HistoryUnavailable(WORK_NOT_STORED)
+        asked_for: dict[RunId, list[RunId]] = {}
+        for run in filter(latest.__contains__, runs):
+            asked_for.setdefault(latest[run].id, []).append(run)
+        found, total = {}, 0
+        for row, summary in self._summaries(tuple(asked_for)):
+            for run in asked_for[row.id]:
+                found[run] = work = work_status.work_of(self.tables, self._scope, run, row, summary)
+                total += (size := len(msgspec.json.encode(work.status)))
+                if total > PAGE_BYTES and not self._take_memory(size):
+                    raise api.HistoryUnavailable(STATUSES_TOO_LARGE)
+        return self._result([found[run] for run in runs if run in found])
+
+    def _summaries(self, ids: tuple[RunId, ...]) -> Iterator[tuple[history_rows.StoredRun, rendering.HistoryRunJson]]:
+        """The rows and the JSON of these runs. Only a page of their inputs is in memory at a time."""
+        before, has_more = None, bool(ids)
+        while has_more:
+            rows, page = self._page_of_runs(views.RunFilter(ids=ids), len(ids), before, RESULT_SIZE)
+            yield from zip(rows, page.value, strict=True)
+            before, has_more = page.next, page.next is not None
 
     # Selections for cancelling, deleting and retrying ---------------------------------------------------------------
 

@@ -1,0 +1,55 @@
+"""The status of a run together with its automatic tries, as applications get it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from slimjobs.projections.history.rows import StoredRun
+from slimjobs.projections.history.views import HistoryStatus
+from slimjobs.projections.views import Progress
+
+
+class WorkStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A run together with its automatic tries. `CurrentId` is the latest try, and the other fields describe it.
+
+    Once `HasEnded` is true, no try follows. Until then, `Reason`, `ExitCode` and `Result` are null. `ReplacedBy` and
+    `RetriedAs` name the run that has taken over the work. A hidden value in `Parameters` is null.
+    """
+
+    id: str
+    """The id that the caller asked for."""
+    current_id: str
+    """The id of the latest try."""
+    job: str
+    status: HistoryStatus
+    has_ended: bool
+    tries: int
+    """The number of the latest try, from 1."""
+    position_in_queue: int | None
+    """From 1, while the latest try is queued."""
+    parameters: Mapping[str, str | None]
+    reason: str | None
+    """Why the work ended without success."""
+    exit_code: int | None
+    result: str | None
+    result_truncated: bool
+    result_masked: bool
+    """`***` in the result stands for a secret."""
+    replaced_by: str | None
+    """The newer run that `ReplaceQueued` has given the work to."""
+    retried_as: str | None
+    """The latest retry that a caller has started for any of the tries."""
+    percent: float | None
+    progress_text: str | None
+
+
+class FoundWork(msgspec.Struct, frozen=True):
+    """A status, and what a node needs to add the position in the queue and the progress."""
+
+    status: WorkStatusJson
+    current: StoredRun
+    """The row of the latest try. Nothing in it is redacted."""
+    items: Progress | None
+    """The counts of a group."""

@@ -7,6 +7,7 @@ breaks off its response.
 from __future__ import annotations
 
 import math
+import re
 import socket
 import struct
 from collections import Counter
@@ -475,7 +476,7 @@ async def test_long_poll_is_evicted() -> None:
     async with serving(never, ConnectionLimits(total=2)) as client:
         held = [await start_request(client, "127.0.0.2", b"GET", 1) for _ in range(2)]
         assert (await client.get("/now")).body == HELLO
-        assert await until_closed(held[0]) == b""
+        assert re.match(rb"HTTP/1.1 503 .*\(SlimFaas__MaxConnections\)", await until_closed(held[0]), re.DOTALL)
         for stream in held:
             await stream.aclose()
 
@@ -553,6 +554,22 @@ async def test_per_address_limit() -> None:
             assert (await exchange(other, "GET", "/")).body == HELLO
 
 
+@pytest.mark.parametrize(
+    ("limits", "setting"),
+    [(ConnectionLimits(total=1), b"MaxConnections"), (ConnectionLimits(per_address=1), b"MaxConnectionsPerAddress")],
+)
+async def test_each_of_many_refusals_names_its_setting(limits, setting, clock):
+    clock.autojump_threshold, clock.rate = math.inf, 0
+    async with serving(hello, limits) as client, await client.connect() as first:
+        await exchange(first, "GET", "/")
+        refused = [await client.connect() for _ in range(100)]
+        received = [await until_closed(each) for each in refused]
+        for each in refused:
+            await each.aclose()
+        clock.rate = 1.0
+    assert sum(b"retry-after: 1" in each and b"(SlimFaas__%b)" % setting in each for each in received) == 100
+
+
 @pytest.mark.slow
 async def test_per_address_limit_evicts_for_newcomer(clock: trio.testing.MockClock) -> None:
     clock.autojump_threshold = math.inf
@@ -582,7 +599,11 @@ async def test_per_address_limit_evicts_for_newcomer(clock: trio.testing.MockClo
         for evicted in tuple(held):
             held.append(await client.connect())
             assert (await exchange(held[-1], "GET", "/health")).body == HELLO
-            assert await until_closed(evicted) == b""
+            if evicted is waiting:
+                notice = rb"HTTP/1.1 503 .*retry-after: [4-8]\r\n.*\(SlimFaas__MaxConnectionsPerAddress\)"
+                assert re.match(notice, await until_closed(evicted), re.DOTALL)
+            else:
+                assert await until_closed(evicted) == b""
         with trio.move_on_after(0.1) as still_open:
             await subscriber.receive_some()
         assert still_open.cancelled_caught

@@ -42,6 +42,7 @@ from slimjobs.http.server.client_stream import CLIENT_STREAM, WRITE_BYTES, Clien
 from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_response, head_length
 
 HEAD_SECONDS: Final = 75.0  # from the first byte of a head to its last, however long the keep-alive timeout is
+EVICTION_WRITE_SECONDS: Final = 0.5  # an evicted client that does not read must not keep its connection
 CHUNKED_BYTES: Final = 1024  # other tasks run after this much of a chunked body is parsed: 170 chunks at most
 SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS"})
 # Short heads that are read even while memory is short. The application bounds how many of these it serves.
@@ -260,6 +261,9 @@ class _Http1Request(AsgiRequest):
         finally:
             if client.requests:
                 client.remove_request(self)
+                if client.eviction_response and self._scope["method"] == "GET" and not self.is_responding:
+                    with trio.move_on_after(EVICTION_WRITE_SECONDS, shield=True):
+                        await client.write(client.eviction_response)
             del self._protocol, protocol.stream  # reference cycles, which would keep evicted requests in memory
 
     async def _on_event(self, event: Event) -> None:

@@ -55,6 +55,8 @@ class ClientStream:
         self.scope = trio.CancelScope(deadline=self.unchanged_since + keep_alive_seconds)
         self.is_closing = False
         """True once no further request will be accepted."""
+        self.eviction_response = b""
+        """After an eviction, what HTTP/1 sends to a GET that still waits for its response."""
         self._began_closing: trio.Event | None = None  # few connections ever wait for it
         self._has_left = False
         self._stream: trio.SocketStream | trio.SSLStream[trio.SocketStream] = stream

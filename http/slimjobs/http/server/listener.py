@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import errno
 import os
+import random
 import socket
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -31,7 +32,7 @@ from slimjobs.http.server.tls import ServerCertificate
 BACKLOG: Final = 1024
 ACCEPT_BATCH: Final = 64  # bounded, so that a flood of connections does not hold up the open ones
 GRACE_SECONDS: Final = 2.0  # for open requests at shutdown; a node stops within 5 s, plus its jobs' grace period
-MAX_CONCURRENT_REFUSALS: Final = 64  # connections above a limit that get a 503; others are closed without a response
+MAX_CONCURRENT_REFUSALS: Final = 64  # refused connections that stay open until the client has read its 503
 EVICTION_GRACE_SECONDS: Final = 1.0  # a connection that was active this recently is not evicted for another of its host
 TLS_HANDSHAKE: Final = b"\x16"  # the first byte of every TLS connection
 TCP_NOTSENT_LOWAT: Final = 25  # from linux/tcp.h; some builds of Python, such as conda's, lack the name
@@ -39,7 +40,16 @@ UNSENT_BYTES: Final = 16 * 1024
 UNREAD_BYTES: Final = 16 * 1024  # the kernel doubles it
 OUT_OF_FILES_SECONDS: Final = 0.1
 OUT_OF_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
-TOO_MANY: Final = "Too many connections are open (SlimFaas__MaxConnections). Try again later."
+REFUSALS: Final = {
+    CONNECTIONS: "Too many connections are open (SlimFaas__MaxConnections). Try again later.",
+    CONNECTIONS_PER_ADDRESS: "Too many connections are open from this address (SlimFaas__MaxConnectionsPerAddress). "
+    "Try again later. To wait for many runs over one connection, use GET /runs/status.",
+    MEMORY: REQUEST_REFUSED,
+}
+
+# The range of `Retry-After` for an evicted long poll. Its return evicts another, so short pauses would keep the node
+# busy with nothing else.
+EVICTED_RETRY_SECONDS: Final = (4, 8)
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -112,6 +122,12 @@ def _accept_waiting(listener: trio.SocketListener) -> list[trio.SocketStream]:
     return streams
 
 
+def _close_for(limit: str, client: ClientStream) -> None:
+    """Evict a connection. A request that waits learns the limit, and when to return."""
+    client.eviction_response = closing_response(503, REFUSALS[limit], random.randint(*EVICTED_RETRY_SECONDS))
+    client.abort()
+
+
 class Server:
     """The open connections of one node, and their limits."""
 
@@ -182,10 +198,14 @@ class Server:
             self._connections.add(client)
             self._by_host[client.host] += 1
             nursery.start_soon(self._serve, client, name="connection")
-        elif self._refusing < MAX_CONCURRENT_REFUSALS and self._certificate is None:  # a 503 is not worth a handshake
+        elif self._certificate is not None:  # a 503 is not worth a handshake
+            stream.socket.close()
+        elif self._refusing < MAX_CONCURRENT_REFUSALS:
             self._refusing += 1
-            nursery.start_soon(self._refuse, client, REQUEST_REFUSED if limit == MEMORY else TOO_MANY)
+            nursery.start_soon(self._refuse, client, REFUSALS[limit])
         else:
+            with suppress(OSError):  # closing may reset the connection, but most clients still get the response
+                os.write(stream.socket.fileno(), closing_response(503, REFUSALS[limit]))
             stream.socket.close()
 
     # Clients that send nothing, send half a request, or wait for a slow response must not shut out others, such as
@@ -197,15 +217,16 @@ class Server:
             # Recently active ones stay, or the clients behind one proxy would keep cutting off each other.
             limit = CONNECTIONS_PER_ADDRESS
             evicted = self._evict(
-                lambda each: each.host == host and each.unchanged_since <= cutoff and not each.is_responding
+                limit, lambda each: each.host == host and each.unchanged_since <= cutoff and not each.is_responding
             )
         elif len(self._connections) >= self._limits.total or self._lacks_memory():
             limit = CONNECTIONS if len(self._connections) >= self._limits.total else MEMORY
             evicted = self._evict(
-                lambda each: (each.is_idle and each.unchanged_since <= cutoff) or self._by_host[each.host] > own + 1
+                limit,
+                lambda each: (each.is_idle and each.unchanged_since <= cutoff) or self._by_host[each.host] > own + 1,
             )
             if not evicted and limit == MEMORY:  # this limit is low enough for a few event streams to fill it
-                evicted = self._evict(lambda each: each.unchanged_since <= cutoff)
+                evicted = self._evict(limit, lambda each: each.unchanged_since <= cutoff)
         else:
             return ""
         if not evicted or limit == MEMORY:
@@ -233,13 +254,13 @@ class Server:
         found = (each for each in self._connections if each.is_evictable)
         for each in nsmallest(surplus, found, key=self._eviction_order):
             self._refusals[MEMORY] += 1
-            each.abort()
+            _close_for(MEMORY, each)
 
-    def _evict(self, is_candidate: Callable[[ClientStream], bool]) -> bool:
+    def _evict(self, limit: str, is_candidate: Callable[[ClientStream], bool]) -> bool:
         """Close one candidate, but never one whose request may change something. Returns whether there was one."""
         found = [each for each in self._connections if is_candidate(each) and each.is_evictable]
         if found:
-            min(found, key=self._eviction_order).abort()
+            _close_for(limit, min(found, key=self._eviction_order))
         return bool(found)
 
     def _eviction_order(self, client: ClientStream) -> tuple[int, bool, float]:

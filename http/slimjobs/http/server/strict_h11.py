@@ -68,14 +68,14 @@ class StrictParser(h11.Connection):
         return h11.Request(method=request.method, target=target, headers=kept, http_version=request.http_version)
 
 
-def closing_response(status: int, detail: str = "The request is not valid HTTP/1.1.") -> bytes:
+def closing_response(status: int, detail: str = "The request is not valid HTTP/1.1.", retry_seconds: int = 1) -> bytes:
     """A complete response with a problem document, after which the connection ends. Hypercorn's have no body."""
     body = problem_body(status, detail)
     return b"HTTP/1.1 %d \r\ncontent-type: %s\r\ncontent-length: %d\r\n%sconnection: close\r\ndate: %s\r\n\r\n%s" % (
         status,
         PROBLEM_JSON,
         len(body),
-        b"cache-control: no-store\r\n" + b"retry-after: 1\r\n" * (status == 503),
+        b"cache-control: no-store\r\n" + (b"retry-after: %d\r\n" % retry_seconds if status == 503 else b""),
         format_date_time(time()).encode(),
         body,
     )

@@ -22,6 +22,7 @@ import pytest
 import yaml
 
 from slimjobs.client import Client
+from slimjobs.core.configuration.document.jobs import read_configuration
 from tests.cluster.api import AdminApi
 from tests.cluster.binary import KUBERNETES
 from tests.cluster.control_plane import ControlPlane
@@ -385,6 +386,20 @@ def test_rule_has_all_alerts_for_its_release_only(tmp_path: Path) -> None:
         assert rule["expr"].count(selector) == rule["expr"].count("slimfaas_") > 0
         rule["expr"] = rule["expr"].replace(f"{{{selector}}}", "").replace(f"{selector},", "")
     assert [alerts] == read(MONITORING / "alerts.yaml")
+
+
+def test_unquoted_on_of_notify_survives_the_values(tmp_path: Path) -> None:
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    values = yaml.safe_load((chart / "values.yaml").read_text()) | {"configuration": "JOBS"}
+    job = "{Image: busybox, Notify: [{Webhook: app, On: [Cancelled]}]}"
+    jobs = f"{{Webhooks: {{app: {{UrlVariable: URL}}}}, Configurations: {{convert: {job}}}}}"
+    (chart / "values.yaml").write_text(yaml.safe_dump(values).replace("JOBS", jobs))  # for Helm's own parser
+    [config_map] = [each for each in release("jobs", "jobs", chart=chart) if each["kind"] == "ConfigMap"]
+    [text] = config_map["data"].values()
+    assert '"true"' in text
+    configuration = read_configuration(text).configuration
+    assert configuration is not None
+    assert [each.on for each in configuration.definitions["convert"].notify] == [("Cancelled",)]
 
 
 def test_kube_version_allows_tested_releases_of_any_vendor(tmp_path: Path) -> None:

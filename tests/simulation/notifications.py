@@ -13,8 +13,9 @@ from slimjobs.core.machine.leader.notifier import NOTIFICATION_BYTES
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, NotifyOutcome, Subscription
+from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, NotificationDelivered, NotificationGivenUp
-from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, RunSucceeded
+from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunEnqueued, RunFailed, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
 from slimjobs.projections.schedules.inputs import input_matcher
@@ -23,7 +24,7 @@ from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.lapses import LapseChecker
 
 WEBHOOKS = ("ops", "chat")
-FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = JOB_OUTCOMES
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED, WAS_CANCELLED = JOB_OUTCOMES
 SUBSCRIPTIONS = (Subscription("ops", JOB_OUTCOMES), Subscription("chat", (FAILED,), output_lines=5))
 TIMEOUT_NS = 15 * SECOND
 
@@ -45,6 +46,7 @@ class Receivers:
         self.on_fault_message = None
         self._versions, self._current, self._accepted, self._enqueued = {}, {}, {}, {}
         self._owed, self._ended, self._skips_owed = set(), set(), Counter()
+        self._first_tries, self._unfinished = {}, set()
         self._sent, self._received = {}, set()
         self._expected_seconds = rng.choice([[None], [None, 1, 2, 8]])
         self._lapses, self._lapses_owed, self._failing = LapseChecker(world.consistency.checked), Counter(), set()
@@ -54,11 +56,20 @@ class Receivers:
                 notification_deadline_seconds=self._deadline_seconds,
                 max_pending_notifications=self._max_pending,
             )
+        world.on_delivery = self._on_request
+
+    def subscribe(self):
+        """Give the jobs their `Notify`, with the outcomes that the event level of the nodes allows."""
+        world = self._world
+        level = min(host.settings.event_level for host in world.hosts.values())
+        self.notify = tuple(
+            msgspec.structs.replace(each, on=tuple(outcome for outcome in each.on if not blocking(outcome, level)))
+            for each in self.notify
+        )
         for name in sorted(world.definitions.keys() - {"default"}):
             world.definitions[name] = msgspec.structs.replace(
                 world.definitions[name], notify=self.notify, expect_success_seconds=self.draw_expected_seconds()
             )
-        world.on_delivery = self._on_request
 
     def draw_expected_seconds(self):
         """A value for `ExpectSuccessSeconds`."""
@@ -83,6 +94,7 @@ class Receivers:
             about = started.webhook, notification.run, notification.outcome
             assert about in self._owed or about in self._ended, f"{started} reports what is not in the log"
             assert self._sent.setdefault(about, started.id) == started.id, f"{started} has had another id"
+            assert notification.first_id == self._first_tries[notification.run], f"{started} names another first try"
         content = msgspec.structs.replace(notification, pending_since=0)
         assert self._sent.setdefault(started.id, content) == content, f"{started} has had another content"
 
@@ -98,10 +110,11 @@ class Receivers:
                     self._failing.discard(name)
                 case RunEnqueued(run):
                     self._accepted[run], self._enqueued[run] = self._versions[event.definition], event
-                case RunSucceeded(run):
-                    self._succeeded(run, record.at)
-                case RunFailed(run, requeued_as=None) if event.reason != CANCELLED:
-                    self._failed(run)
+                    self._first_tries.setdefault(run, run)
+                    self._unfinished.add(run)
+                case RunSucceeded(run) | RunFailed(run) | RunDeleted(run) if run in self._unfinished:
+                    self._unfinished.remove(run)
+                    self._run_ended(event, record.at)
                 case JobOverdue(name):
                     self._lapses_owed.update((each.webhook, name) for each in self._current[name] if OVERDUE in each.on)
                 case ScheduleSkipped() if event.reason is not SkipReason.PAUSED:
@@ -109,6 +122,17 @@ class Receivers:
                         self._skips_owed[each.webhook] += event.count * (SKIPPED in each.on)
                 case NotificationDelivered() | NotificationGivenUp():
                     self._end(event, record.at)
+
+    def _run_ended(self, event, at):
+        if isinstance(event, RunSucceeded):
+            self._succeeded(event.run, at)
+        elif isinstance(event, RunDeleted) or event.reason == CANCELLED:
+            self._owe(event.run, (WAS_CANCELLED,))
+        elif event.requeued_as is None:
+            self._failed(event.run)
+        else:
+            is_recorded = self._world.consistency.state.level >= 7
+            self._first_tries[event.requeued_as] = self._first_tries[event.run] if is_recorded else None
 
     def _succeeded(self, run, at):
         name, _ = self._accepted[run]

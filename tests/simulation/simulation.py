@@ -104,6 +104,7 @@ class Simulation(Chaos):
         self.groups = GroupTriggers(self)
         self.receivers = Receivers(self.world, scenario.seed)
         self.fault_alerts = FaultAlerts(self)
+        self.receivers.subscribe()
         self.world.consistency.on_read = self._read
         self._overdue: dict[ScheduleId, int] = {}
         self._last_trigger: Trigger | None = None

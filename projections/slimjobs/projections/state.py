@@ -74,6 +74,7 @@ class Version(msgspec.Struct):
 @added(3, "group")
 @added(3, "place_index", "place_due_at")
 @added(5, "scheduled_date", optional=True)
+@added(7, "first_try")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -96,6 +97,8 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     place_index: int | None = None
     place_due_at: int | None = None
     scheduled_date: str = ""
+    first_try: RunId | None = None
+    """See `Run`."""
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -180,6 +183,7 @@ def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
     return since if queued.place_due_at is None else min(since, queued.place_due_at)
 
 
+@added(7, "first_try")
 @added(5, "chosen_pod")
 @added(4, "newer_run")
 @added(3, "retried")
@@ -220,6 +224,8 @@ class Run(msgspec.Struct, array_like=True):
     """A newer run with the same `ReplaceQueued` key, enqueued while this one was active. It prevents a requeue."""
     chosen_pod: PodChosen | None = None
     """The gated pod that the leader last chose to start. None once the run has ended."""
+    first_try: RunId | None = None
+    """The first of the automatic tries before this one. None without any, or if one was requeued below level 7."""
 
     def set_input(self, overrides: Overrides, path: str) -> None:
         """Replace the overrides and the path, which its first event has too."""

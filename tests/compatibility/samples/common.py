@@ -70,7 +70,7 @@ CHAINED = Definition(on_success=("aaa",), on_failure=("bbb",), allow_public_pare
 NOTIFYING = Definition(
     notify=(Subscription("ops", (NotifyOutcome.FAILED, NotifyOutcome.SUCCEEDED, NotifyOutcome.SCHEDULE_SKIPPED)),)
 )
-ALERTING = Definition(notify=(Subscription("ops", JOB_OUTCOMES, 20),), expect_success_seconds=1)
+ALERTING = Definition(notify=(Subscription("ops", JOB_OUTCOMES[:6], 20),), expect_success_seconds=1)
 ACTORS = (
     Actor(ActorKind.INTERNAL, "10.0.0.7", "r-1", "web-0", "jobs/web", "ada", "token", "node-1", SCHEDULE, AT),
     *(Actor(kind) for kind in ActorKind if kind is not ActorKind.INTERNAL),

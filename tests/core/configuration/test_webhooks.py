@@ -2,17 +2,20 @@
 
 import json
 
+import jsonschema_rs
 import msgspec
 import pytest
+import yaml
 
 from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.schema.document import configuration_schema
 from slimjobs.core.configuration.settings.setting_types import BASE_URL
 from slimjobs.core.node.configuration.task import proposal
 from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import CronJob, found_definition
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Subscription
 from slimjobs.eventlog.events.levels import blocking, encode
 
-FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = JOB_OUTCOMES
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED, CANCELLED = JOB_OUTCOMES
 HIDDEN = "S3CRET"
 URL = f"https://localhost/{HIDDEN}"
 KEY = HIDDEN * 6
@@ -36,6 +39,7 @@ def annotated(value, **others):
     [
         ("ops", (FAILED,)),
         ({"webhook": "ops"}, (FAILED,)),
+        ("ops:Cancelled", (CANCELLED,)),
         ("ops:ScheduleSkipped+Succeeded", (SUCCEEDED, SKIPPED)),
         ({"Webhook": "ops", "On": ["Succeeded", "Failed", "Failed"]}, (FAILED, SUCCEEDED)),
     ],
@@ -44,6 +48,18 @@ def test_notify_forms(entry, on):
     assert read_configuration(text(notify=[entry])).configuration.definitions["job"].notify == (
         Subscription("ops", on),
     )
+
+
+def test_on_survives_yaml_1_1():
+    converted = text(notify=yaml.safe_load("[{Webhook: ops, On: [Succeeded]}]"))
+    assert '"true"' in converted
+    assert read_configuration(converted).configuration.definitions["job"].notify == (Subscription("ops", (SUCCEEDED,)),)
+    jsonschema_rs.validate(configuration_schema(), json.loads(converted))
+
+
+def test_cancelled_needs_level_7():
+    job = read_configuration(text(notify=["ops:Cancelled"])).configuration.definitions["job"]
+    assert [(each.name, each.level) for each in blocking(job, 6)] == [("On: Cancelled", 7)]
 
 
 def test_proposal_has_only_names_and_needs_level_2():

@@ -2,6 +2,7 @@
 
 from itertools import pairwise
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -399,7 +400,7 @@ def test_messages_follow_a_corrected_clock_before_the_log_is_reset():
     [corrected] = scene.wait(LOOK)
     scene.fail_once("job-2")
     [following] = scene.wait(MINUTE + LOOK)
-    payloads = [each.message.payload for each in (ahead, corrected, following)]
+    payloads = [msgspec.to_builtins(each.message.payload) for each in (ahead, corrected, following)]
     assert [round(time_of(each) - time_of(payloads[0])) for each in payloads] == [0, -1790, -1730]
 
     informed, uninformed = FaultReceiver(was_clock_ahead=lambda at: at == time_of(payloads[0])), FaultReceiver()

@@ -29,7 +29,7 @@ from tests.core.machine.support.notifying import SECOND, deliver, end_runs, resp
 from tests.core.machine.support.world_steps import logged
 from tests.simulation.engine.world import World, definition
 
-FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED = JOB_OUTCOMES
+FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED, CANCELLED = JOB_OUTCOMES
 
 
 def notifying(*webhooks, on=(FAILED, SUCCEEDED, SKIPPED), **settings):
@@ -189,6 +189,30 @@ def test_overflow_hits_only_the_longest_queue():
     rows = WebhookGauges("dead", 5, since, 0, 25), WebhookGauges("ops", 0, -1, 30, 0)
     assert webhook_gauges(state, viewer=ADMINISTRATOR) == rows
     assert webhook_gauges(state, viewer=EXTERNAL) == (WebhookGauges("(hidden)", 5, since, 30, 25),)
+
+
+def test_overflow_drops_cancellations_first():
+    world = notifying(on=(FAILED, CANCELLED), max_pending_notifications=5)
+    failed, cancelled = end_runs(world, 3), trigger(world, 6)
+    for run in cancelled:
+        world.call(DeleteRun("job", run, True))
+    failed += end_runs(world, 3)
+    assert [each.run for each in logged(world, NotificationGivenUp)] == [*cancelled, failed.pop(1)]  # one is in flight
+    assert [each.notification.run for each in deliver(world)] == failed
+
+
+def test_dead_receiver_displaces_no_cancellation_of_another():
+    jobs = {
+        name: msgspec.structs.replace(definition(1), notify=(Subscription(name, (FAILED, CANCELLED)),))
+        for name in ("dead", "ops")
+    }
+    world = World(jobs, MachineSettings(max_pending_notifications=5))
+    wait(world, 1)
+    end_runs(world, 5, job="dead")
+    [run] = trigger(world, job="ops")
+    world.call(DeleteRun("ops", run, True))
+    wait(world, 1)
+    assert [each.notification.run for each in deliver(world)] == [run]
 
 
 def test_hanging_receivers_leave_a_request_for_each_other():

@@ -15,7 +15,7 @@ from tests.core.machine.support.notifying import deliver, end_runs, trigger, wai
 from tests.core.machine.support.world_steps import configure, logged
 from tests.simulation.engine.world import World, definition
 
-FAILED, SUCCEEDED, _, FIRST_FAILURE, OVERDUE, RECOVERED = JOB_OUTCOMES
+FAILED, SUCCEEDED, _, FIRST_FAILURE, OVERDUE, RECOVERED, _ = JOB_OUTCOMES
 
 
 def job(seconds=100, on=(OVERDUE, RECOVERED)):

@@ -68,7 +68,7 @@ class JsonObject:
             key = known.get(fold(written))
             if key is None:
                 if not (ignored and re.match(ignored, written)):
-                    report_unknown(member, "key", written, known.values())
+                    report_unknown(member, "key", written, dict.fromkeys(known.values()))
             elif key in self.members:
                 member.error(f"'{key}' is given twice", at_key=True)
             else:

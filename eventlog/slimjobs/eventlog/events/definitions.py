@@ -117,6 +117,7 @@ class Requeue(msgspec.Struct, frozen=True, array_like=True):
     except_exit_codes: tuple[int, ...] = ()
 
 
+@added(7, "CANCELLED", name="On: Cancelled")
 @added(6, "FAULTS")
 @added(3, "FIRST_FAILURE", "OVERDUE", "RECOVERED")
 class NotifyOutcome(enum.StrEnum):
@@ -129,6 +130,7 @@ class NotifyOutcome(enum.StrEnum):
     OVERDUE = "Overdue"
     RECOVERED = "Recovered"
     FAULTS = "Faults"  # a message about the whole service, which no `Notify` can ask for
+    CANCELLED = "Cancelled"
 
 
 JOB_OUTCOMES: Final = tuple(each for each in NotifyOutcome if each is not NotifyOutcome.FAULTS)

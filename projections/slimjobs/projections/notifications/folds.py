@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
 from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FailedRun, FaultMessageQueued, FaultsChanged
 from slimjobs.eventlog.events.notifications import (
     JobOverdue,
@@ -28,8 +28,9 @@ from slimjobs.projections.work.folds import failed_schedules
 
 
 def notify_of_end(state: State, run: Run) -> None:
-    """Note a run's final outcome, and notify the webhooks of the definition that accepted it, unless cancelled."""
+    """Note a run's final outcome, and notify the webhooks of the definition that accepted it."""
     if run.reason == CANCELLED:
+        _notify_of_cancellation(state, run, CANCELLED)
         return
     version = state.versions[run.definition]
     before = state.health.of(version.name)
@@ -46,11 +47,32 @@ def notify_of_end(state: State, run: Run) -> None:
         state.faults.add_failure(run.job if is_scheduled else version.name, _failed_run(run))
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:
-            reason, lines = run.reason[: tables.MAX_REASON_LENGTH], subscription.output_lines or 0
-            notification = tables.Notification(
-                run.job, outcome, reason, state.at, _ending(run), output_lines=lines, requeues=run.requeues
-            )
-            state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
+            _notify(state, subscription, run, outcome, run.reason)
+
+
+def notify_of_deletion(state: State, run: Run) -> None:
+    """Notify of a run that was deleted before its end. As in the history, it has no reason."""
+    _notify_of_cancellation(state, run, "")
+
+
+def _notify_of_cancellation(state: State, run: Run, reason: str) -> None:
+    for subscription in state.versions[run.definition].definition.notify:
+        if NotifyOutcome.CANCELLED in subscription.on:
+            _notify(state, subscription, run, NotifyOutcome.CANCELLED, reason)
+
+
+def _notify(state: State, subscription: Subscription, run: Run, outcome: NotifyOutcome, reason: str) -> None:
+    notification = tables.Notification(
+        job=run.job,
+        outcome=outcome,
+        reason=reason[: tables.MAX_REASON_LENGTH],
+        at=state.at,
+        details=_ending(run),
+        output_lines=subscription.output_lines or 0,
+        requeues=run.requeues,
+        first_try=run.first_try,
+    )
+    state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
 
 
 def _outcome(run: Run, before: JobHealth, after: JobHealth, wanted: tuple[NotifyOutcome, ...]) -> NotifyOutcome:

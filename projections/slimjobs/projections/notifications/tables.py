@@ -61,6 +61,7 @@ class SkippedInstants(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=Fa
 
 @added(2)
 @added(3, "output_lines", "requeues")
+@added(7, "first_try")
 class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What happened at the time `at`. It is pending since the record of `index`, whose time was `pending_since`.
 
@@ -76,6 +77,17 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     pending_since: int = 0
     output_lines: int = 0
     requeues: int = 0
+    first_try: RunId | None = None
+    """See `Run`."""
+
+    @property
+    def first_id(self) -> RunId | None:
+        """The run with which the work began, if that is known."""
+        return self.first_try if self.requeues else self.run
+
+    @property
+    def is_about_deletion(self) -> bool:
+        return self.outcome is NotifyOutcome.CANCELLED and not self.reason
 
     @property
     def run(self) -> RunId | None:
@@ -96,11 +108,17 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
 unpack_notification: Final = msgspec.msgpack.Decoder(Notification).decode
 
 _FAULTS_START: Final = encode(("", NotifyOutcome.FAULTS))[1:]
+_CANCELLED: Final = encode(NotifyOutcome.CANCELLED)
 
 
 def is_about_faults(packed: bytes) -> bool:
     """Whether a packed notification is about faults. These are long, so only the first two fields are compared."""
     return packed.startswith(_FAULTS_START, 1)
+
+
+def is_about_cancellation(packed: bytes) -> bool:
+    """Whether a packed notification is a `run.cancelled`. Searching its bytes first saves decoding all the others."""
+    return _CANCELLED in packed and unpack_notification(packed).outcome is NotifyOutcome.CANCELLED
 
 
 @added(2)

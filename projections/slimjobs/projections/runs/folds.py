@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections import state as projection_state
 from slimjobs.projections import topic
 from slimjobs.projections.metrics.counters import DELETED, INTERRUPTED_LEVEL, OTHER, REASONS, SUCCEEDED
-from slimjobs.projections.notifications.folds import notify_of_end
+from slimjobs.projections.notifications.folds import notify_of_deletion, notify_of_end
 from slimjobs.projections.queues.holds import HOLDS_LEVEL, start_time
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.queues.slots import release_slot
@@ -31,6 +31,9 @@ FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT = 8, 56
 
 RETRIED_LEVEL: Final = 3
 """The event level that added `Run.retried`."""
+
+FIRST_TRY_LEVEL: Final = 7
+"""The event level that added `Run.first_try`."""
 
 _QUEUED_BLOCK_BYTES: Final = 64 * 1024
 
@@ -53,6 +56,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         owner=event.owner,
         requeues=event.requeues,
         debounce_until=event.debounce_until,
+        first_try=_first_try(state, event),
     )
     version = state.versions[event.definition]
     queue = state.queues[version.name]
@@ -69,6 +73,13 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         tables.keep_finished(state, original)
 
 
+def _first_try(state: projection_state.State, event: runs.RunEnqueued) -> RunId | None:
+    if not event.requeues or event.retry_of is None or state.level < FIRST_TRY_LEVEL:
+        return None
+    previous = projection_state.unpack_finished(state.finished[event.retry_of])  # it has failed in this record
+    return previous.first_try if previous.requeues else previous.run
+
+
 def _due(state: projection_state.State, event: runs.RunDue) -> None:
     packed = state.queued[event.run]
     queued = projection_state.unpack_queued(packed)
@@ -79,6 +90,7 @@ def _due(state: projection_state.State, event: runs.RunDue) -> None:
 
 def _admitted(state: projection_state.State, event: runs.RunAdmitted) -> None:
     run = _dequeue(state, event)
+    run.admitted_at = state.at
     since = max(run.enqueued_at, min(run.events[-2].at, state.at))  # its RunDue, if it had one
     state.queue_of(run.definition).counters.waited.add(state.at - since)
     tables.enter_active(state, run)
@@ -92,8 +104,20 @@ def _dequeue(state: projection_state.State, event: runs.RunAdmitted | runs.RunFa
     numbers, queued = tables.leave_queue(state, event.run)
     if queued.is_delayed and type(event) is runs.RunAdmitted:
         raise topic.UnexpectedEvent("is of a run that is not due")
-    run = projection_state.Run(
-        run=event.run,
+    run = _unadmitted_run(state, event.run, numbers, queued)
+    run.events.append(projection_state.LoggedEvent(state.index, state.at, event))
+    state.next_admission += 1
+    return run
+
+
+def _unadmitted_run(
+    state: projection_state.State,
+    run: RunId,
+    numbers: projection_state.QueuedNumbers,
+    queued: projection_state.QueuedRun,
+) -> projection_state.Run:
+    return projection_state.Run(
+        run=run,
         job=queued.job,
         definition=numbers.definition,
         overrides=queued.overrides,
@@ -101,14 +125,10 @@ def _dequeue(state: projection_state.State, event: runs.RunAdmitted | runs.RunFa
         enqueued_at=numbers.at,
         ordinal=numbers.ordinal,
         admission=state.next_admission,
-        admitted_at=state.at,
+        admitted_at=-1,
+        events=projection_state.queued_events(run, numbers, queued),
+        first_try=queued.first_try,
     )
-    run.events = [
-        *projection_state.queued_events(event.run, numbers, queued),
-        projection_state.LoggedEvent(state.index, state.at, event),
-    ]
-    state.next_admission += 1
-    return run
 
 
 # Active runs --------------------------------------------------------------------------------------------------------
@@ -198,7 +218,6 @@ def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
         if event.replaced_by is not None:
             tables.pass_place(state, event.run, event.replaced_by)
         run = _dequeue(state, event)
-        run.admitted_at = -1
     else:
         run = _record_active_event(state, event)
     counters = state.queue_of(run.definition).counters
@@ -228,6 +247,8 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
     run.status, run.reason, run.detail, run.ended_at = status, reason, detail, state.at
     run.chosen_pod = None
     work.note_end(state, run)
+    if (next_try := run.requeued_as) is None:
+        notify_of_end(state, run)
     queue = state.queue_of(run.definition)
     if run.run in state.active:
         packed_input = tables.leave_active(state, run)
@@ -242,8 +263,6 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
     is_known = reason in REASONS and (reason != runs.INTERRUPTED or state.level >= INTERRUPTED_LEVEL)
     failure = reason if is_cancelled or is_known else OTHER
     _count(queue.counters.outcomes, SUCCEEDED if status is RunStatus.SUCCEEDED else failure)
-    if (next_try := run.requeued_as) is None:
-        notify_of_end(state, run)
     state.schedules.finished(run.run, next_try)
     tables.enter_finished(state, run, packed_input)
 
@@ -258,6 +277,7 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
         groups.stop_group(state, event.run)
     if event.run in state.queued:
         numbers, queued = tables.leave_queue(state, event.run)
+        notify_of_deletion(state, _unadmitted_run(state, event.run, numbers, queued))
         _count(state.queue_of(numbers.definition).counters.outcomes, DELETED)
         if is_group:
             tables.enter_deleted(state, projection_state.DeletedRun(event.run, queued.job, queued.job, "", False))
@@ -269,6 +289,7 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     held_slot = run.run in state.active
     queue = state.queue_of(run.definition)
     if held_slot:
+        notify_of_deletion(state, run)
         tables.leave_active(state, run)
         _count(queue.counters.outcomes, DELETED)
     if run.uid or is_group:

@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+import msgspec
+
 from slimjobs.core.machine.inputs import DeliveryEnded, ProblemsReported, WebhooksLoaded
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message, render
@@ -16,7 +18,7 @@ class Received(NamedTuple):
 
     @property
     def data(self):
-        return self.message.payload["data"]
+        return msgspec.to_builtins(self.message.payload.data)
 
     @property
     def summary(self):

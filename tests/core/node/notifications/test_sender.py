@@ -85,6 +85,7 @@ async def test_request_is_signed(sender, server):
         "data": {
             "Job": "backup",
             "Id": "a" * 16,
+            "FirstId": "a" * 16,
             "Status": "Failed",
             "Reason": "BackoffLimitExceeded",
             "Attempts": 2,

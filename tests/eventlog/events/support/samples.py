@@ -229,7 +229,7 @@ EVENTS: tuple[Event, ...] = (
         14,
         "fib",
         Source.CONFIGURATION,
-        Definition(notify=(Subscription("ops", JOB_OUTCOMES, 20),), expect_success_seconds=60),
+        Definition(notify=(Subscription("ops", JOB_OUTCOMES[:6], 20),), expect_success_seconds=60),
     ),
     notifications.JobOverdue("fib", AT, 60),
     notifications.JobRecovered("fib", AT),
@@ -295,5 +295,6 @@ EVENTS: tuple[Event, ...] = (
     ),
     notifications.NotificationDelivered(None, "", notifications.NotificationId(RUN), "ops", NotifyOutcome.FAULTS),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, WITH_SHOWN_PARAMETER),
+    notifications.NotificationDelivered(RUN, "fib", notifications.NotificationId(RUN), "ops", NotifyOutcome.CANCELLED),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -35,7 +35,8 @@ _NAME_RULE: Final = "a webhook's name has at most 40 lower-case letters, digits 
 _KEYS: Final = readers.known_keys(
     "Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format", "Faults", "OutputLines", "Job"
 )
-_NOTIFY_KEYS: Final = readers.known_keys("Webhook", "On", "OutputLines")
+_NOTIFY_KEYS: Final = {**readers.known_keys("Webhook", "On", "OutputLines"), "true": "On"}
+"""Helm and PyYAML read YAML 1.1, where an unquoted `On` is a boolean. They write that key as `true`."""
 _OUTCOMES: Final = [outcome.value for outcome in JOB_OUTCOMES]
 
 

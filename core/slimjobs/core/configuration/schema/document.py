@@ -124,12 +124,15 @@ def _variable() -> _Schema:
 
 
 def _subscription() -> _Schema:
-    return _object(
+    on = _key(_array(_enum(JOB_OUTCOMES)), "By default Failed, and with ExpectSuccessSeconds also Overdue.")
+    entry = _object(
         "Webhook",
         Webhook=_key(_STRING, "A name from Webhooks."),
-        On=_key(_array(_enum(JOB_OUTCOMES)), "By default Failed, and with ExpectSuccessSeconds also Overdue."),
+        On=on,
         OutputLines=_key(_integer(0, MAX_OUTPUT_LINES), "How many of the last lines of output to send.", 0),
     )
+    # Helm writes `On` as `true`. Editors accept a pattern without suggesting it.
+    return entry | {"patternProperties": {"^true$": on}}
 
 
 def _hook() -> _Schema:

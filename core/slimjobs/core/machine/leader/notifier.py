@@ -45,7 +45,13 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.splitmix import SplitMix64
 from slimjobs.projections.notifications.folds import webhooks_in_use
-from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, WebhookQueue, is_about_faults, unpack_notification
+from slimjobs.projections.notifications.tables import (
+    SKIP_WINDOW_MS,
+    WebhookQueue,
+    is_about_cancellation,
+    is_about_faults,
+    unpack_notification,
+)
 
 REQUESTS_PER_WEBHOOK: Final = 8
 SHARED_REQUESTS: Final = 12
@@ -269,14 +275,14 @@ class Notifier:
                 if queue.windows[definition] + SKIP_WINDOW_MS <= now.wall_ms:
                     yield NotificationReleased(queue.name, definition)
 
-    # The longest queue loses its oldest notification, so each webhook can always use an equal share of the limit.
+    # The longest queue loses a notification, so each webhook can always use an equal share of the limit.
     def _overflow(self, _: Now) -> Iterator[Event]:
         queues = self._journal.state.notifications.queues
         lengths = {name: _weight(queue.pending.values(), self._max_pending) for name, queue in queues.items()}
-        oldest = {name: iter(queue.pending) for name, queue in queues.items()}
+        candidates = {name: _in_order_of_loss(queue) for name, queue in queues.items()}
         while sum(lengths.values()) > self._max_pending:
             name = max(lengths, key=lengths.__getitem__)
-            key = next((key for key in oldest[name] if key not in self._receivers[name].in_flight), None)
+            key = next((key for key in candidates[name] if key not in self._receivers[name].in_flight), None)
             if key is None:
                 return
             lengths[name] -= _weight([queues[name].pending[key]], self._max_pending)
@@ -353,6 +359,12 @@ class Notifier:
             elif not receiver.in_flight:
                 due += (at_ns for _, at_ns in receiver.retries.values() if at_ns > now.monotonic_ns)
         return min(due, default=None)
+
+
+def _in_order_of_loss(queue: WebhookQueue) -> Iterator[NotificationId]:
+    """Cancellations come first, so that a bulk action does not displace the outcomes of runs. Then the oldest do."""
+    yield from (key for key, each in queue.pending.items() if is_about_cancellation(each))
+    yield from (key for key, each in queue.pending.items() if not is_about_cancellation(each))
 
 
 def _weight(pending: Collection[bytes], limit: int) -> int:

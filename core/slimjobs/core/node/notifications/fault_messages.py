@@ -7,7 +7,11 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
 from slimjobs.core.attention import AttentionKind
+from slimjobs.core.node.notifications.bodies import FaultData, FaultsData
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued
@@ -119,30 +123,41 @@ class FaultMessage:
             return None
         return template.for_run(run.job, run.run, run.started_at, run.ended_at)
 
-    def data(self) -> dict[str, object]:
+    def data(self) -> FaultsData:
         """The `data` of the format `Standard`."""
-        queued, data = self._queued, dict[str, object]()
-        for name, faults in ("Began", queued.began), ("Ended", queued.ended), ("Ongoing", queued.ongoing):
-            data |= {name: list(map(self._entry, faults.listed)), f"{name}Count": faults.count}
-        return data | {"FollowsLoss": queued.follows_loss}
+        queued = self._queued
+        return FaultsData(
+            began=list(map(self._entry, queued.began.listed)),
+            began_count=queued.began.count,
+            ended=list(map(self._entry, queued.ended.listed)),
+            ended_count=queued.ended.count,
+            ongoing=list(map(self._entry, queued.ongoing.listed)),
+            ongoing_count=queued.ongoing.count,
+            follows_loss=queued.follows_loss,
+        )
 
-    def _entry(self, fault: Fault) -> dict[str, object]:
-        entry: dict[str, object] = {
-            "Key": fault.key,
-            "Kind": fault.kind,
-            "Job": fault.job or None,
-            "Text": fault.text,
-            "Remedy": fault.remedy,
-            "Nodes": fault.nodes,
-            "Failures": fault.failures,
-        }
-        if (run := fault.failed_run) is not None:
-            entry |= {"Id": run.id, "Reason": run.reason, "AttemptReason": run.attempt_reason}
-            entry["ExitCode"] = run.exit_code
-            if self._queued.output_lines:
-                entry["Output"] = self._outputs.get(run.run)
-        links = {"Url": self._links.page(fault.page), "LogsUrl": self._logs(fault)}
-        return entry | {name: link for name, link in links.items() if link}
+    def _entry(self, fault: Fault) -> FaultData:
+        entry = FaultData(
+            key=fault.key,
+            kind=fault.kind,
+            job=fault.job or None,
+            text=fault.text,
+            remedy=fault.remedy,
+            nodes=fault.nodes,
+            failures=fault.failures,
+            url=self._links.page(fault.page) or UNSET,
+            logs_url=self._logs(fault) or UNSET,
+        )
+        if (run := fault.failed_run) is None:
+            return entry
+        return replace(
+            entry,
+            id=run.id,
+            reason=run.reason,
+            attempt_reason=run.attempt_reason,
+            exit_code=run.exit_code,
+            output=self._outputs.get(run.run) if self._queued.output_lines else UNSET,
+        )
 
 
 def _headline(fault: Fault) -> str:

@@ -8,12 +8,14 @@ from __future__ import annotations
 import hmac
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 import msgspec
+from msgspec import UNSET
 
 from slimjobs.core.configuration.fields.webhooks import WebhookFormat
 from slimjobs.core.job_context import NOTIFICATION_VARIABLES
+from slimjobs.core.node.notifications import bodies
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.retries import describe_attempt
 from slimjobs.core.terminal_text import plain_text
@@ -25,14 +27,12 @@ from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import utc_millis, utc_seconds
 from slimjobs.projections.notifications.tables import Notification, RunEnding, SkippedInstants
 
-_TYPES: Final = {
+_RUN_TYPES: Final[Mapping[NotifyOutcome, Literal["run.succeeded", "run.failed", "run.cancelled"]]] = {
     NotifyOutcome.FAILED: "run.failed",
     NotifyOutcome.SUCCEEDED: "run.succeeded",
-    NotifyOutcome.SCHEDULE_SKIPPED: "schedule.skipped",
     NotifyOutcome.FIRST_FAILURE: "run.failed",
     NotifyOutcome.RECOVERED: "run.succeeded",
-    NotifyOutcome.OVERDUE: "job.overdue",
-    NotifyOutcome.FAULTS: "service.faults",
+    NotifyOutcome.CANCELLED: "run.cancelled",
 }
 
 _SUBJECTS: Final = {
@@ -42,12 +42,15 @@ _SUBJECTS: Final = {
     NotifyOutcome.FIRST_FAILURE: "failed",
     NotifyOutcome.RECOVERED: "has recovered",
     NotifyOutcome.OVERDUE: "is overdue",
+    NotifyOutcome.CANCELLED: "was cancelled",
 }
 
 _JobDetails = RunEnding | SkippedInstants | JobOverdue
 
-_STATUSES: Final = {NotifyOutcome.FIRST_FAILURE: NotifyOutcome.FAILED, NotifyOutcome.RECOVERED: NotifyOutcome.SUCCEEDED}
-"""The run's status for the outcomes that are more specific: a first failure is a failure, and a recovery a success."""
+_SPECIFIC_OUTCOMES: Final[Mapping[NotifyOutcome, Literal["FirstFailure", "Recovered"]]] = {
+    NotifyOutcome.FIRST_FAILURE: "FirstFailure",
+    NotifyOutcome.RECOVERED: "Recovered",
+}
 
 _SLACK_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
 """Slack reads `<...>` as a link or a mention, such as `<!channel>`."""
@@ -62,7 +65,7 @@ class Message(NamedTuple):
     subject: str
     """A short sentence that names the job."""
     text: str
-    payload: Mapping[str, object]
+    payload: bodies.NotificationBody
     """The JSON of the format `Standard`."""
 
     def body(self, kind: WebhookFormat) -> bytes:
@@ -85,19 +88,17 @@ def render(notification: Notification, links: NotificationLinks, outputs: Mappin
         from slimjobs.core.node.notifications.fault_messages import FaultMessage  # most nodes never need it
 
         faults = FaultMessage(details, links, lines)
-        return Message(faults.subject(), faults.text(), _payload(notification, faults.data()))
+        body = bodies.FaultsBody("service.faults", utc_millis(notification.at), faults.data())
+        return Message(faults.subject(), faults.text(), body)
     output = None if notification.run is None else lines.get(notification.run)
-    link, logs, data = links.dashboard(notification), links.log_store(notification), _data(notification, details)
-    if notification.outcome in _STATUSES:
-        data["Outcome"] = notification.outcome
-    if link:
-        data["Url"] = link
-    if logs:
-        data["LogsUrl"] = logs
-    if notification.output_lines:
-        data["Output"] = output
+    link, logs = links.dashboard(notification), links.log_store(notification)
     text = "\n".join(filter(None, (_sentence(notification, details), link, logs and f"Logs: {logs}", output)))
-    return Message(f"{notification.job} {_SUBJECTS[notification.outcome]}", text, _payload(notification, data))
+    subject = f"{notification.job} {_SUBJECTS[notification.outcome]}"
+    if isinstance(details, RunEnding):
+        return Message(subject, text, _run_body(notification, details, link, logs, output))
+    if isinstance(details, JobOverdue):
+        return Message(subject, text, _overdue_body(notification, details, link))
+    return Message(subject, text, _skipped_body(notification, details, link))
 
 
 def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], seconds: int) -> list[tuple[str, str]]:
@@ -111,44 +112,57 @@ def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], 
     return headers
 
 
-def _payload(notification: Notification, data: Mapping[str, object]) -> dict[str, object]:
-    return {"type": _TYPES[notification.outcome], "timestamp": utc_millis(notification.at), "data": data}
-
-
 def _last_lines(output: bytes, count: int) -> str:
     """The end of the output as plain text. A progress bar counts as one line."""
     text = plain_text(output.decode(errors="replace")).rstrip()
     return "\n".join(text[-MAX_OUTPUT_CHARACTERS:].splitlines()[-count:])
 
 
-def _data(notification: Notification, details: _JobDetails) -> dict[str, object]:
-    if isinstance(details, JobOverdue):
-        return {
-            "Job": notification.job,
-            "NoSuccessSince": details.no_success_since,
-            "ExpectSuccessSeconds": details.expect_success_seconds,
-        }
-    if isinstance(details, SkippedInstants):
-        return {
-            "Job": notification.job,
-            "Schedule": schedule_id_text(details.schedule),
-            "Reason": notification.reason,
-            "Count": details.count,
-            "Instant": details.first,
-            "Until": details.last,
-        }
-    return {
-        "Job": notification.job,
-        "Id": run_id_text(details.run),
-        "Status": _STATUSES.get(notification.outcome, notification.outcome),
-        "Reason": notification.reason,
-        "Attempts": details.attempts,
-        "AttemptReason": details.attempt_reason,
-        "ExitCode": details.exit_code,
-        "InQueueTimestamp": details.enqueued_at,
-        "StartTimestamp": details.admitted_at,
-        "FinishTimestamp": notification.at,
-    }
+def _run_body(
+    notification: Notification, ending: RunEnding, link: str | None, logs: str | None, output: str | None
+) -> bodies.RunBody:
+    kind, first = _RUN_TYPES[notification.outcome], notification.first_id
+    data = bodies.RunData(
+        job=notification.job,
+        id=run_id_text(ending.run),
+        first_id=None if first is None else run_id_text(first),
+        status="Succeeded" if kind == "run.succeeded" else "Deleted" if notification.is_about_deletion else "Failed",
+        reason=notification.reason,
+        attempts=ending.attempts,
+        attempt_reason=ending.attempt_reason,
+        exit_code=ending.exit_code,
+        in_queue_timestamp=ending.enqueued_at,
+        start_timestamp=None if ending.admitted_at < 0 else ending.admitted_at,
+        finish_timestamp=notification.at,
+        outcome=_SPECIFIC_OUTCOMES.get(notification.outcome, UNSET),
+        url=link or UNSET,
+        logs_url=logs or UNSET,
+        output=output if notification.output_lines else UNSET,
+    )
+    return bodies.RunBody(kind, utc_millis(notification.at), data)
+
+
+def _overdue_body(notification: Notification, overdue: JobOverdue, link: str | None) -> bodies.OverdueBody:
+    data = bodies.OverdueData(
+        job=notification.job,
+        no_success_since=overdue.no_success_since,
+        expect_success_seconds=overdue.expect_success_seconds,
+        url=link or UNSET,
+    )
+    return bodies.OverdueBody("job.overdue", utc_millis(notification.at), data)
+
+
+def _skipped_body(notification: Notification, skipped: SkippedInstants, link: str | None) -> bodies.SkippedBody:
+    data = bodies.SkippedData(
+        job=notification.job,
+        schedule=schedule_id_text(skipped.schedule),
+        reason=notification.reason,
+        count=skipped.count,
+        instant=skipped.first,
+        until=skipped.last,
+        url=link or UNSET,
+    )
+    return bodies.SkippedBody("schedule.skipped", utc_millis(notification.at), data)
 
 
 def _sentence(notification: Notification, details: _JobDetails) -> str:
@@ -166,6 +180,8 @@ def _sentence(notification: Notification, details: _JobDetails) -> str:
     if notification.outcome in (NotifyOutcome.SUCCEEDED, NotifyOutcome.RECOVERED):
         recovery = f"Job {notification.job} has recovered. " if notification.outcome is NotifyOutcome.RECOVERED else ""
         return f"{recovery}{run} succeeded in {max(notification.at - details.admitted_at, 0) / 1000:.0f} s"
+    if notification.outcome is NotifyOutcome.CANCELLED:
+        return f"{run} was {'deleted before its end' if notification.is_about_deletion else 'cancelled'}"
     tries = f" after {notification.requeues + 1} tries" if notification.requeues else ""
     text = f"{run} failed{tries}: {notification.reason}"
     if details.attempt_reason:

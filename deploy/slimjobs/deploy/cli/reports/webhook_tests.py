@@ -12,6 +12,7 @@ import trio
 
 from slimjobs.core.configuration.fields.webhooks import Webhook, Webhooks, http_webhooks
 from slimjobs.core.node.history.api import NoHistory
+from slimjobs.core.node.notifications.bodies import WebhookTestBody, WebhookTestData
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message
 from slimjobs.core.node.notifications.sender import WebhookSender
@@ -46,7 +47,7 @@ def send_tests(webhooks: Webhooks, public_url: str | None = None) -> Iterator[We
 async def _send_test(name: str, webhook: Webhook, public_url: str | None) -> WebhookTest:
     async def make_message() -> Message:
         text = f"This is a test message from slimjobs to the webhook '{name}'. No action is needed."
-        payload = {"type": "webhook.test", "timestamp": utc_millis(_wall_ms()), "data": {"Webhook": name}}
+        payload = WebhookTestBody("webhook.test", utc_millis(_wall_ms()), WebhookTestData(name))
         return Message("Test message from slimjobs", text, payload)
 
     sender = WebhookSender(NoHistory(), NotificationLinks(public_url), _wall_ms)

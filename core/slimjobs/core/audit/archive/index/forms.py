@@ -88,19 +88,19 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
     "failures_in_a_row",
     "LoggedEvent": "index at event",
-    "Notification": "job outcome reason at details index pending_since output_lines requeues",
+    "Notification": "job outcome reason at details index pending_since output_lines requeues first_try",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
     "Owed": "packed_pending packed_unmet by_hand last_pause",
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
-    "place_index place_due_at scheduled_date",
+    "place_index place_due_at scheduled_date first_try",
     "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at",
     "Restriction": "slots since until note",
     "Restrictions": "pauses limits changed_at",
     "Run": "run job definition overrides path enqueued_at ordinal admission admitted_at status uid attempt "
     "attempt_ended ended_at reason detail events without_image_since given_up stop awaits_start_since retried "
-    "newer_run chosen_pod",
+    "newer_run chosen_pod first_try",
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "
     "needs_retiming owner administrator missed_at was_run_by_hand",

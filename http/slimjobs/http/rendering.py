@@ -264,7 +264,7 @@ def run_json(detail: views.RunDetail, viewer: Rights) -> RunJson:
         job=detail.job,
         path=detail.path,
         scheduled_timestamp=msgspec.UNSET if detail.scheduled_at is None else detail.scheduled_at,
-        parameters=visible_values(detail.parameters, viewer),
+        parameters=visible_values(detail.parameters, detail.shown, viewer),
         definition=definition_json(detail.definition, viewer),
         events=[
             msgspec.structs.replace(event, detail=redacted(event.detail, viewer))

@@ -647,6 +647,11 @@ class State:
         number = self.current.get(job) or self.current.get(DEFAULT_DEFINITION)
         return None if number is None else self.versions[number]
 
+    def present_definition(self, version: Version) -> Definition | None:
+        """The current definition with the name of this version; None if it was removed."""
+        number = self.current.get(version.name)
+        return None if number is None else self.versions[number].definition
+
     def run_state(self, run: RunId) -> RunState | None:
         """The state of a run; None if it is unknown, or left too long ago."""
         if run in self.queued:

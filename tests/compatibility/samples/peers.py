@@ -170,7 +170,7 @@ from tests.compatibility.samples.common import (
     WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
-from tests.eventlog.events.support.samples import WITH_EVENT_HEADER, WITH_HOOKS, WITH_SHOWN_PARAMETER
+from tests.eventlog.events.support.samples import WITH_EVENT_HEADER, WITH_HOOKS, WITH_SHOWN_PARAMETER, WITHHELD_VALUE
 
 SENDER, RECEIVER = 1 << 59, 2
 ROUTE = {"sender": SENDER, "to": RECEIVER}
@@ -250,6 +250,7 @@ HOLDUPS = Holdups(reasons=((RUN, "no machine fits"),), outages=((AT, AT + 1),))
 
 REQUESTS = {
     "Trigger/concurrency-key": Trigger((RunRequest(RUN, "fib", Overrides(concurrency_key="acme")),), internal=True),
+    "Trigger/withheld": Trigger((RunRequest(RUN, "fib", WITHHELD_VALUE),), internal=True),
     "Trigger/parameters": Trigger((RunRequest(RUN, "fib", PARAMETER_VALUES),), internal=True),
     "Trigger/order": Trigger((RunRequest(RUN, "fib", Overrides(priority=3, not_before=AT)),), internal=True),
     "Trigger": Trigger(
@@ -447,6 +448,7 @@ VIEWS = {
     **{f"RunDetail/{name}-hook": RunDetail(FAILED, "fib", "", "", each, (), ()) for name, each in WITH_HOOKS.items()},
     "RunDetail/event-header": RunDetail(FAILED, "fib", "", "", WITH_EVENT_HEADER, (), ()),
     "RunDetail/shown-key": RunDetail(FAILED, "fib", "", "", WITH_SHOWN_PARAMETER, (), ()),
+    "RunDetail/shown": RunDetail(FAILED, "fib", "", "", WITH_SHOWN_PARAMETER, (), (), shown=("A",)),
     "RunDetail/parameters": RunDetail(FAILED, "fib", "", "", WITH_PARAMETERS, (), (), parameters=(("A", "1"),)),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),

@@ -81,7 +81,7 @@ from tests.compatibility.samples.common import (
     WITH_RESULT,
     WITHOUT_KEPT_OUTPUT,
 )
-from tests.eventlog.events.support.samples import WITH_EVENT_HEADER, WITH_HOOKS, WITH_SHOWN_PARAMETER
+from tests.eventlog.events.support.samples import WITH_EVENT_HEADER, WITH_HOOKS, WITH_SHOWN_PARAMETER, WITHHELD_VALUE
 
 TARGET = {"run": RUN, "name": "fib-1", "uid": "uid"}
 IDENTITY = {**TARGET, "cluster": "c1"}
@@ -117,6 +117,7 @@ EFFECTS = {
     **{f"Create/{name}-hook": Create(Job("fib-1", "c1", RUN, "fib", "", each)) for name, each in WITH_HOOKS.items()},
     "Create/event-header": Create(Job("fib-1", "c1", RUN, "fib", "", WITH_EVENT_HEADER)),
     "Create/shown": Create(Job("fib-1", "c1", RUN, "fib", "", WITH_SHOWN_PARAMETER)),
+    "Create/withheld": Create(Job("fib-1", "c1", RUN, "fib", "", WITH_SHOWN_PARAMETER, WITHHELD_VALUE)),
     "Create/built-in": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(), has_built_in_resources=True)),
     "Create/stored": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(), store_output_days=7)),
     "Create/gated": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(), gates_pods=True)),
@@ -287,6 +288,9 @@ REPLIES = {
     "DefinitionsFound/hooks": DefinitionsFound(tuple(FoundDefinition(*each) for each in WITH_HOOKS.items())),
     "DefinitionsFound/event-header": DefinitionsFound((FoundDefinition("fib", WITH_EVENT_HEADER),)),
     "DefinitionsFound/shown": DefinitionsFound((FoundDefinition("fib", WITH_SHOWN_PARAMETER),)),
+    "DefinitionsFound/withheld": DefinitionsFound(
+        (FoundDefinition("fib", Definition(), (DeclaredSchedule(parse_cron("@daily"), WITHHELD_VALUE),)),)
+    ),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)

@@ -117,7 +117,9 @@ def from_configuration(text):
 
 def test_table_has_every_struct_field_once():
     assert sorted(field.name for field in job_fields.DEFINITION_FIELDS) == sorted(Definition.__struct_fields__)
-    assert tuple(field.name for field in job_fields.OVERRIDE_FIELDS) == Overrides.__struct_fields__
+    assert [field.name for field in job_fields.OVERRIDE_FIELDS] == [
+        each for each in Overrides.__struct_fields__ if each != "showable"
+    ]
 
 
 def test_keys_match_the_names_in_events_and_responses():

@@ -24,6 +24,7 @@ def read(parameters, others=(), schedules=(), **keys):
         ({"A": "acme"}, ".A", "a declaration"),
         ({"A": {"Type": "number"}}, ".A.Type", '"integer"'),
         ({"A": {"Requried": True}}, ".A.Requried", "did you mean 'Required'"),
+        ({"A": {"Shown": "roles"}}, ".A.Shown", "true or false"),
         ({"A": {"Minimum": 0}}, ".A.Minimum", "needs"),
         ({"A": {"Type": "integer", "Minimum": 2, "Maximum": 1}}, ".A.Maximum", "at least the Minimum"),
         ({"A": {"Type": "integer", "Maximum": 0, "Default": 1}}, ".A.Default", "at most 0"),
@@ -70,7 +71,7 @@ def test_cron_job_declares_parameters_as_json():
         manifest["metadata"]["annotations"]["SlimFaas/Parameters"] = text
         return found_definition(cron_jobs.read(manifest))
 
-    declared = found('{"N": {"Type": "Integer", "Default": "+07"}, "A": {}}').definition.parameters
-    assert declared == (Parameter("N", ParameterType.INTEGER, default="7"), Parameter("A"))
+    declared = found('{"N": {"Type": "Integer", "Default": "+07"}, "A": {"Shown": true}}').definition.parameters
+    assert declared == (Parameter("N", ParameterType.INTEGER, default="7"), Parameter("A", shown=True))
     [problem] = found('{"N": {}, ').problems
     assert problem.startswith("the annotation SlimFaas/Parameters")

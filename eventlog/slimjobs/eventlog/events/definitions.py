@@ -263,12 +263,13 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     archive=(
         "args image resources environments depends_on backoff_limit ttl_seconds_after_finished restart_policy "
         "priority not_before "
-        "concurrency_key:secret parameters"
+        "concurrency_key:secret parameters showable"
     )
 )
 @added(2, "priority", "not_before")
 @added(3, "concurrency_key")
 @added(3, "parameters")
+@added(7, "showable", optional=True)
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What one trigger overrides of its definition; `None` keeps the definition's value.
 
@@ -288,6 +289,11 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     not_before: int | None = None
     concurrency_key: str | None = None
     parameters: tuple[ParameterValue, ...] | None = None
+    showable: tuple[str, ...] | None = None
+    """If set, `Shown` applies only to these of `parameters`. The others were taken from a run that hid them.
+
+    The service sets this for retries, follow-ups and items. It is not a key of a trigger.
+    """
 
     @property
     def decoded_bytes(self) -> int:
@@ -295,7 +301,7 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
         It can be twenty times their encoded size.
         """
-        strings = len(self.args or ()) + len(self.depends_on or ())
+        strings = len(self.args or ()) + len(self.depends_on or ()) + len(self.showable or ())
         pairs = len(self.environments or ()) + len(self.parameters or ())
         if self.resources is not None:
             pairs += 2 + len(self.resources.requests) + len(self.resources.limits)

@@ -30,5 +30,12 @@ def scheduling_overrides(overrides: Overrides) -> Overrides:
     """The few overrides that queues, slots and lists need after a run has left its queue."""
     names = overrides.depends_on and tuple(dict.fromkeys(overrides.depends_on))  # a caller may repeat one 1,000 times
     return msgspec.structs.replace(
-        overrides, args=None, image=None, resources=None, environments=None, parameters=None, depends_on=names
+        overrides,
+        args=None,
+        image=None,
+        resources=None,
+        environments=None,
+        parameters=None,
+        showable=None,
+        depends_on=names,
     )

@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events import runs
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event, type_name
 from slimjobs.eventlog.events.roles import Rights
@@ -24,7 +25,7 @@ from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
 from slimjobs.projections.runs.groups import final_progress
-from slimjobs.projections.runs.parameters import parameter_values
+from slimjobs.projections.runs.parameters import parameter_values, shown_names
 from slimjobs.projections.runs.usage import usage_of
 from slimjobs.projections.runs.visibility import count_runs, is_private_run, owner_of, places_outside, private_places
 from slimjobs.projections.runs.waits import wait_starts
@@ -289,6 +290,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
             why_queued(state, run, observed),
             parent=parent_of(state.cluster, run, queued.job, queued.overrides),
             parameters=tuple(parameter_values(version.definition, queued.overrides).items()),
+            shown=_shown(state, version, queued.overrides),
             scheduled_at=queued.scheduled_at,
         )
     found = state.active_or_finished(run)
@@ -307,10 +309,15 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
         why_stopping(found),
         parent=parent_of(state.cluster, run, found.job, found.overrides),
         parameters=tuple(parameter_values(definition, found.overrides).items()),
+        shown=_shown(state, state.versions[found.definition], found.overrides),
         follow_ups=follow_ups_of(each.event for each in found.events),
         warnings=attempt_warnings(each.event for each in found.events),
         scheduled_at=found.scheduled_at,
     )
+
+
+def _shown(state: State, version: Version, overrides: Overrides) -> tuple[str, ...]:
+    return tuple(sorted(shown_names(version.definition, state.present_definition(version), overrides)))
 
 
 def attempt_warnings(events: Iterable[Event]) -> tuple[str, ...]:

@@ -6,7 +6,7 @@ The log has only the values that were given, as they were written. Defaults and 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Final
 
 import msgspec
@@ -49,23 +49,41 @@ def parameter_variables(definition: Definition, overrides: Overrides) -> tuple[E
     return tuple(EnvironmentVariable(*each) for each in parameter_values(definition, overrides).items())
 
 
-def shown_names(definition: Definition, present: Definition | None) -> set[str]:
-    """The parameters that have `Shown` both in a run's definition and in the present one, which a removed job lacks.
+def withheld_names(overrides: Overrides) -> set[str]:
+    """The parameters whose values a run has taken from another run that hid them."""
+    if overrides.showable is None:
+        return set()
+    return {each.name for each in overrides.parameters or ()}.difference(overrides.showable)
+
+
+def showable_names(definition: Definition, overrides: Overrides) -> set[str]:
+    """The parameters whose values were no secret when a run was accepted."""
+    return {each.name for each in definition.parameters if each.shown} - withheld_names(overrides)
+
+
+def shown_names(definition: Definition, present: Definition | None, overrides: Overrides) -> set[str]:
+    """The `showable_names` that also have `Shown` in the job's present definition. A removed job has none.
 
     Adding the key therefore reveals no older value, and removing it hides all values again.
     """
     if present is None:
         return set()
-    own = {each.name for each in definition.parameters if each.shown}
-    return {each.name for each in present.parameters if each.shown and each.name in own}
+    return showable_names(definition, overrides) & {each.name for each in present.parameters if each.shown}
 
 
 def shown_values(definition: Definition, present: Definition | None, overrides: Overrides) -> dict[str, str]:
-    """Those of a run's `parameter_values` that are no secret. See `shown_names`."""
-    names = shown_names(definition, present)
+    """The `parameter_values` of a run's `shown_names`."""
+    names = shown_names(definition, present, overrides)
     return {name: value for name, value in parameter_values(definition, overrides).items() if name in names}
 
 
-def visible_values(values: Iterable[tuple[str, str]], viewer: Rights) -> dict[str, str | None] | msgspec.UnsetType:
-    """The `Parameters` of a run in a response. Only administrators see the values."""
-    return {name: value if viewer.is_admin else None for name, value in values} or msgspec.UNSET
+def visible_values(
+    values: Iterable[tuple[str, str]], shown: Container[str], viewer: Rights
+) -> dict[str, str | None] | msgspec.UnsetType:
+    """The `Parameters` of a run in a response. A hidden value is null."""
+    return {name: value if may_see(viewer, name, shown) else None for name, value in values} or msgspec.UNSET
+
+
+def may_see(viewer: Rights, name: str, shown: Container[str]) -> bool:
+    """Administrators see all values of a run, other roles those of its `shown_names`, and external callers none."""
+    return viewer.is_admin or (viewer.has_role and name in shown)

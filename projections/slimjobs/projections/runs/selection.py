@@ -8,6 +8,7 @@ from itertools import chain, filterfalse
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, split_ids
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
+from slimjobs.projections.runs.parameters import may_see, shown_names
 from slimjobs.projections.runs.visibility import covers_items
 from slimjobs.projections.state import Run, State, queued_events, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
@@ -68,10 +69,7 @@ def matches(state: State, run_id: RunId, where: RunFilter, caller: Rights) -> bo
         and where.started in (None, run.admitted_at >= 0)
         and (where.group is None or (where.group == run.group and run.requeued_as is None))
         and _matches_times(run, where)
-        and (
-            not where.text
-            or _has_text(state, state.with_input(run), where.text.casefold(), with_hidden=caller.is_admin)
-        )
+        and (not where.text or _has_text(state, state.with_input(run), where.text.casefold(), caller))
         and (caller.grant is None or covers_items(state, caller.grant, run_id))
     )
 
@@ -113,14 +111,14 @@ def _matches_times(run: Run, where: RunFilter) -> bool:
     return True
 
 
-def _has_text(state: State, run: Run, text: str, *, with_hidden: bool) -> bool:
-    """Whether the run's arguments contain the text.
-
-    `with_hidden` also searches what only administrators see: the parameters, and the arguments of a definition with a
-    pod template.
-    """
-    definition, args = state.versions[run.definition].definition, run.overrides.args
+def _has_text(state: State, run: Run, text: str, caller: Rights) -> bool:
+    """Whether the arguments and parameters that the caller sees contain the text. Defaults count only if shown."""
+    version = state.versions[run.definition]
+    definition, args = version.definition, run.overrides.args
     if args is None:
-        args = definition.args if with_hidden or definition.pod_template is None else ()
-    parameters = (f"{each.name}={each.value}" for each in run.overrides.parameters or () if with_hidden)
-    return any(text in each.casefold() for each in (" ".join(args), *parameters))
+        args = definition.args if caller.is_admin or definition.pod_template is None else ()
+    shown = shown_names(definition, state.present_definition(version), run.overrides)
+    values = {each.name: each.default for each in definition.parameters if each.name in shown}
+    values.update((each.name, each.value) for each in run.overrides.parameters or ())
+    visible = (f"{name}={each}" for name, each in values.items() if each is not None and may_see(caller, name, shown))
+    return any(text in each.casefold() for each in (" ".join(args), *visible))

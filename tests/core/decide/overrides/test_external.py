@@ -198,7 +198,9 @@ def test_env_from_of_incomplete_or_invalid_template(pod, expected):
 
 
 def test_every_override_has_a_key():
-    assert tuple(field.name for field in OVERRIDE_FIELDS) == Overrides.__struct_fields__
+    assert [field.name for field in OVERRIDE_FIELDS] == [
+        each for each in Overrides.__struct_fields__ if each != "showable"
+    ]
     assert [field.key for field in OVERRIDE_FIELDS] == list(EVERY_OVERRIDE)
 
 

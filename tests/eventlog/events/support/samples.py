@@ -45,6 +45,7 @@ WITH_HOOKS = {
     "unsigned": Definition(hook=Hook()),
 }
 WITH_SHOWN_PARAMETER = Definition(parameters=(Parameter("A", shown=True),))
+WITHHELD_VALUE = Overrides(parameters=(ParameterValue("A", "acme"),), showable=("B",))
 WITH_EVENT_HEADER = Definition(hook=Hook(when_headers=(HookCondition("X-GitHub-Event", "push"),)))
 AT, CAUSE = 1_700_000_000_000, "test"
 RUN = runs.RunId(b"0123456789")
@@ -296,5 +297,6 @@ EVENTS: tuple[Event, ...] = (
     notifications.NotificationDelivered(None, "", notifications.NotificationId(RUN), "ops", NotifyOutcome.FAULTS),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, WITH_SHOWN_PARAMETER),
     notifications.NotificationDelivered(RUN, "fib", notifications.NotificationId(RUN), "ops", NotifyOutcome.CANCELLED),
+    runs.RunEnqueued(RUN, "fib", 14, WITHHELD_VALUE),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

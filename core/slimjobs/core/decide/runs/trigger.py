@@ -19,6 +19,7 @@ from slimjobs.core.decide.overrides.checks import LEADER_VARIABLES, NO_VIOLATION
 from slimjobs.core.decide.overrides.violations import is_nothing_to_run
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, previously_skipped, too_many_keys
+from slimjobs.core.decide.runs.inheritance import withhold
 from slimjobs.core.decide.runs.replacement import with_replacements
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
@@ -29,6 +30,7 @@ from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 from slimjobs.projections.runs.listing import oldest_tombstone
+from slimjobs.projections.runs.parameters import withheld_names
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes, queued_numbers, unpack_queued
 
 _TRY_LATER = "Nothing was enqueued; try again once some have started."
@@ -360,12 +362,15 @@ def enqueue_items(items: GroupItems, wall_ms: int) -> list[Event]:
 def _enqueue_in_order(resolved: ResolvedRequest, wall_ms: int, group: RunId | None = None) -> list[Event]:
     events: list[Event] = []
     for requested, version in resolved:
+        overrides = requested.overrides
+        if overrides.showable is not None:
+            overrides = withhold(overrides, withheld_names(overrides), version.definition)
         events.append(
             RunEnqueued(
                 run=requested.run,
                 job=requested.job,
                 definition=version.number,
-                overrides=requested.overrides,
+                overrides=overrides,
                 path=requested.path,
                 retry_of=requested.retry_of,
                 scheduled_at=requested.scheduled_at,

@@ -61,7 +61,7 @@ def run_csv(runs: Iterable[HistoryRunJson], header: bool, *, all_columns: bool =
 
 
 def _run_cells(run: HistoryRunJson) -> Sequence[Cell]:
-    # Callers other than administrators get the names of parameters without values.
+    # A value that is hidden from the caller is None.
     parameters = {name: value for name, value in (run.parameters or {}).items() if value is not None}
     return (
         *(run.id, run.name, run.job, run.status, run.reason, run.exit_code, run.attempts),

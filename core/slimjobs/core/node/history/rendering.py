@@ -30,7 +30,7 @@ from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import Sums, percentiles
 from slimjobs.projections.runs.listing import event_detail, id_or_unset, image_digest_of, or_unset, shown_not_before
-from slimjobs.projections.runs.parameters import parameter_values, visible_values
+from slimjobs.projections.runs.parameters import parameter_values, shown_names, visible_values
 from slimjobs.projections.runs.usage import usage_of
 from slimjobs.projections.views import FollowUp, Progress
 
@@ -277,11 +277,15 @@ def run_json(
     overrides: Overrides,
     definition: Definition | None,
     *,
+    present: Definition | None,
     retried: bool,
     viewer: Rights,
     progress: Progress | None = None,
 ) -> HistoryRunJson:
-    """A run in a list. Its position in the queue is -1, since only a node's state knows that."""
+    """A run in a list. Its position in the queue is -1, since only a node's state knows that.
+
+    `present` is the job's present definition. It matters only if the run's own has parameters with `Shown`.
+    """
     definition, args = definition or _NO_DEFINITION, overrides.args
     if args is None:
         args = definition.args if viewer.is_admin or definition.pod_template is None else ()
@@ -299,7 +303,9 @@ def run_json(
         attempts=row.attempts,
         job=row.job,
         args=args,
-        parameters=visible_values(parameter_values(definition, overrides).items(), viewer),
+        parameters=visible_values(
+            parameter_values(definition, overrides).items(), shown_names(definition, present, overrides), viewer
+        ),
         image=overrides.image or definition.image,
         image_digest=row.image_digest or msgspec.UNSET,
         **usage_of(*(each.event for each in row.events)),

@@ -84,10 +84,11 @@ class RemoteHistory(HistorySource):
             caller = self._client.request("GET", "/whoami").body
         except RequestRefused as refused:  # a proxy may forbid this route, and still allow the search
             if refused.status != 404:  # a server without this route has no parameters either
-                print_stderr("slimjobs: parameters were searched only if you are an administrator")
+                print_stderr("slimjobs: hidden parameters were searched only if you are an administrator")
             return
         if not caller["Internal"] or caller.get("Role") not in (None, "admin"):
-            fields = "parameters, or arguments from pod templates"
+            parameters = "parameters without Shown" if caller["Internal"] else "parameters"
+            fields = f"{parameters}, or arguments from pod templates"
             print_stderr(f"slimjobs: could not search {fields}: only administrators see their values")
 
     def warn_if_restricted(self) -> None:

@@ -7,6 +7,6 @@ Read `reader` first. It answers the simple queries itself, and passes the others
 - `overview` reports on all jobs at once, and `groups` on the items of a group.
 - `retries` selects the runs to repeat, and `superseded` finds those that would write old input over newer.
 
-The queries share three modules. `conditions` turns filters and a caller's rights into SQL, `triggers` reads overrides
-in bounded memory, and `connections` keeps connections open between queries.
+The queries share four modules. `conditions` and `text_search` turn filters and a caller's rights into SQL, `triggers`
+reads overrides in bounded memory, and `connections` keeps connections open between queries.
 """

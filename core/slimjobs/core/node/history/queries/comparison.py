@@ -6,7 +6,7 @@ Both runs are redacted before they are compared, so the result does not reveal w
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from typing import Final, TypeVar
 
 import msgspec
@@ -27,7 +27,7 @@ from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.rows import NO_TRIGGER, OUTCOME_UNKNOWN, StoredChange, StoredRun, StoredTrigger
 from slimjobs.projections.history.views import ChangeTopic, HistoryGap, HistoryStatus, RunFilter
 from slimjobs.projections.runs.effective import effective
-from slimjobs.projections.runs.parameters import parameter_values
+from slimjobs.projections.runs.parameters import may_see, parameter_values, shown_names
 from slimjobs.projections.runs.usage import usage_of
 
 USUAL_RUNS: Final = 20
@@ -81,7 +81,8 @@ class ComparisonQuery:
 
     def _differences(self, success: StoredRun, run: StoredRun) -> tuple[list[DifferenceJson], list[str]]:
         """The fields that differ, and sentences about what could not be compared."""
-        before, after = self._run_fields(success), self._run_fields(run)
+        hidden = self._hidden_parameters(success) | self._hidden_parameters(run)
+        before, after = self._run_fields(success, hidden), self._run_fields(run, hidden)
         notes = []
         if before is None or after is None:
             before, after = {}, {}
@@ -118,19 +119,29 @@ class ComparisonQuery:
 
     # Fields, as the caller sees them --------------------------------------------------------------------------------
 
-    def _run_fields(self, run: StoredRun) -> dict[str, object] | None:
+    def _hidden_parameters(self, run: StoredRun) -> set[str]:
+        """The parameters of a run whose values the caller may not see."""
+        used, viewer = self._used, self._scope.viewer
+        if viewer.is_admin or (own := self._read(DefinitionDeclared, "definitions", run.definition)) is None:
+            return set()
+        present = self._read(DefinitionDeclared, "definitions", self._tables.present_number(run.definition))
+        trigger = self._read(StoredTrigger, "triggers", run.seq) or NO_TRIGGER
+        shown = shown_names(own.definition, None if present is None else present.definition, trigger.overrides)
+        self._used = used
+        return {each.name for each in own.definition.parameters if not may_see(viewer, each.name, shown)}
+
+    def _run_fields(self, run: StoredRun, hidden: Container[str]) -> dict[str, object] | None:
         if (declared := self._read(DefinitionDeclared, "definitions", run.definition)) is None:
             return None
-        return self._fields(declared.definition, self._read(StoredTrigger, "triggers", run.seq) or NO_TRIGGER)
+        return self._fields(declared.definition, self._read(StoredTrigger, "triggers", run.seq) or NO_TRIGGER, hidden)
 
     def _declared_fields(self, event: Event | None) -> dict[str, object]:
-        return self._fields(event.definition, NO_TRIGGER) if isinstance(event, DefinitionDeclared) else {}
+        return self._fields(event.definition, NO_TRIGGER, ()) if isinstance(event, DefinitionDeclared) else {}
 
-    def _fields(self, definition: Definition, trigger: StoredTrigger) -> dict[str, object]:
+    def _fields(self, definition: Definition, trigger: StoredTrigger, hidden: Container[str]) -> dict[str, object]:
         shown = render_definition(effective(definition, trigger.overrides), self._scope.viewer) | {"Path": trigger.path}
-        if self._scope.viewer.is_admin:
-            values = parameter_values(definition, trigger.overrides)
-            shown |= {f"Parameters.{name}": value for name, value in values.items()}
+        values = parameter_values(definition, trigger.overrides)
+        shown |= {f"Parameters.{name}": value for name, value in values.items() if name not in hidden}
         encoded = msgspec.json.encode(shown)
         self._reserve(cost(shape_of_json(encoded)))
         fields = {}

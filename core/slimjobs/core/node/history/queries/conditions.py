@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from slimjobs.core.node.history.queries.text_search import text_condition
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, OWNER_PREFIX, Tables, Value, json_array
 from slimjobs.eventlog.events.levels import encode
@@ -126,17 +127,8 @@ def of_runs(tables: Tables, scope: Scope, selected: RunFilter, before: int | Non
         decoded = "CASE WHEN instr(body, CAST(? AS BLOB)) THEN concurrency_key(body) END"
         where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
     if selected.text:
-        shown = "1" if scope.viewer.is_admin else "NOT has_template"
-        # `store.tables` explains the letters. Only administrators may learn anything about the values of parameters.
-        arguments = "substr(args, 1, instr(args || 'P', 'P'))"
-        given = "args" if scope.viewer.is_admin else arguments
-        where.add(
-            f"""coalesce(
-                (SELECT CASE WHEN instr({given}, ?) THEN 1 WHEN substr(args, 1, 1) != 'D' THEN 0 END
-                    FROM triggers WHERE triggers.seq = runs.seq),
-                definition IN (SELECT number FROM definitions WHERE {shown} AND instr({arguments}, ?)))""",
-            *[selected.text.casefold()] * 2,
-        )
+        has_text = text_condition(scope.viewer)
+        where.add(has_text, *[selected.text.casefold()] * has_text.count("?"))
     ended_from, enqueued_before = selected.from_ms, selected.to_ms
     if selected.strict_from and selected.from_ms is not None:
         where.add("(ended_at IS NOT NULL OR enqueued_at >= ?)", selected.from_ms)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial, wraps
+from functools import cache, partial, wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
@@ -187,17 +187,25 @@ class HistoryReader:
             self._definitions[number] = None if declared is None else declared.definition
         return self._definitions[number]
 
+    def _present_number(self, number: int) -> int:
+        """See `Tables.present_number`. It is looked up only if this definition has parameters with `Shown`."""
+        definition = self._definition(number)
+        has_shown = definition is not None and any(each.shown for each in definition.parameters)
+        return self.tables.present_number(number) if has_shown else number
+
     def _runs_json(
         self, rows: list[history_rows.StoredRun], triggers: Mapping[int, history_rows.StoredTrigger]
     ) -> list[rendering.HistoryRunJson]:
         seqs = [row.seq for row in rows]
         select = f"SELECT seq FROM runs WHERE seq IN {EACH} AND {retries.has_retry('runs')}"
         retried = set(self.tables.tuples(tuple[int], "seq", select, (json_array(seqs),)))
+        present_number = cache(self._present_number)
         return [
             rendering.run_json(
                 row,
                 triggers[row.seq].overrides,
                 self._definition(row.definition),
+                present=self._definition(present_number(row.definition)),
                 retried=(row.seq,) in retried,
                 progress=progress_of(self.tables, row, self._groups.get(row.id)) if row.is_group else None,
                 viewer=self._scope.viewer,

@@ -6,7 +6,8 @@ Runs count whether or not the caller may see them. `RecentRetries` notices the r
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import groupby
 from typing import Final
 
 from msgspec.structs import replace
@@ -25,6 +26,7 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus, RetryCounts, RetrySkips, RetrySource, WorkState
 from slimjobs.projections.runs.groups import final_progress
+from slimjobs.projections.runs.parameters import showable_names
 
 _SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
 _PAGE_ROWS: Final = 200
@@ -222,6 +224,20 @@ def _rows(
     found = sorted(tables.tuples(tuple[int, str, WorkState], "seq, hex(first_run), state", select, parameters))
     rows = {each.seq: each for each in tables.at(StoredRun, "runs", (seq for seq, _, _ in found))}
     by_seq = triggers.read(rows)
+    _keep_hidden(tables, rows.values(), by_seq)
     for seq, digits, state in found:
         first_run = RunId(bytes.fromhex(digits))
         yield rows[seq], by_seq[seq], None if first_run == rows[seq].id else first_run, state
+
+
+def _keep_hidden(tables: Tables, rows: Iterable[StoredRun], triggers: dict[int, StoredTrigger]) -> None:
+    """Set `showable` in these runs' triggers. A retry gets the present definition, which may have gained `Shown`."""
+    with_values = sorted((row.definition, row.seq) for row in rows if triggers[row.seq].overrides.parameters)
+    for number, runs in groupby(with_values, key=lambda each: each[0]):
+        declared = tables.definition(number)
+        for _, seq in runs:
+            overrides = triggers[seq].overrides
+            names = set() if declared is None else showable_names(declared.definition, overrides)
+            showable = tuple(each.name for each in overrides.parameters or () if each.name in names)
+            if len(showable) < len(overrides.parameters or ()):
+                triggers[seq] = replace(triggers[seq], overrides=replace(overrides, showable=showable))

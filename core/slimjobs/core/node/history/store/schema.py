@@ -74,8 +74,8 @@ IS_OUTCOME: Final = (
 #   runs.caller        A hash of the actor's names and of the run's owner.
 #   callers.name       One of those names, case-folded, or the owner after `tables.OWNER_PREFIX`.
 #   triggers.args      The case-folded arguments, then `P` and `name=value` for each parameter. A leading `D` stands for
-#                      the definition's arguments. NULL if neither is overridden.
-#   definitions.args   The same, with the defaults of the parameters.
+#                      the definition's arguments, and `H` marks a withheld value. NULL if neither is overridden.
+#   definitions.args   The same, with the defaults of the parameters. Then `S` and those that have `Shown`, as JSON.
 #   outputs.attempt    0 (`RESULT_ATTEMPT`) is the run's result, not the output of an attempt.
 #   outputs.failed     The output could not be read. It says nothing about the attempt's outcome.
 #   dependencies.name  A dependency, or a name that none can have: for a queue's pause or limit, or a pool's pause or

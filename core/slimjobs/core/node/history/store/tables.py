@@ -27,6 +27,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.mapping import NewRows
 from slimjobs.projections.history.rows import CurrentValue, HistoryProgress, StoredRun, kind_of_cause
 from slimjobs.projections.history.statistics import DAY_MS, Sums
+from slimjobs.projections.runs.parameters import withheld_names
 
 _T = TypeVar("_T")
 
@@ -145,6 +146,12 @@ class Tables:
         """See `RowSource`."""
         found = self.bodies(DefinitionDeclared, "SELECT body FROM definitions WHERE number = ?", (number,))
         return found[0] if found else None
+
+    def present_number(self, number: int) -> int:
+        """The number of the current definition with the name of this one; 0, which none has, if it was removed."""
+        select = """SELECT number FROM definitions WHERE name = (SELECT name FROM definitions WHERE number = ?)
+            AND replaced IS NULL ORDER BY number DESC LIMIT 1"""
+        return self.number(select, (number,))
 
     def current_value(self, key: str) -> CurrentValue | None:
         """See `RowSource`."""
@@ -332,20 +339,30 @@ def _case_folded(text: str) -> bytes:
 def _searchable_input(overrides: Overrides) -> bytes | None:
     """The text to search in a run's overrides: its arguments, then `P` and `name=value` for each parameter.
 
-    `D` stands for the definition's arguments. Case-folded text has neither of these capital letters, so no search can
-    match or forge them.
+    `D` stands for the definition's arguments, and `H` precedes each of the `withheld_names`. Case-folded text has none
+    of these capital letters, so no search can match or forge them.
     """
     args = None if overrides.args is None else b" ".join(map(_case_folded, overrides.args))
     if not overrides.parameters:
         return args
-    values = (_case_folded(f"{each.name}={each.value}") for each in overrides.parameters)
+    withheld = withheld_names(overrides)
+    values = (
+        (b"H" if each.name in withheld else b"") + _case_folded(f"{each.name}={each.value}")
+        for each in overrides.parameters
+    )
     return b"P".join((b"D" if args is None else args, *values))
 
 
 def _default_input(definition: Definition) -> str:
-    """`_searchable_input` for a run without overrides. Defaults are not searched, but count towards a page's size."""
+    """`_searchable_input` for a run without overrides. Its defaults only count towards a page's size.
+
+    If parameters have `Shown`, `S` and a JSON object with their names and defaults follow. Those are searched.
+    """
     defaults = tuple(ParameterValue(each.name, each.default or "") for each in definition.parameters)
-    return (_searchable_input(Overrides(args=definition.args, parameters=defaults)) or b"").decode()
+    text = _searchable_input(Overrides(args=definition.args, parameters=defaults)) or b""
+    if shown := {each.name: each.default for each in definition.parameters if each.shown}:
+        text += b"S" + msgspec.json.encode({name: default and default.casefold() for name, default in shown.items()})
+    return text.decode()
 
 
 def _periods(runs: Iterable[StoredRun]) -> list[tuple[int, int, int]]:

@@ -39,7 +39,7 @@ class Simulation:
         tokens: The role of each named token, optionally followed by jobs: `{"shop": "trigger invoice-*"}`.
         horizon: How far a request that waits for a run may move the time before it fails.
         timeouts: Whether the timeout of a wait counts in virtual time. By default it is ignored.
-        secrets: The secrets of signed hooks, each by its `SecretVariable` or `SecretFile`.
+        secrets: The secrets of signed hooks and of webhooks, each by its `SecretVariable` or `SecretFile`.
 
     A duration is a `timedelta` or a number of seconds. Every method raises `SimulationError`.
 

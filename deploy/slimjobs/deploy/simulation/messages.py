@@ -41,14 +41,21 @@ class Attempt(ComparesGivenFields, frozen=True):
         return hash((self.run_id, self.number))
 
 
-class SentNotification(msgspec.Struct, frozen=True):
-    """A request that a webhook would have received."""
+class SentNotification(ComparesGivenFields, frozen=True):
+    """A request that a webhook would have received.
+
+    Comparisons ignore each of `content` and `headers` that the constructor was not given.
+    """
 
     webhook: str
     job: str
     at: datetime
     body: dict[str, Any]
     """The JSON in the webhook's format."""
+    content: bytes = OMITTED_NONE
+    """The exact bytes of `body`, which the signature covers."""
+    headers: dict[str, str] = msgspec.field(default_factory=OmittedDict)
+    """All but `Host` and `Content-Length`, with the virtual time. Empty for an e-mail, and for a webhook with `Job`."""
 
 
 class Behaviour(msgspec.Struct, frozen=True):

@@ -1,30 +1,63 @@
-"""Takes the place of all webhooks. It accepts every notification, and reads neither their URLs nor their secrets."""
+"""Takes the place of all webhooks. It accepts every notification, and reads no file or variable."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
+from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.fields.webhooks import JobWebhook, WebhookFormat, Webhooks
+from slimjobs.core.configuration.document.jobs import Configuration
+from slimjobs.core.configuration.fields.webhooks import (
+    Credential,
+    JobWebhook,
+    Webhook,
+    WebhookFormat,
+    Webhooks,
+    http_webhooks,
+)
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.node.notifications.endpoints import Endpoint, WebhookError, load_endpoint
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.messages import render
+from slimjobs.core.node.notifications.messages import message_headers, render
 from slimjobs.core.node.notifications.sender import kept_outputs
 from slimjobs.deploy.simulation.disk import OnDemandHistory
-from slimjobs.deploy.simulation.messages import SentNotification
+from slimjobs.deploy.simulation.messages import SentNotification, SimulationError
 from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.utc import utc_datetime
+
+_UNKNOWN_URL: Final = Credential("Url", "http://localhost/")
+"""Stands for a URL in a file or variable. Nothing is sent to it."""
 
 
 class NotificationReceiver:
     """A webhook with `Job` starts its runs as on a real node."""
 
     def __init__(self, links: NotificationLinks) -> None:
-        self.webhooks: Webhooks = {}
+        self.secrets: Mapping[str, str] = {}
+        """The content of each `SecretFile` and `SecretVariable`, by its name."""
+        self._webhooks: Webhooks = {}
+        self._endpoints: dict[str, Endpoint] = {}
         self._links = links
         self._received: dict[NotificationId, SentNotification] = {}
+
+    def configure(self, configuration: Configuration) -> None:
+        """Raises `SimulationError` if one of `secrets` cannot sign the requests of its webhook."""
+        hooks = (each.hook for each in configuration.definitions.values() if each.hook is not None)
+        used_by_hooks = {each.secret_file or each.secret_variable for each in hooks}
+        endpoints = {}
+        for name, webhook in http_webhooks(configuration.webhooks).items():
+            try:
+                endpoints[name] = load_endpoint(_with_literals(webhook, self.secrets))
+            except WebhookError as error:
+                # A test may give a hook any text as its secret. A webhook that shares it then stays unsigned.
+                if webhook.secret is None or webhook.secret.text not in used_by_hooks:
+                    raise SimulationError(f"the webhook '{name}' cannot use its entry of secrets: {error}") from None
+                endpoints[name] = load_endpoint(_with_literals(webhook, {}))
+        self._webhooks = configuration.webhooks
+        self._endpoints = {name: each for name, each in endpoints.items() if isinstance(each, Endpoint)}
 
     @property
     def received(self) -> list[SentNotification]:
@@ -33,12 +66,25 @@ class NotificationReceiver:
 
     def accept(self, delivery: StartDelivery, history: OnDemandHistory, now_ms: int) -> DeliveryEnded:
         name, notification = delivery.webhook, delivery.notification
-        if (webhook := self.webhooks.get(name)) is None:
+        if (webhook := self._webhooks.get(name)) is None:
             return DeliveryEnded(name, delivery.id, "it is not in the configuration")
         outputs = history.read_now(partial(kept_outputs, notification)) if notification.attempts_with_output else {}
         message = render(notification, self._links, outputs)
         kind = WebhookFormat.STANDARD if isinstance(webhook, JobWebhook) else webhook.format
-        body = msgspec.json.decode(message.body(kind))
-        self._received.setdefault(delivery.id, SentNotification(name, notification.job, utc_datetime(now_ms), body))
+        content, headers = message.body(kind), {}
+        if (endpoint := self._endpoints.get(name)) is not None:
+            headers = dict(endpoint.headers + message_headers(delivery.id, content, endpoint.keys, now_ms // 1000))
+        body = msgspec.json.decode(content)
+        sent = SentNotification(name, notification.job, utc_datetime(now_ms), body, content, headers)
+        self._received.setdefault(delivery.id, sent)
         variables = message.variables() if isinstance(webhook, JobWebhook) else ()
         return DeliveryEnded(name, delivery.id, variables=variables)
+
+
+def _with_literals(webhook: Webhook, secrets: Mapping[str, str]) -> Webhook:
+    """The webhook without references to files and variables. It has no secret if `secrets` lacks the one it names."""
+    secret = webhook.secret
+    if secret is not None and secret.key != "Secret":
+        secret = Credential("Secret", secrets[secret.text]) if secret.text in secrets else None
+    url = webhook.url if webhook.url.key == "Url" else _UNKNOWN_URL
+    return msgspec.structs.replace(webhook, url=url, secret=secret)

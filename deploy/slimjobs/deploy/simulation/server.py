@@ -93,6 +93,7 @@ async def _open(directory: Path, given: messages.Open) -> _Service:
     orchestrator = named_orchestrator(given.settings, settings)
     engine = SimulationEngine(directory / "data", settings, orchestrator, given.start_ms, given.seed)
     engine.world.horizon_seconds, engine.world.has_timeouts = given.horizon_seconds, given.timeouts
+    engine.world.receiver.secrets = given.secrets
     await engine.configure(configuration)
     simulation = SimulationSettings(given.timeouts, given.secrets)
     return _Service(engine, msgspec.structs.replace(api, orchestrator=orchestrator, simulation=simulation))

@@ -51,9 +51,7 @@ class ReceiverConnection:
 
     async def post(self, endpoint: Endpoint, headers: list[tuple[str, str]], body: bytes) -> h11.Response:
         """Returns the head of the response. Raises `CONNECTION_ERRORS`."""
-        own = [("Host", endpoint.authority), ("User-Agent", "slimjobs"), ("Content-Length", str(len(body)))]
-        if endpoint.authorization:
-            own.append(("Authorization", endpoint.authorization))
+        own = [("Host", endpoint.authority), ("Content-Length", str(len(body))), *endpoint.headers]
         request = h11.Request(method="POST", target=endpoint.target, headers=own + headers)
         events = (request, h11.Data(body), h11.EndOfMessage())
         self._received, self.body = 0, b""

@@ -49,6 +49,11 @@ class Endpoint(msgspec.Struct, frozen=True):
     keys: tuple[bytes, ...]
     format: WebhookFormat
 
+    @property
+    def headers(self) -> list[tuple[str, str]]:
+        """The headers that identify the sender."""
+        return [("User-Agent", "slimjobs"), *([("Authorization", self.authorization)] if self.authorization else [])]
+
     def __repr__(self) -> str:
         return "Endpoint(...)"
 

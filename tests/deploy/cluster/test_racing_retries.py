@@ -1,4 +1,4 @@
-"""The same bulk retry at all nodes of a real cluster at once."""
+"""The same retry at all nodes of a real cluster at once."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -22,3 +22,20 @@ def test_each_run_is_retried_once(tmp_path):
             counts = sorted((body["Count"], body["SkippedRetried"]) for body in bodies)
         assert counts == [(0, RUNS), (0, RUNS), (RUNS, 0)]
         assert len(members[2].get("/job/waiting?status=Queued")) == RUNS
+
+
+@pytest.mark.slow
+def test_requeued_run_is_retried_once_after_its_last_try(tmp_path):
+    flaky = {"Command": ["/bin/false"], "Requeue": {"Times": 1, "DelaySeconds": 3600}}
+    with cluster(tmp_path, {"flaky": flaky}) as nodes, ThreadPoolExecutor(3) as pool:
+        members = nodes.leader_first()
+        first = nodes.trigger("flaky")
+
+        def retry_at_all_nodes(query):
+            return sorted(pool.map(lambda node: node.request("POST", f"/runs/{first}/retry{query}").status, members))
+
+        last = members[0].until_status("flaky", first, "Failed")["RequeuedAs"]
+        assert retry_at_all_nodes("") == [409, 409, 409]
+        assert members[1].request("POST", f"/runs/{last}/start").status == 200
+        members[0].until_status("flaky", last, "Failed")
+        assert retry_at_all_nodes("?skipRetried=true") == [202, 409, 409]

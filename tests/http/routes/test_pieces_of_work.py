@@ -6,7 +6,9 @@ from contextlib import asynccontextmanager, closing
 from ipaddress import ip_network
 
 import pytest
+import trio
 
+from slimjobs.core import ports
 from slimjobs.core.configuration.document.jobs import read_configuration
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backups.recovery import recover_directory
@@ -14,10 +16,12 @@ from slimjobs.core.node.history.queries import superseded
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.http.context import ApiSettings
+from slimjobs.http.routes.runs import run_actions
 from tests.http.support import live_node
 from tests.http.support.client import running
 from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import in_status, trigger
+from tests.timing import HANG_SECONDS
 
 REQUEUE = {"Times": 3, "DelaySeconds": 600}
 JOBS = {
@@ -26,11 +30,13 @@ JOBS = {
     "report": {"Image": "a"},
     "alarm": {"Image": "a"},
     "flaky": {"Image": "a", "Requeue": REQUEUE, "NumberParallelJob": 2},
+    "flakes": {"GroupOf": ["flaky"]},
     "index": {"Image": "a", "ReplaceQueued": True, "NumberParallelJob": 4},
     "publish": {"Image": "a", "Requeue": REQUEUE, "ReplaceQueued": True, "NumberParallelJob": 2},
 }
 GROUP_RETRIES = ["/runs/{}/retry", "/runs/retry?status=Failed", "/runs/retry?id={}"]
 SETTINGS = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
+SKIP = "?skipRetried=true"
 KEY = {"idempotency-key": "once"}
 
 
@@ -242,7 +248,8 @@ async def test_replayed_bulk_retry_has_the_first_counts(operator):
 @pytest.mark.parametrize(("action", "status", "again"), [("cancel", "Failed", 409), ("delete", "Deleted", 404)])
 async def test_stopping_a_run_ends_its_tries_but_no_retry(operator, action, status, again, is_listed):
     first, second, third = await operator.tries()
-    manual = await operator.retry(first)
+    assert await operator.count(f"id={first}") == 1  # only a bulk retry takes a run whose try waits
+    *_, manual = await operator.listed("job=flaky")
     if not is_listed:
         assert (await operator.post(f"/runs/delete?id={first},{second}")).json["Count"] == 2
     assert (await operator.client.delete(f"/job/letter/{first}")).status == 404
@@ -251,6 +258,129 @@ async def test_stopping_a_run_ends_its_tries_but_no_retry(operator, action, stat
     assert await operator.listed(f"id={third}", "Status") == [status]
     assert (await operator.stop(action, first)).status == again
     await operator.end(manual)
+
+
+async def refusals(operator, *runs):
+    """Retry each run by its id, with and without `skipRetried`. Returns the details of the 409s."""
+    responses = [await operator.post(f"/runs/{run}/retry{query}") for run in runs for query in ("", SKIP)]
+    assert {each.status for each in responses} == {409}
+    return [each.json["detail"] for each in responses]
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("is_listed", [True, False])
+async def test_retry_is_refused_while_a_try_waits_or_runs(operator, is_listed):
+    first, second, third = tries = await operator.tries()
+    if not is_listed:
+        assert (await operator.post(f"/runs/delete?id={first},{second}")).json["Count"] == 2
+    assert all(f"'slimjobs start {third}'" in each for each in await refusals(operator, *tries))
+    await operator.post(f"/runs/{third}/start")
+    await in_status(operator.client, third, "Running")
+    assert all(f"{third} has started" in each for each in await refusals(operator, *tries))
+    await operator.end(third)
+    assert f"{third} has succeeded" in (await operator.post(f"/runs/{first}/retry{SKIP}")).json["detail"]
+    assert await operator.listed(f"id={await operator.retry(first)}", "RetryOf") == [first]
+
+
+@pytest.mark.slow
+async def test_retry_of_an_item_is_refused_while_its_try_waits(operator):
+    [item] = await operator.listed(f"group={await trigger(operator.client, 'flakes', {'Items': [{}]})}")
+    waiting = (await operator.end(item, 1))["RequeuedAs"]
+    assert all(f"/runs/{waiting}/start" in each for each in await refusals(operator, item))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("action", ["cancel", "delete"])
+async def test_retry_is_refused_until_a_stopped_try_is_gone(operator, orchestrator, action):
+    first, _, third = await operator.tries()
+    await operator.post(f"/runs/{third}/start")
+    await in_status(operator.client, third, "Running")
+    async with stopping(operator, orchestrator, action, third):
+        await refusals(operator, first, third)
+    assert (await operator.post(f"/runs/{first}/retry{SKIP}")).status == 202
+
+
+@pytest.mark.slow
+async def test_only_skip_retried_waits_for_a_deleted_first_try(operator, orchestrator):
+    await in_status(operator.client, run := await trigger(operator.client, "flaky"), "Running")
+    async with stopping(operator, orchestrator, "delete", run):
+        assert "still stopping" in (await operator.post(f"/runs/{run}/retry{SKIP}")).json["detail"]
+        assert (await operator.post(f"/runs/{run}/retry")).status == 202
+
+
+@asynccontextmanager
+async def stopping(operator, orchestrator, action, run):
+    """Cancel or delete a run. Its object stays until the end of the block."""
+    carry_out, may_stop = orchestrator.carry_out, trio.Event()
+
+    async def held(effect):
+        if isinstance(effect, ports.Stop | ports.Delete) and effect.run == parse_run_id(run):
+            await may_stop.wait()
+        return await carry_out(effect)
+
+    orchestrator.carry_out = held
+    assert (await operator.post(f"/runs/{action}?id={run}")).json == {"Count": 1}
+    yield
+    may_stop.set()
+    with trio.fail_after(HANG_SECONDS):
+        while not {"RunGone", "RunFailed"} & {
+            each["Type"] for each in (await operator.client.get(f"/runs/{run}")).json["LogEvents"]
+        }:
+            await trio.sleep(0.01)
+
+
+@pytest.mark.slow
+async def test_retry_that_races_with_a_requeue_is_refused(operator, monkeypatch):
+    first, _, third = await operator.tries()
+    await operator.post(f"/runs/{third}/start")
+    read = operator.node.history.read
+
+    async def overtaken(*arguments, **keywords):
+        monkeypatch.undo()
+        found = await read(*arguments, **keywords)
+        await operator.end(third, 1)
+        return found
+
+    monkeypatch.setattr(operator.node.history, "read", overtaken)
+    assert "is waiting" in (await operator.post(f"/runs/{first}/retry")).json["detail"]
+
+
+@pytest.mark.slow
+async def test_retry_that_an_older_node_accepted_beside_a_try_is_replayed(operator, monkeypatch):
+    first, *_ = await operator.tries()
+    with monkeypatch.context() as older:
+        older.setattr(run_actions, "refuse_unfinished_work", lambda *_, **__: None)
+        accepted = await operator.post(f"/runs/{first}/retry", headers=KEY)
+    replay = await operator.post(f"/runs/{first}/retry", headers=KEY)
+    assert (replay.status, replay.json) == (202, accepted.json)
+    assert (await operator.post(f"/runs/{first}/retry", headers={"idempotency-key": "new"})).status == 409
+
+
+async def test_skip_retried_takes_the_first_id_once_all_tries_have_failed(operator):
+    first, second, third = await operator.tries()
+    await operator.post(f"/runs/{third}/start")
+    last = (await operator.end(third, 1))["RequeuedAs"]
+    await operator.post(f"/runs/{last}/start")
+    await operator.end(last, 1)
+    retry = (await operator.post(f"/runs/{first}/retry{SKIP}", headers=KEY)).json["Id"]
+    assert (await operator.client.get(f"/runs/{first}/status")).json["RetriedAs"] == retry
+    assert await operator.listed(f"id={retry}", "RetryOf") == [last]
+    assert [(await operator.post(f"/runs/{run}/retry{SKIP}")).status for run in (first, second, last)] == [409] * 3
+    assert (await operator.post(f"/runs/{first}/retry{SKIP}", headers=KEY)).json["Id"] == retry
+
+
+@pytest.mark.slow
+async def test_skip_retried_sees_the_retry_of_an_earlier_try(operator):
+    first, second, third = await operator.tries()
+    await operator.stop("cancel", third)
+    await operator.retry(second)
+    assert "has a retry already" in (await operator.post(f"/runs/{first}/retry{SKIP}")).json["detail"]
+
+
+@pytest.mark.slow
+async def test_skip_retried_repeats_a_success_once(operator):
+    await operator.end(run := await trigger(operator.client, "letter"))
+    assert [(await operator.post(f"/runs/{run}/retry{SKIP}")).status for _ in range(2)] == [202, 409]
 
 
 @pytest.mark.slow

@@ -20,6 +20,7 @@ DEFINITIONS = {
     "echo": {"Command": ["echo", "said:"]},
     "parent": {"Command": ["true"], "OnSuccess": ["echo"]},
     "requeued": {"Command": FAIL["Command"], "Requeue": {"Times": 1, "DelaySeconds": 1}},
+    "patient": {"Command": FAIL["Command"], "Requeue": {"Times": 1, "DelaySeconds": 3600}},
     "index": {"Command": ["true"], "ReplaceQueued": True},
     "wide": {"Command": ENDLESS, "NumberParallelJob": 3},
     **dict.fromkeys(("fail", "flaky"), FAIL),
@@ -62,6 +63,18 @@ def test_retry_runs_again_and_both_runs_say_so(served, command):
     for listing in (("show", first.ref), ("list", "fail"), ("history", "fail"), ("history", "fail", "--failed")):
         assert " retried\n" in command(*listing).out
     assert again.partition("/")[2] in command("show", first.ref, "--directory", served.directory).out
+
+
+@pytest.mark.slow
+def test_retry_names_the_command_that_starts_the_waiting_try(served, command):
+    first = served.client.trigger("patient")
+    until(lambda: served.client.status(first).tries == 2, "it is requeued")
+    command(*re.search("'slimjobs (start .*?)'", command("retry", first, code=1).err)[1].split())
+    until(lambda: served.client.status(first).has_ended, "its last try has failed")
+    retry = command("retry", first, "--skip-retried").out.strip()
+    assert "has a retry already" in command("retry", first, "--skip-retried", code=1).err
+    assert "either" in command("retry", first, "--skip-retried", "--include-retried", code=2).err
+    command("cancel", retry)
 
 
 def test_cancel_keeps_the_output(served, command, held):

@@ -11,10 +11,13 @@ from slimjobs.core.decide.commands import ItemRequest, RunRequest, Trigger
 from slimjobs.core.decide.errors import NotPossible, WrongState
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.projections.history.views import RetrySource, WorkState
+from slimjobs.projections.history.rows import StoredRun
+from slimjobs.projections.history.views import HistoryStatus, RetrySource, WorkState
 
 REPAIRED_LEVEL: Final = 4
 """The event level that added `RunRequest.is_repaired`."""
+
+ENDED: Final = (HistoryStatus.SUCCEEDED, HistoryStatus.FAILED, HistoryStatus.DELETED)
 
 _GROUP_RULES: Final = {
     WorkState.UNKNOWN: "the history lacks the outcome of a retry of it or of an item. To repeat all its failed items "
@@ -40,6 +43,28 @@ def refuse_group_retry(source: RetrySource) -> WrongState | None:
     if source.failed_items == 0:
         rule = "all its items succeeded, and the retry of a group repeats only the others"
     return None if rule is None else WrongState(source.id, source.status, source.reason, rule)
+
+
+def refuse_unfinished_work(source: RetrySource, latest: StoredRun, *, skip_retried: bool) -> WrongState | None:
+    """Why a run cannot be retried by its id yet. `latest` is its latest automatic try, or the run itself.
+
+    No try follows one that has ended for good. So None stays valid, and the leader need not check again.
+    """
+    name = run_id_text(latest.id)
+    if latest.requeues and latest.status is HistoryStatus.QUEUED:
+        rule = (
+            f"the automatic try {name} is waiting, so a retry would do the work twice. "
+            f"To skip its delay, use 'slimjobs start {name}' or POST /runs/{name}/start"
+        )
+    elif latest.requeues and latest.ended_at < 0:
+        rule = f"the automatic try {name} has started, so a retry would do the work twice. Wait for it, or cancel it"
+    elif source.status not in ENDED:
+        rule = "only a run that has ended can be retried"
+    elif latest.holds_slot and (latest.requeues or skip_retried):  # scripts may delete a run and retry it at once
+        rule = f"the deleted run {name} is still stopping. Repeat the request when it has stopped"
+    else:
+        return None
+    return WrongState(source.id, source.status, source.reason, rule)
 
 
 def retry_trigger(

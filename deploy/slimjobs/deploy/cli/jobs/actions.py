@@ -53,6 +53,7 @@ _action_options: Final = combine_options(
     "--key", help="Any text, such as an order number: repeating the command with the same key starts no further run."
 )
 @click.option("--include-retried", is_flag=True, help="With filters, also take runs that have a retry already.")
+@click.option("--skip-retried", is_flag=True, help="With one run, exit 1 if it has a retry already.")
 @_action_options
 def retry(
     *,
@@ -61,6 +62,7 @@ def retry(
     logs: bool,
     key: str | None,
     include_retried: bool,
+    skip_retried: bool,
     dry_run: bool,
     yes: bool,
     url: str,
@@ -69,13 +71,16 @@ def retry(
 ) -> None:
     """Run an ended run again, or all that match the filters.
 
-    The new run has the same input and today's configuration. Also works for expired and deleted runs.
+    The new run has the same input and today's configuration. Also works for expired and deleted runs. It is refused
+    while an automatic try waits or runs; `slimjobs start` skips the delay of that try.
 
     Filters leave out unsuccessful runs that have a retry already, or whose work another retry or a newer run of their
     ReplaceQueued key has taken over. So the command can be repeated until the work is done. They also leave out
     cancelled runs, unless you give --reason Cancelled.
     """
     target, client = _target(run, options, dry_run), connect(url)
+    if skip_retried and include_retried:
+        raise click.UsageError("Give either --skip-retried or --include-retried.")
     if isinstance(target, HistoryFilter):
         if wait or logs:
             raise click.UsageError("--wait and --logs need one run, not filters.")
@@ -84,7 +89,8 @@ def retry(
     elif logs and as_json:
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
     else:
-        report_new_run(client, client.retry(target, key=key), wait=wait, logs=logs, as_json=as_json)
+        new = client.retry(target, key=key, skip_retried=skip_retried)
+        report_new_run(client, new, wait=wait, logs=logs, as_json=as_json)
 
 
 @click.command(epilog=EPILOG)

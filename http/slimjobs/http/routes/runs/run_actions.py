@@ -26,7 +26,7 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
 from slimjobs.core.decide.runs.delays import START_RULE
-from slimjobs.core.decide.runs.retries import REPAIRED_LEVEL, refuse_group_retry
+from slimjobs.core.decide.runs.retries import ENDED, REPAIRED_LEVEL, refuse_group_retry, refuse_unfinished_work
 from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
@@ -57,6 +57,7 @@ from slimjobs.http.routes.runs.runs import stop_run
 from slimjobs.http.routes.triggers.trigger_bodies import MAX_BATCH
 from slimjobs.http.routes.triggers.triggers import QUEUE_TIMEOUT_SECONDS, one_at_a_time
 from slimjobs.projections.history import views
+from slimjobs.projections.history.rows import OUTCOME_UNKNOWN
 from slimjobs.projections.runs.selection import needs_history
 
 MAX_SELECTED: Final = 200_000
@@ -68,13 +69,14 @@ MAX_SELECTIONS: Final = 5
 BATCH_SECONDS: Final = 10.0
 """The timeout for one batch of cancellations or deletions. A working node answers every command sooner."""
 
-ENDED: Final = (views.HistoryStatus.SUCCEEDED, views.HistoryStatus.FAILED, views.HistoryStatus.DELETED)
 UNFINISHED: Final = tuple(status for status in views.HistoryStatus if status not in ENDED)
 
 DRY_RUN: Final = switch("dryRun", "Only count the runs.")
 INCLUDE_RETRIED: Final = switch("includeRetried", "Also retry unsuccessful runs that have a retry already.")
 SKIP_RETRIED: Final = switch(
-    "skipRetried", "Refuse an unsuccessful run that has a retry already, or whose work another run has taken over."
+    "skipRetried",
+    "Refuse a run that has a retry already, or whose work another run has taken over. "
+    "If the run was requeued, its last automatic try is retried, unless that has succeeded.",
 )
 
 
@@ -109,7 +111,7 @@ bulk_group: Final = RouteGroup(
     refusals=(*ENQUEUE, errors.UnknownRun, errors.WrongState, 503),
     parameters=(RUN, SKIP_RETRIED, KEY),
     description="The new run has the same overrides and path, without `NotBefore`, and today's definition. An external "
-    "caller may retry only runs that were triggered externally. "
+    "caller may retry only runs that were triggered externally. It is refused while an automatic try waits or runs. "
     "A group is repeated with its items that have not succeeded, in it or in a retry. It is refused while a "
     "retry of it or of an item is unfinished, and after a retry of it has succeeded.",
 )
@@ -122,18 +124,37 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     if isinstance(found, HttpResponse):
         return found
     [source] = found.value.sources
-    if source.status not in ENDED:
-        rule = "only a run that has ended can be retried"
-        return refusal_response(errors.WrongState(run, source.status, source.reason, rule), context.path)
-    if not (caller.rights.has_role or source.external):
+    if source.status in ENDED and not (caller.rights.has_role or source.external):
         refusal = errors.Forbidden("External callers may retry only runs that were triggered externally.")
         return refusal_response(refusal, context.path)
     key = idempotency_key(arguments[KEY], f"/runs/{arguments[RUN]}/retry", context, None)
     skips = views.RetrySkips(retried=arguments[SKIP_RETRIED], done_items=source.is_group)
+    chosen = await _run_to_retry(api, context, source, skip_retried=skips.retried)
+    if isinstance(chosen, errors.Refusal):
+        return _retried(api, context, source, await replay_or_refuse(api, context, key, chosen))
     if skips == views.RetrySkips():
         return _retried(api, context, source, await send_retry(api, context, found, skips, key))
-    retry = partial(_retry_undone_work, api, context, run, skips, key)
+    retry = partial(_retry_undone_work, api, context, chosen, skips, key)
     return await (one_at_a_time(api, context, retry) if source.is_group else retry())
+
+
+async def _run_to_retry(
+    api: ApiContext, context: RequestContext, source: views.RetrySource, *, skip_retried: bool
+) -> RunId | errors.Refusal:
+    """The run that a retry by id repeats. With `skip_retried` it is the last try: earlier ones count as retried."""
+    found = await api.read_history(context, lambda history: history.work_statuses((source.id,)))
+    if not found.value:  # the history has dropped it just now
+        return errors.UnknownRun("", source.id)
+    [work] = found.value
+    if (refusal := refuse_unfinished_work(source, work.current, skip_retried=skip_retried)) is not None:
+        return refusal
+    if not skip_retried or work.current.id == source.id:
+        return source.id
+    if work.status.status is views.HistoryStatus.SUCCEEDED or work.status.reason == OUTCOME_UNKNOWN:
+        outcome = "may have" if work.status.reason else "has"
+        rule = f"its automatic try {work.status.current_id} {outcome} succeeded"
+        return errors.WrongState(source.id, source.status, source.reason, rule)
+    return work.current.id
 
 
 async def _retry_undone_work(
@@ -160,7 +181,7 @@ async def _retry_undone_work(
 async def _refuse_second_retry(
     api: ApiContext, context: RequestContext, source: views.RetrySource
 ) -> errors.WrongState | None:
-    where, skips = views.RunFilter(ids=(source.id,)), views.RetrySkips(retried=True)
+    where, skips = views.RunFilter(ids=(source.id,)), views.RetrySkips(retried=True, retried_successes=True)
     counts = (await api.read_history(context, lambda history: history.retry_counts(where, skips))).value
     rule = "it has a retry already, or another run has taken over its work"
     return None if counts.taken else errors.WrongState(source.id, source.status, source.reason, rule)

@@ -12,6 +12,7 @@ from slimjobs.client import Client, RequestRefused
 from slimjobs.core.decide.schedules.management import decide_declared
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.history.api import HistoryUnavailable
+from slimjobs.core.node.history.queries import comparison
 from slimjobs.core.node.history.queries.conditions import Scope
 from slimjobs.core.ports import ObservedAttempt, Phase
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
@@ -81,6 +82,31 @@ def test_only_earlier_successes_of_the_job_count(log):
     assert astuple(found.cpu_seconds) == (None, None, None)
     assert compared(log, runs[0]).last_success is None
     assert compared(log, log.builder.enqueue("fib")).run_milliseconds.run is None
+
+
+def test_success_with_the_same_concurrency_key_is_preferred(log, monkeypatch):
+    own = ended(log, seconds=7, concurrency_key="acme")
+    ended(log, 1, concurrency_key="acme")
+    ended(log, job="other", concurrency_key="acme")
+    latest = ended(log, concurrency_key="acme-2", args=("acme",))
+    run = ended(log, 1, concurrency_key="acme")
+    monkeypatch.setattr(comparison, "MAX_SEARCHED_FOR_KEY", 3)
+    found = compared(log, run)
+    assert (found.last_success.id, found.run_milliseconds.usual, found.not_compared) == (run_id_text(own), 7000, [])
+    for unmatched in (ended(log, 1, concurrency_key="acme"), ended(log, 1, concurrency_key="new")):
+        found = compared(log, unmatched)
+        assert found.last_success.id == run_id_text(latest)
+        assert ["concurrency key" in note for note in found.not_compared] == [True]
+
+
+@pytest.mark.parametrize("role", [None, Role.READ, Role.OPERATE])
+def test_concurrency_key_counts_only_for_callers_who_may_filter_by_it(log, role):
+    configure(log, visibility=Visibility.PUBLIC)
+    own, latest = ended(log, concurrency_key="acme"), ended(log, concurrency_key="globex")
+    scope = OUTSIDE if role is None else Scope(Rights(False, Grant(role, "ci")))
+    found = compared(log, ended(log, 1, concurrency_key="acme"), scope=scope)
+    assert found.last_success.id == run_id_text(own if role is Role.OPERATE else latest)
+    assert [word for word in ("acme", "globex", "key") if word in repr(found).lower()] == []
 
 
 def declare(log, **hours):

@@ -1,4 +1,6 @@
-"""The query that compares a run with the last success triggered before it: of its schedule, or else of its job.
+"""The query that compares a run with the last success triggered before it.
+
+That is a success of its schedule, or else one with its concurrency key, or else any of its job.
 
 Both runs are redacted before they are compared, so the result does not reveal whether a hidden value has changed.
 """
@@ -22,6 +24,7 @@ from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.rows import NO_TRIGGER, OUTCOME_UNKNOWN, StoredChange, StoredRun, StoredTrigger
@@ -32,6 +35,9 @@ from slimjobs.projections.runs.usage import usage_of
 
 USUAL_RUNS: Final = 20
 """A usual amount is the median of this many successes."""
+
+MAX_SEARCHED_FOR_KEY: Final = 10_000
+"""How many of a job's last runs are searched for a concurrency key. Keys have no index, and many occur only once."""
 
 MAX_CHANGES: Final = 50
 """How many changes of the definition are searched for the time at which a field changed."""
@@ -50,13 +56,17 @@ class ComparisonQuery:
         """Compare a run that the caller may see. `gaps` are the periods that the history lacks."""
         schedule = schedule_of(self._tables, run.seq)
         of_schedule = [] if schedule is None else self._successes_of_schedule(run, schedule)
-        seqs = of_schedule or self._successes_of_job(run)
+        key = None if of_schedule else self._usable_key(run)
+        of_key = self._successes_of_key(run, key) if key else []
+        seqs = of_schedule or of_key or self._successes_of_job(run)
         earlier = [_amounts(each) for each in self._each(StoredRun, "runs", seqs)]
         amounts = {name: _amount_json(own, [each[name] for each in earlier]) for name, own in _amounts(run).items()}
         success = self._read(StoredRun, "runs", seqs[0]) if seqs else None
         differences, notes = self._differences(success, run) if success else ([], [])
         if schedule and success and not of_schedule and schedule_of(self._tables, success.seq):
             notes.append("The history has no earlier success of this run's schedule. This one is of another schedule.")
+        if key and success and not of_key:
+            notes.append("No recent success has this run's concurrency key. This one is the job's last success.")
         if not self._scope.viewer.is_admin:
             notes.append("Hidden values and runs were not compared. Only administrators see all of them.")
         since = success.enqueued_at if success else 0
@@ -66,6 +76,21 @@ class ComparisonQuery:
 
     def _successes_of_job(self, run: StoredRun) -> list[int]:
         where = of_runs(self._tables, self._scope, RunFilter(job=run.job, statuses=(HistoryStatus.SUCCEEDED,)), run.seq)
+        return latest_seqs(self._tables, "runs INDEXED BY runs_by_job", where, USUAL_RUNS)
+
+    def _usable_key(self, run: StoredRun) -> str | None:
+        """The run's concurrency key, if the caller may filter by keys. Others must not learn which runs share one."""
+        viewer = self._scope.viewer
+        if not (viewer.is_admin or (viewer.grant is not None and viewer.grant.has(Right.TRIGGER))):
+            return None
+        keys = [each.overrides.concurrency_key for each in self._each(StoredTrigger, "triggers", [run.seq])]
+        return keys[0] if keys else None
+
+    def _successes_of_key(self, run: StoredRun, key: str) -> list[int]:
+        selected = RunFilter(job=run.job, statuses=(HistoryStatus.SUCCEEDED,), concurrency_key=key)
+        where = of_runs(self._tables, self._scope, selected, run.seq)
+        too_old = "SELECT seq FROM runs INDEXED BY runs_by_job WHERE job = ? AND seq < ? ORDER BY seq DESC LIMIT ?, 1"
+        where.add("seq > ?", self._tables.number(too_old, (run.job, run.seq, MAX_SEARCHED_FOR_KEY), -1))
         return latest_seqs(self._tables, "runs INDEXED BY runs_by_job", where, USUAL_RUNS)
 
     def _successes_of_schedule(self, run: StoredRun, schedule: ScheduleId) -> list[int]:

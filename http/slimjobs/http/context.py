@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager
@@ -36,6 +37,7 @@ from slimjobs.http.middleware.read_log import ReadLog
 from slimjobs.http.middleware.tracing import Trace
 from slimjobs.http.middleware.trust import Caller, Network
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
+from slimjobs.http.progress.reader import READ_SECONDS, ProgressReader
 from slimjobs.http.reads.sharing import CACHE_BYTES, SharedReads
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.server import ConnectionLimits
@@ -185,6 +187,7 @@ class ApiContext:
         self.metrics = metrics
         self.reads = SharedReads(service, metrics.memory, 0 if settings.simulation else CACHE_BYTES)
         self.read_log = ReadLog()
+        self.progress = ProgressReader(service, self.read_log, math.inf if settings.simulation else READ_SECONDS)
         self._stop = stop
         self.awaits_pods: Callable[[], bool] = lambda: False
         self.backups: BackupService = NoBackups()

@@ -150,6 +150,7 @@ REQUESTS = {
     "Hello/ForOutput/selection": RunnerHello(
         2, ForOutput("", "uid", 1, None, False, OutputSelection(OutputPosition(5, 7), True, True), delete=True)
     ),
+    "Hello/ForOutput/tail_bytes": RunnerHello(2, ForOutput("name", "uid", 1, 9, False, OutputSelection(tail_bytes=64))),
     "Hello/ForServices": RunnerHello(protocol=2, purpose=ForServices()),
     **{f"Ask/{label}": EffectRequest(number=7, effect=effect) for label, effect in EFFECTS.items()},
     "Next": Next(),

@@ -32,6 +32,7 @@ class OutputPosition(msgspec.Struct, frozen=True):
     """On Kubernetes, the time of the line at which the count begins. 0: it begins with the output."""
 
 
+@added(7, "tail_bytes", optional=True)
 @added(4)
 class OutputSelection(msgspec.Struct, frozen=True):
     """How to read an output."""
@@ -42,6 +43,11 @@ class OutputSelection(msgspec.Struct, frozen=True):
     """Start each line with its time."""
     stored: bool = False
     """Read the output of an object that no longer exists. The attempt must be given."""
+    tail_bytes: int | None = None
+    """With `tail_lines`: the reader needs at most this many of the last bytes. Pods and older runners ignore it.
+
+    Such a read cannot be continued after a cancellation, so cancelling it need not wait for a stalled disk.
+    """
 
 
 class OutputQuery(msgspec.Struct, frozen=True):

@@ -22,6 +22,7 @@ class LoggedRead(enum.StrEnum):
     """What a route gives its caller, or removes."""
 
     OUTPUT = "output"
+    PROGRESS = "progress"  # a line of an output
     EVENTS = "events"  # they contain the kept end of an output
     EXPORT = "export"
     BACKUP = "backup"

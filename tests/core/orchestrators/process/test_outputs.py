@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import threading
 from contextlib import closing
 from pathlib import Path
 
@@ -21,7 +22,7 @@ from slimjobs.core.ports import OutputMissing, Phase
 from slimjobs.core.ports.output import OutputBytes, OutputGap, OutputPosition, OutputQuery, OutputSelection
 from slimjobs.eventlog.utc import utc_millis
 from tests.core.orchestrators.process.support.world import make_job, ready, script_job
-from tests.timing import until
+from tests.timing import HANG_SECONDS, until
 
 
 def reader(file, tail=None, follow=False, **selection):
@@ -72,6 +73,32 @@ def test_tail_starts_at_the_last_lines(
     file = written(tmp_path_factory.mktemp("output") / "output", 1000, *([text] if text else []))
     expected = text.splitlines(keepends=True)[-wanted:] if wanted else []
     assert read(file, wanted) == b"".join(expected)
+    for size in (1, 2, 11, 500):
+        assert read(file, wanted, tail_bytes=size) == b"".join(expected)[-size:]
+
+
+def test_last_bytes_count_those_of_a_gap(tmp_path: Path) -> None:
+    file, marker = written(tmp_path / "output", 10, b"0123456789abc"), b"\n[... %d bytes left out ...]\n"
+    expected = [b"89abc", marker % 2 + b"89abc", b"4" + marker % 3 + b"89abc"]
+    assert [read(file, 1, tail_bytes=size) for size in (5, 7, 9)] == expected
+
+
+async def test_cancelled_read_of_last_bytes_does_not_wait_for_the_disk(tmp_path: Path) -> None:
+    file, stalled, released = written(tmp_path / "output", 10, b"40%"), threading.Event(), threading.Event()
+
+    def open_slowly():
+        stalled.set()
+        released.wait(HANG_SECONDS)
+        stalled.clear()
+        return file
+
+    stream = OutputStream(open_slowly, OutputQuery("", "", 1, 1, selection=OutputSelection(tail_bytes=5)), None)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(stream.__anext__)
+        await until(stalled.is_set)
+        nursery.cancel_scope.cancel()
+    assert stalled.is_set()
+    released.set()
 
 
 def test_overrun_reader_skips_ahead(tmp_path: Path) -> None:

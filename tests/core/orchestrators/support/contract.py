@@ -8,8 +8,10 @@ from typing import Any
 import trio
 
 from slimjobs.core import ports
+from slimjobs.core.ports.output import OutputBytes, OutputQuery, OutputSelection
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
+from slimjobs.http.progress.reports import TAIL_BYTES, TAIL_LINES, last_report
 from tests.core.orchestrators.process.support.world import World
 
 OTHER_UID = "00000000-0000-0000-0000-000000000000"
@@ -60,6 +62,18 @@ class OrchestratorContract:
         assert (job.phase, job.reason, endings(job)) == ("Failed", "BackoffLimitExceeded", [(3, "Error")])
         assert await contract_world.output(job) == f"a b|é='|a/path|{run_id_text(job.run)}\nlast\n".encode()
         assert await contract_world.output(job, tail=1) == b"last\n"
+
+    async def test_end_of_running_output_has_the_last_state_of_a_long_bar(self, contract_world: World) -> None:
+        bar = r"printf '\r10%% page %s' `seq 3000`; printf '\r40%% last page\n'"
+        created = await contract_world.start(shell(f"{bar}; {UNTIL_TERMINATED}"))
+        job = await contract_world.reached(created, ports.Phase.RUNNING)
+        states = b"".join(b"\r10%% page %d" % page for page in range(1, 3001))
+        await contract_world.has_written(job, states + b"\r40% last page\nready\n")
+        query = OutputQuery(job.name, job.uid, 1, TAIL_LINES, selection=OutputSelection(tail_bytes=TAIL_BYTES + 1))
+        tail = b"".join([chunk async for chunk in OutputBytes(contract_world.runner.read_output(query))])
+        assert last_report(tail) == (40, "last page")
+        await contract_world.delete(job)
+        await contract_world.gone(job)
 
     async def test_running_job_is_deleted_only_by_its_uid(self, contract_world: World) -> None:
         job = await started(contract_world, shell(UNTIL_TERMINATED, backoff_limit=3))

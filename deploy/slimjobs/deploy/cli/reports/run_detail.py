@@ -28,7 +28,7 @@ _EVENT_WORDS: Final = {
 """Other events are named by the words of their type."""
 
 
-def print_run(detail: Row, as_json: bool) -> None:
+def print_run(detail: Row, as_json: bool, progress: str = "") -> None:
     """Print a run, as the lists or the history have it."""
     run_text.warn_if_partial(detail)
     if as_json:
@@ -39,6 +39,8 @@ def print_run(detail: Row, as_json: bool) -> None:
     in_words = run_text.is_for_terminal()
     print_line(f"{run.ref if in_words else detail['Name']}  {run_text.outcome_text(run)}")
     print_line(f"  {truncate(run_text.command_text(run.definition or detail))}")
+    if progress:
+        print_line(f"  progress: {progress}")
     if actor := run_text.actor_text(detail):
         print_line(f"  triggered by {actor}")
     if in_words and "ScheduledTimestamp" in detail:

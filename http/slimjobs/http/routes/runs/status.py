@@ -14,9 +14,12 @@ from msgspec.structs import replace
 from slimjobs.core.decide.errors import NotPossible, UnknownRun
 from slimjobs.core.node.history.work_status import FoundWork, WorkStatusJson
 from slimjobs.core.node.memory.reservations import current_reservation
+from slimjobs.core.ports.output import OutputQuery
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
+from slimjobs.http.progress.reader import running_output
+from slimjobs.http.progress.reports import NO_REPORT, group_report
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.declaration import JSON_TYPE, ResponseSpec, RouteGroup
@@ -29,6 +32,7 @@ WAIT_FOR_ONE: Final = replace(
     runs.WAIT, description="Wait up to this many seconds until one of the runs has ended or is left out."
 )
 IDS: Final = replace(history.IDS, description=f"The ids, with commas; at most {history.MAX_IDS}.", required=True)
+PROGRESS: Final = parameters.switch("progress", "Fill in `Percent` and `ProgressText`.")
 
 EXAMPLE: Final = WorkStatusJson(
     id=examples.ID,
@@ -61,7 +65,7 @@ group: Final = RouteGroup("runs", right=Right.SEE)
     "Show how a run and its automatic tries stand, or wait for their end",
     ResponseSpec(200, "The status of the work.", {JSON_TYPE: (WorkStatusJson, EXAMPLE)}, history.START_HEADERS),
     refusals=(*_REFUSALS, UnknownRun),
-    parameters=(parameters.RUN, WAIT, parameters.STALE),
+    parameters=(parameters.RUN, WAIT, PROGRESS, parameters.STALE),
     description="It answers for as long as the history has the run. A wait may end early, so check `HasEnded`.",
 )
 async def show_work_status(
@@ -70,9 +74,20 @@ async def show_work_status(
     if (run := parse_run_id(arguments[parameters.RUN])) is None:
         return history.invalid_id(arguments[parameters.RUN], context)
     found = await _read_after_wait(api, context, (run,), arguments[WAIT], stale=arguments[parameters.STALE])
+    report = NO_REPORT
+    if arguments[PROGRESS] and (output := _running_output(found.value)):
+        del found  # the orchestrator may take long, so the status is read again afterwards
+        current_reservation().release()
+        printed = await api.progress.read(output, context.caller, context.path, context.trace.request)
+        found = await _read_after_wait(api, context, (run,), 0, stale=True)
+        report = printed if _running_output(found.value) == output else NO_REPORT
     if not found.value:
         return history.no_such_run(run, found.start, found.index, context)
-    return json_response(200, _with_position(api, found.value[0]), found.index, start_headers(found.start))
+    [work] = found.value
+    if arguments[PROGRESS] and work.items is not None:
+        report = group_report(work.items)
+    status = replace(_with_position(api, work), percent=report.percent, progress_text=report.text)
+    return json_response(200, status, found.index, start_headers(found.start))
 
 
 @group.add(
@@ -115,6 +130,10 @@ async def _read_after_wait(
         if isinstance(left := await api.unless_stopped(wait), NotPossible):
             raise BadRequest(left)
         seconds = left or 0
+
+
+def _running_output(found: Sequence[FoundWork]) -> OutputQuery | None:
+    return running_output(found[0].current) if found else None
 
 
 def _with_position(api: ApiContext, work: FoundWork) -> WorkStatusJson:

@@ -100,8 +100,10 @@ class OutputReader:
         position, extent, marks = query.selection.position, self._text.extent(), Marks(output.times())
         if position is not None:
             self._position = position.offset
+        elif query.tail_lines is not None:
+            self._position = tail_position(self._text, query.tail_lines, query.selection.tail_bytes)
         else:
-            self._position = 0 if query.tail_lines is None else tail_position(self._text, query.tail_lines)
+            self._position = 0
         self._end = None if query.follow else extent.end
         self._is_loss_reported = False
         self._skipped_to: int | None = None
@@ -187,11 +189,12 @@ class OutputStream(AsyncIterator[OutputItem]):
         if self._start is not None:  # so that a follower can resume even before the first byte
             start, self._start = self._start, None
             return start
+        abandon = self._query.selection.tail_bytes is not None
         while True:
             # Checked before the read, so that nothing written in between is missed.
             live = None if self._live is None or self._live.ended else self._live
             try:
-                if item := await trio.to_thread.run_sync(self._read, limiter=output_turns()):
+                if item := await trio.to_thread.run_sync(self._read, abandon_on_cancel=abandon, limiter=output_turns()):
                     return item
             except OutputMissing:
                 if live is None:  # otherwise the attempt has only just begun

@@ -80,17 +80,18 @@ def read_range(track: Track, low: int, high: int) -> bytes:
     return text
 
 
-def tail_position(track: Track, lines: int) -> int:
-    """The position where the last `lines` lines begin."""
+def tail_position(track: Track, lines: int, max_bytes: int | None = None) -> int:
+    """The position where the last `lines` lines begin, but at most `max_bytes` before the end."""
     extent = track.extent()
     if lines == 0:
         return extent.end
+    first = 0 if max_bytes is None else max(0, extent.end - max_bytes)
     # A line feed at the very end begins no further line.
-    for start, end in ((extent.gap_end, extent.end - 1), (0, extent.gap_start)):
+    for start, end in ((max(first, extent.gap_end), extent.end - 1), (first, extent.gap_start)):
         for high in range(end, start, -CHUNK_BYTES):
             low = max(start, high - CHUNK_BYTES)
             text = read_range(track, low, high)
             if (count := text.count(b"\n")) >= lines:
                 return low + len(text.rsplit(b"\n", lines)[0]) + 1
             lines -= count
-    return 0
+    return first

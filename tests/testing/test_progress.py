@@ -1,0 +1,34 @@
+"""The progress of simulated attempts, tries and groups."""
+
+from slimjobs.testing import AttemptOutcome, Simulation
+
+JOBS = {
+    "convert": {"Command": ["convert"], "Requeue": {"Times": 1, "DelaySeconds": 100}},
+    "both": {"GroupOf": ["convert"]},
+}
+
+
+def progress(simulation, run):
+    status = simulation.client.status(run, progress=True)
+    return status.percent, status.progress_text
+
+
+def test_each_try_reports_its_last_percentage_while_it_runs():
+    outcomes = iter([AttemptOutcome(10, 1, "10% one\n40% two\nwarning\n"), AttemptOutcome(1000, 0, "5% again")])
+    with Simulation({"Configurations": JOBS}) as simulation:
+        simulation.job("convert", behaviour=lambda _: next(outcomes))
+        run, seen = simulation.client.trigger("convert"), []
+        for seconds in (5, 10, 500, 1000):
+            simulation.advance(seconds)
+            seen.append(progress(simulation, run))
+    assert seen == [(40, "two"), (None, None), (5, "again"), (None, None)]
+
+
+def test_group_reports_its_ended_items():
+    with Simulation({"Configurations": JOBS}) as simulation:
+        simulation.job("convert", takes=10, output="90%\n")
+        run, seen = simulation.client.trigger("both", items=[{}, {}]), []
+        for seconds in (5, 10, 10):
+            simulation.advance(seconds)
+            seen.append(progress(simulation, run))
+    assert seen == [(0, "0 of 2 ended"), (50, "1 of 2 ended"), (100, "2 of 2 ended")]

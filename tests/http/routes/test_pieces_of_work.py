@@ -323,9 +323,10 @@ async def stopping(operator, orchestrator, action, run):
     yield
     may_stop.set()
     with trio.fail_after(HANG_SECONDS):
-        while not {"RunGone", "RunFailed"} & {
-            each["Type"] for each in (await operator.client.get(f"/runs/{run}")).json["LogEvents"]
-        }:
+        while True:
+            events = (await operator.client.get(f"/runs/{run}")).json["LogEvents"]
+            if any(each["Type"] in ("RunGone", "RunFailed") for each in events):
+                return
             await trio.sleep(0.01)
 
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FailedRun, FaultsChanged, ReportedFault
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.notifications.tables import SentValue
 
 FAILING_JOBS_KEPT: Final = 300
 """The most job names whose last failure is kept.
@@ -19,11 +20,14 @@ There may be 10,000 names with a schedule, so the oldest failure is forgotten fi
 
 
 @added(FAULTS_LEVEL)
+@added(7, "parameters")
 class JobFailures(msgspec.Struct, array_like=True, gc=False):
     """The last final failure under one job name, and how many failures no message has counted yet."""
 
     last: FailedRun
     unreported: int = 0
+    parameters: tuple[SentValue, ...] = ()
+    """The shown values of `last`."""
 
 
 @added(FAULTS_LEVEL)
@@ -45,9 +49,9 @@ class ReportedFaults(msgspec.Struct, array_like=True):
     """When the last message was written."""
     reminded_at: int = 0
 
-    def add_failure(self, job: str, run: FailedRun) -> None:
+    def add_failure(self, job: str, run: FailedRun, parameters: tuple[SentValue, ...]) -> None:
         row = self.failures.pop(job, None) or JobFailures(run)
-        self.failures[job] = JobFailures(run, row.unreported + bool(self.webhooks))
+        self.failures[job] = JobFailures(run, row.unreported + bool(self.webhooks), parameters)
         if len(self.failures) > FAILING_JOBS_KEPT:
             del self.failures[next(iter(self.failures))]
 

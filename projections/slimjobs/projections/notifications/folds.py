@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications import tables
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
+from slimjobs.projections.notifications.parameters import parameters_of_faults, values_to_send
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import RunStatus
@@ -44,7 +45,9 @@ def notify_of_end(state: State, run: Run) -> None:
     if state.level >= FAULTS_LEVEL and run.status is not RunStatus.SUCCEEDED:
         # Any caller can choose new names under `Default`, so only those with a schedule get their own row.
         is_scheduled = any(failed_schedules(state, run.job))
-        state.faults.add_failure(run.job if is_scheduled else version.name, _failed_run(run))
+        state.faults.add_failure(
+            run.job if is_scheduled else version.name, _failed_run(run), values_to_send(state, run)
+        )
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:
             _notify(state, subscription, run, outcome, run.reason)
@@ -62,6 +65,7 @@ def _notify_of_cancellation(state: State, run: Run, reason: str) -> None:
 
 
 def _notify(state: State, subscription: Subscription, run: Run, outcome: NotifyOutcome, reason: str) -> None:
+    values = values_to_send(state, run)
     notification = tables.Notification(
         job=run.job,
         outcome=outcome,
@@ -71,6 +75,7 @@ def _notify(state: State, subscription: Subscription, run: Run, outcome: NotifyO
         output_lines=subscription.output_lines or 0,
         requeues=run.requeues,
         first_try=run.first_try,
+        parameters=((run.run, values),) if values else (),
     )
     state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
 
@@ -146,9 +151,9 @@ def _recovered(state: State, event: JobRecovered) -> None:
 
 def _message_queued(state: State, event: FaultMessageQueued) -> None:
     state.faults.note_message(event.webhooks, event.written_at, event.follows_loss)
-    content = replace(event, webhooks=())
+    content, parameters = replace(event, webhooks=()), parameters_of_faults(state, event)
     notification = tables.Notification(
-        "", NotifyOutcome.FAULTS, "", event.written_at, content, output_lines=event.output_lines
+        "", NotifyOutcome.FAULTS, "", event.written_at, content, output_lines=event.output_lines, parameters=parameters
     )
     for webhook in event.webhooks:
         state.notifications.add(webhook, notification, state.cluster, state.index, state.at)

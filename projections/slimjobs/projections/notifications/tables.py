@@ -59,9 +59,22 @@ class SkippedInstants(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=Fa
     count: int
 
 
+@added(7)
+class SentValue(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A parameter with `Shown`, in a message."""
+
+    name: str
+    value: str | None
+    """None if it is too long."""
+
+
+RunParameters = tuple[tuple[RunId, tuple[SentValue, ...]], ...]
+"""The runs of a message that have shown values, each with its values."""
+
+
 @added(2)
 @added(3, "output_lines", "requeues")
-@added(7, "first_try")
+@added(7, "first_try", "parameters")
 class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What happened at the time `at`. It is pending since the record of `index`, whose time was `pending_since`.
 
@@ -79,6 +92,12 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     requeues: int = 0
     first_try: RunId | None = None
     """See `Run`."""
+    parameters: RunParameters = ()
+    """Kept apart from `details`, whose digest is the public id. An archive must derive that id without the values."""
+
+    def parameters_of(self, run: RunId | None) -> dict[str, str | None]:
+        """The shown values of one of its runs, by name."""
+        return {each.name: each.value for owner, values in self.parameters if owner == run for each in values}
 
     @property
     def first_id(self) -> RunId | None:

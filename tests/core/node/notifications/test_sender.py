@@ -86,6 +86,7 @@ async def test_request_is_signed(sender, server):
             "Job": "backup",
             "Id": "a" * 16,
             "FirstId": "a" * 16,
+            "Parameters": {},
             "Status": "Failed",
             "Reason": "BackoffLimitExceeded",
             "Attempts": 2,

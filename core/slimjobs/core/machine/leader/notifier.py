@@ -72,7 +72,7 @@ OUTPUT_WAIT_MS: Final = 15_000
 EVENTS_PER_RECORD: Final = 256
 
 NOTIFICATION_BYTES: Final = 320
-"""Only a message about faults is longer. It counts as several notifications towards the limit of pending ones."""
+"""Only faults or parameters make a notification longer. It then counts as several towards the limit of pending ones."""
 
 _SECOND_NS: Final = 1_000_000_000
 

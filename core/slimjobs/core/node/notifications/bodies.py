@@ -26,6 +26,8 @@ class RunData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     start_timestamp: int | None
     """Null if the run was cancelled or deleted in its queue."""
     finish_timestamp: int
+    parameters: dict[str, str | None]
+    """Those with `Shown`, as text. A value is null if it does not fit into 256 bytes with the shorter ones."""
     outcome: Literal["FirstFailure", "Recovered"] | UnsetType = UNSET
     url: str | UnsetType = UNSET
     logs_url: str | UnsetType = UNSET
@@ -70,6 +72,7 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     reason: str | UnsetType = UNSET
     attempt_reason: str | UnsetType = UNSET
     exit_code: int | UnsetType | None = UNSET
+    parameters: dict[str, str | None] | UnsetType = UNSET
     output: str | UnsetType | None = UNSET
     url: str | UnsetType = UNSET
     logs_url: str | UnsetType = UNSET

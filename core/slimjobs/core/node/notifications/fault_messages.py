@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.node.notifications.bodies import FaultData, FaultsData
 from slimjobs.core.node.notifications.links import NotificationLinks
+from slimjobs.core.node.notifications.parameter_text import parameters_line
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued
 from slimjobs.eventlog.events.runs import INTERRUPTED, RunId
@@ -60,10 +61,17 @@ _LOSS: Final = "An earlier message could not be delivered, so this one has all f
 class FaultMessage:
     """A message about faults. `outputs` has the last lines of output of the failed runs for which it shows them."""
 
-    def __init__(self, queued: FaultMessageQueued, links: NotificationLinks, outputs: Mapping[RunId, str]) -> None:
+    def __init__(
+        self,
+        queued: FaultMessageQueued,
+        links: NotificationLinks,
+        outputs: Mapping[RunId, str],
+        parameters_of: Callable[[RunId], dict[str, str | None]],
+    ) -> None:
         self._queued = queued
         self._links = links
         self._outputs = outputs
+        self._parameters_of = parameters_of
 
     def subject(self) -> str:
         """The subject line. It names the first new fault, or else the first resolved one, or else an ongoing one."""
@@ -109,6 +117,7 @@ class FaultMessage:
             yield f"{label}: {f'{fault.job}: ' if fault.job else ''}{text}{nodes}"
         if run is not None:
             yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"
+            yield parameters_line(self._parameters_of(run.run))
         if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
         yield fault.remedy and f"What to do: {fault.remedy}"
@@ -156,6 +165,7 @@ class FaultMessage:
             reason=run.reason,
             attempt_reason=run.attempt_reason,
             exit_code=run.exit_code,
+            parameters=self._parameters_of(run.run),
             output=self._outputs.get(run.run) if self._queued.output_lines else UNSET,
         )
 

@@ -17,6 +17,7 @@ from slimjobs.core.configuration.fields.webhooks import WebhookFormat
 from slimjobs.core.job_context import NOTIFICATION_VARIABLES
 from slimjobs.core.node.notifications import bodies
 from slimjobs.core.node.notifications.links import NotificationLinks
+from slimjobs.core.node.notifications.parameter_text import parameters_line
 from slimjobs.core.retries import describe_attempt
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, NotifyOutcome
@@ -87,12 +88,13 @@ def render(notification: Notification, links: NotificationLinks, outputs: Mappin
     if isinstance(details, FaultMessageQueued):
         from slimjobs.core.node.notifications.fault_messages import FaultMessage  # most nodes never need it
 
-        faults = FaultMessage(details, links, lines)
+        faults = FaultMessage(details, links, lines, notification.parameters_of)
         body = bodies.FaultsBody("service.faults", utc_millis(notification.at), faults.data())
         return Message(faults.subject(), faults.text(), body)
     output = None if notification.run is None else lines.get(notification.run)
     link, logs = links.dashboard(notification), links.log_store(notification)
-    text = "\n".join(filter(None, (_sentence(notification, details), link, logs and f"Logs: {logs}", output)))
+    shown = parameters_line(notification.parameters_of(notification.run))
+    text = "\n".join(filter(None, (_sentence(notification, details), shown, link, logs and f"Logs: {logs}", output)))
     subject = f"{notification.job} {_SUBJECTS[notification.outcome]}"
     if isinstance(details, RunEnding):
         return Message(subject, text, _run_body(notification, details, link, logs, output))
@@ -134,6 +136,7 @@ def _run_body(
         in_queue_timestamp=ending.enqueued_at,
         start_timestamp=None if ending.admitted_at < 0 else ending.admitted_at,
         finish_timestamp=notification.at,
+        parameters=notification.parameters_of(ending.run),
         outcome=_SPECIFIC_OUTCOMES.get(notification.outcome, UNSET),
         url=link or UNSET,
         logs_url=logs or UNSET,

@@ -65,11 +65,12 @@ def planted_events():
     container = {"env": [{"name": "B", "value": "PLANTED env"}], "httpHeaders": [{"value": "PLANTED header"}]}
     definition = definitions.Definition(
         environments=overrides("definition").environments,
-        parameters=(definitions.Parameter("P", default="PLANTED default"),),
+        parameters=(definitions.Parameter("P", default="PLANTED default", shown=True),),
+        notify=(definitions.Subscription("ops", definitions.JOB_OUTCOMES),),
         pod_template=json.dumps({"spec": {"containers": [container]}}).encode(),
         job_metadata=json.dumps({"annotations": {"a": "PLANTED annotation"}}).encode(),
     )
-    yield from (cluster.ClusterFounded("c1"), cluster.LevelRaised(3))
+    yield from (cluster.ClusterFounded("c1"), cluster.LevelRaised(7))
     yield cluster.DefinitionDeclared(1, "fib", definitions.Source.CONFIGURATION, definition)
     plan = schedules.Plan("0 0 * * *", "UTC", overrides("schedule"))
     yield schedules.ScheduleAdded(b"s" * 10, "fib", definitions.Source.API, plan, AT)
@@ -89,7 +90,7 @@ def test_planted_secrets_do_not_reach_the_index(dropped, monkeypatch):
     archive = IndexedArchive(list(enumerate(records, 1)))
     archive.log.dropped, archive.log.snapshots = dropped, [1]
     state = folded(archive.log.records, 1)
-    assert b"".join(snapshot_frames(state)).count(b"PLANTED") == 28
+    assert b"".join(snapshot_frames(state)).count(b"PLANTED") == 31
     files = archive.copy(per_part=1).add_index().index.files
     stored = b"".join(gzip.decompress(file) if name.endswith(".gz") else file for name, file in files.items())
     assert b"readable" in stored

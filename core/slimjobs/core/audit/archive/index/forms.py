@@ -1,7 +1,8 @@
 """The archive form of every field in a node's snapshot. A table or field without one cannot leave the node's state.
 
 Events and their parts have the forms that they declare for lines. So a converted snapshot equals the state that the
-archived lines would have given. For other values, the words are:
+archived lines would have given. Only a `SentValue` may differ, since lines tell neither its length nor its canonical
+spelling. For other values, the words are:
 
     name            readable; structs within it have their own forms
     name:secret     a text that is replaced by its digest
@@ -83,12 +84,12 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Dependency": "ready reason since",
     "DroppedFollowUps": "count at parent detail",
     "Histogram": "bounds counts total",
-    "JobFailures": "last unreported",
+    "JobFailures": "last unreported parameters",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
     "failures_in_a_row",
     "LoggedEvent": "index at event",
-    "Notification": "job outcome reason at details index pending_since output_lines requeues first_try",
+    "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
     "Owed": "packed_pending packed_unmet by_hand last_pause",
     "PoolHolds": "seconds releases",
@@ -104,6 +105,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "
     "needs_retiming owner administrator missed_at was_run_by_hand",
+    "SentValue": "name value:secret",
     "SkippedInstants": "schedule first last count",
     "Tombstone": "job at deleted index private",
     "WebhookQueue": "name pending windows held delivered given_up last_given_up error failing_since",

@@ -1,0 +1,23 @@
+"""Writes a run's parameters into the text of a message. Callers choose the values, and a chat may display them."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Final
+
+_MARKUP: Final = re.compile(r"[<`*]|(?<=\])\(|@(?=everyone|here)|(?<![A-Za-z0-9])@")
+"""The start of a tag, of code, of bold text, of a link's target or of a mention. An e-mail address stays readable."""
+
+
+def parameters_line(values: Mapping[str, str | None]) -> str:
+    """One line such as `Parameters: CUSTOMER="acme", NOTE=(too long)`. Empty if there are none."""
+    pairs = (f"{name}={'(too long)' if value is None else _quoted(value)}" for name, value in values.items())
+    return f"Parameters: {', '.join(pairs)}" if values else ""
+
+
+def _quoted(value: str) -> str:
+    """The value as a JSON string, in which invisible characters and markup are escaped too."""
+    text = "".join(json.dumps(each, ensure_ascii=not each.isprintable())[1:-1] for each in value)
+    return '"' + _MARKUP.sub(lambda found: f"\\u{ord(found[0]):04x}", text) + '"'

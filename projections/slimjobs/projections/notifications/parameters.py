@@ -1,0 +1,46 @@
+"""The values of `Shown` parameters that a message about a run carries.
+
+The fold copies them from the run, so they are in no further event, and a message needs no history for them.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.eventlog.events.faults import FaultMessageQueued
+from slimjobs.projections.notifications.tables import RunParameters, SentValue
+from slimjobs.projections.runs.parameters import shown_values
+from slimjobs.projections.state import Run, State
+
+MAX_VALUE_BYTES: Final = 256
+"""For all values of one run together, in UTF-8."""
+
+
+def values_to_send(state: State, run: Run) -> tuple[SentValue, ...]:
+    """The shown values of a run that is ending, in the order of their declaration.
+
+    A value is sent whole or not at all. The longest are left out first, so a long text does not displace an id.
+    """
+    version = state.versions[run.definition]
+    if not any(each.shown for each in version.definition.parameters):  # most runs need not decode their input
+        return ()
+    values = shown_values(version.definition, state.present_definition(version), state.with_input(run).overrides)
+    kept, total = {}, 0
+    for size, name in sorted((len(value.encode()), name) for name, value in values.items()):
+        total += size
+        if total <= MAX_VALUE_BYTES:
+            kept[name] = values[name]
+    return tuple(SentValue(name, kept.get(name)) for name in values)
+
+
+def parameters_of_faults(state: State, message: FaultMessageQueued) -> RunParameters:
+    """The values of the failed runs in a message. A reminder leaves out those that are no longer `Shown`."""
+    found = []
+    for fault in (*message.began.listed, *message.ended.listed, *message.ongoing.listed):
+        failures, present = state.faults.failures.get(fault.job), state.definition_for(fault.job)
+        if failures is None or present is None or failures.last != fault.failed_run:
+            continue
+        names = {each.name for each in present.definition.parameters if each.shown}
+        if values := tuple(each for each in failures.parameters if each.name in names):
+            found.append((failures.last.run, values))
+    return tuple(found)

@@ -130,6 +130,7 @@ def open_for_writing(path: Path) -> sqlite3.Connection:
                 f"PRAGMA page_size = {PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;"
                 f"BEGIN; {_TABLES} PRAGMA user_version = {FIRST_VERSION}; COMMIT;"
             )
+        # The write-ahead log needs shared memory, so the file must not be on a network file system.
         connection.executescript(
             "PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0; PRAGMA secure_delete = FAST;"
             "PRAGMA busy_timeout = 50"

@@ -29,7 +29,7 @@
 #   make docs             build the manual as a site, with search: open build/docs/index.html
 #   make test-docs        build that site, and test it in a browser
 #   make screenshots      take the images of docs/reference/dashboard.md   (ARGS="--all DIRECTORY" for every view, width and theme)
-#   make image            build the container image   (ENGINE=podman, ARGS="--platform ...")
+#   make image            build the container image   (ENGINE=podman or buildah, ARGS="--platform ...")
 #   make dist             build the wheels, the sdist and the chart into dist/, and run a job from each Python package
 #   make lint-workflow    check the GitHub workflow with actionlint
 #   make format           format the code

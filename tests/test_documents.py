@@ -278,14 +278,10 @@ def test_dependencies_page_lists_every_key() -> None:
     assert sorted(keys) == sorted(services.KEYS.values())
 
 
-def test_manifests_page_lists_every_manifest() -> None:
-    listed = [*table("docs/development/manifests.md", "file of the base", "what it is for")]
-    listed += table("docs/development/manifests.md", "file of the demonstration", "what it is for")
-    listed += table("docs/development/manifests.md", "file of a component", "what it is for")
-    existing = {f"../../{file.relative_to(REPOSITORY)}" for file in REPOSITORY.glob("deploy/kubernetes/**/*.yaml")}
-    assert {link["target"] for cell, _ in listed for link in LINK.finditer(cell)} == {
-        each for each in existing if not each.endswith("/kustomization.yaml")
-    }
+def test_every_manifest_begins_with_a_comment_on_its_purpose() -> None:
+    manifests = [file for file in REPOSITORY.glob("deploy/kubernetes/**/*.yaml") if file.name != "kustomization.yaml"]
+    assert manifests
+    assert [file for file in manifests if not file.read_text(encoding="utf-8").startswith("# ")] == []
 
 
 def test_rest_page_lists_every_route() -> None:

@@ -16,8 +16,8 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, open_missing_streams, print_stderr, printable
 
 EPILOG: Final = (
-    "Exit codes: 0 success; 1 the run failed, or the request was rejected; 2 bad usage or configuration; 3 the "
-    "directory or port is in use; 4 damaged data; 5 this node's state differs from the others'."
+    "Exit codes: 0 success; 1 the run failed, or a valid request was rejected; 2 bad usage or configuration, or an "
+    "invalid request; 3 the directory or port is in use; 4 damaged data; 5 this node's state differs from the others'."
 )
 
 

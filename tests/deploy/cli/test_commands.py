@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -16,6 +17,7 @@ from typing import ClassVar
 import pytest
 
 from slimjobs.client import RequestRefused
+from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.deploy.cli.client import command_error
 from slimjobs.deploy.cli.printing.tables import local_time
 from tests.deploy.cli.support.commands import slimjobs_in_process
@@ -585,10 +587,19 @@ def test_module_runs_and_help_groups_commands():
     assert printed.index("Jobs:\n  run ") < printed.index("History:\n") < printed.index("Operations:\n  serve ")
 
 
+def test_help_of_serve_has_every_setting_under_a_heading() -> None:
+    _, *parts = re.split(r"(?m)^(\w[\w ]*):$", slimjobs_in_process("serve", "--help").stdout)
+    flags = dict(zip(parts[::2], (re.findall(r"(?m)^  (-[\w-]+)", text) for text in parts[1::2]), strict=True))
+    assert flags.pop("Other options") == ["-h"], "add the flag to a section in serve_and_runner.py"
+    assert sorted(flag for section in flags.values() for flag in section) == sorted(each.flag for each in SETTINGS)
+    assert flags["Log messages"] == ["--log-level", "--log-format"]
+
+
 @pytest.mark.parametrize(
     ("arguments", "printed"),
     [
         (["frobnicate"], "No such command"),
+        (["trigger", "echo", "--wait"], "No such command 'trigger'. Did you mean 'run'?"),
         (["run"], "Missing argument 'NAME'"),
         (["show"], "Missing argument 'NAME|[NAME/]ID'"),
         (["list", "--nonsense"], "No such option"),

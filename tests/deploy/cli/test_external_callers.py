@@ -70,8 +70,9 @@ def test_empty_result_names_the_limit_of_a_role(command, monkeypatch):
         assert note in command(f"explain {UNKNOWN_ID}", 1).err
 
 
-def test_result_with_rows_has_no_note(command):
-    assert command("changes").err == command("changes --csv").err == command("list").err == ""
+def test_result_with_rows_has_no_note_on_public_jobs(command):
+    assert command("changes").err == command("list").err == ""
+    assert command("changes --csv").err == "slimjobs: the callers are hidden; only administrators see them\n"
 
 
 def test_pools_are_refused_instead_of_empty(command):

@@ -92,6 +92,12 @@ SECTIONS: Final = {
 
 
 class _SectionedGroup(click.Group):
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        # The manual and the client say "trigger", but click suggests only names with a similar spelling.
+        if cmd_name == "trigger" and not ctx.resilient_parsing:
+            ctx.fail("No such command 'trigger'. Did you mean 'run'?")
+        return super().get_command(ctx, cmd_name)
+
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         width = max(map(len, self.commands))
         for title, commands in SECTIONS.items():

@@ -131,6 +131,25 @@ def test_role_is_told_that_parameters_were_not_searched():
                 assert (done.returncode, "could not search parameters" in done.stderr) == (0, caller == "ops")
 
 
+def test_role_gets_shown_values_and_is_told_that_an_export_hides_callers():
+    jobs = {"Configurations": {"report": {"Command": ["true"], "Parameters": {"WHO": {"Shown": True}, "PIN": {}}}}}
+    with Simulation(jobs, tokens={"admin": "admin", "viewer": "read"}) as simulation:
+
+        def command(caller, line):
+            settings = {"SLIMJOBS_URL": simulation.url, "SLIMJOBS_TOKEN": simulation.tokens[caller]}
+            done = slimjobs_in_process(*line.split(), **settings)
+            assert done.returncode == 0, done.stderr
+            return done
+
+        command("admin", "run --param WHO=acme --param PIN=secret report")
+        for line in ("history --search who=acme", "show report"):
+            printed = command("viewer", line).stdout
+            assert ("WHO=acme" in printed, "secret" in printed) == (True, False)
+        for line in ("history --csv", "history --json", "changes --csv", "changes --json"):
+            assert command("viewer", line).stderr == "slimjobs: the callers are hidden; only administrators see them\n"
+            assert command("admin", line).stderr == ""
+
+
 def test_search_works_behind_a_proxy_that_forbids_whoami(monkeypatch):
     request = Client.request
 

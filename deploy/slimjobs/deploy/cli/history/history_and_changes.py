@@ -182,6 +182,8 @@ def _print_listing(
             print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
     if not has_rows:
         source.warn_if_restricted()
+    elif as_csv or as_json:
+        source.warn_if_callers_are_hidden()
     source.check_search(where)
     begins = f"the history {source.describe_extent()}"
     if source.partial:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import gc
+from fnmatch import fnmatchcase
+from typing import Final
 
 import click
 
@@ -10,6 +12,32 @@ from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.deploy.cli.arguments.options import FileName, load_settings
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.http.lean_imports import import_structlog, import_web_framework
+
+_SECTIONS: Final = {
+    "Jobs": "jobs-configuration* job-default-time-zone orchestrator url-for-jobs",
+    "Kubernetes": "namespace installation gate-pods",
+    "Processes and containers": "runner *output* backoff-seconds grace-seconds linger-seconds enforce-resources "
+    "no-new-privileges pass-proxy-variables",
+    "HTTP": "http-*",
+    "Access": "trusted-* access-token-file internal-role host-names cors-allow-origin",
+    "Notifications and links": "notification-* public-url logs-url",
+    "Storage and backups": "directory max-bytes retention-* snapshot-* backup-*",
+    "Cluster": "node-name raft-port *peer* tls-* election-* max-clock-skew-seconds hold-event-level",
+    "Limits": "max-* idempotency-key-seconds external-requests-per-second",
+    "Log messages": "log-*",
+    "Other options": "*",
+}
+"""The headings of `serve --help`, with patterns of their flags. A flag is listed under the first one that matches."""
+
+
+class _SectionedCommand(click.Command):
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        options = (each for each in self.get_params(ctx) if isinstance(each, click.Option))
+        records = {each.opts[0].lstrip("-"): record for each in options if (record := each.get_help_record(ctx))}
+        for title, patterns in _SECTIONS.items():
+            flags = [flag for flag in records if any(fnmatchcase(flag, each) for each in patterns.split())]
+            with formatter.section(title):
+                formatter.write_dl([records.pop(flag) for flag in flags])
 
 
 def _flags(*fields: str) -> list[click.Parameter]:
@@ -33,7 +61,7 @@ def _last_value(context: click.Context, flag: click.Parameter, values: tuple[str
     return values[-1] if values else None
 
 
-@click.command(params=_flags())
+@click.command(cls=_SectionedCommand, params=_flags())
 @click.argument("file", required=False, type=FileName())
 def serve(file: str | None, **flags: str | None) -> None:
     """Run the service, or one node of a cluster, until SIGTERM or ctrl-C.

@@ -70,6 +70,9 @@ class HistorySource(ABC):
     def warn_if_restricted(self) -> None:  # noqa: B027
         """After a search that found nothing, say if it could not see all runs. A directory hides none."""
 
+    def warn_if_callers_are_hidden(self) -> None:  # noqa: B027
+        """After an export, say if its callers are empty because the user may not see them. A directory hides none."""
+
     def run_without_waits(self, run_id: str) -> Row | None:
         """Like `run`, but `Waits` is not valid. This saves an archive from reading the whole period of each wait."""
         return self.run(run_id)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from email.message import Message
 
-from slimjobs.client import Client, RequestRefused
+from slimjobs.client import Client, ClientError, RequestRefused
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import Row, warn_if_restricted
@@ -86,7 +86,7 @@ class RemoteHistory(HistorySource):
             if refused.status != 404:  # a server without this route has no parameters either
                 print_stderr("slimjobs: hidden parameters were searched only if you are an administrator")
             return
-        if not caller["Internal"] or caller.get("Role") not in (None, "admin"):
+        if not _is_admin(caller):
             parameters = "parameters without Shown" if caller["Internal"] else "parameters"
             fields = f"{parameters}, or arguments from pod templates"
             print_stderr(f"slimjobs: could not search {fields}: only administrators see their values")
@@ -95,6 +95,11 @@ class RemoteHistory(HistorySource):
         if not self._has_checked_caller:  # a command may look for one run in several places
             self._has_checked_caller = True
             warn_if_restricted(self._client)
+
+    def warn_if_callers_are_hidden(self) -> None:
+        with suppress(ClientError):  # a proxy may forbid this route
+            if not _is_admin(self._client.request("GET", "/whoami").body):
+                print_stderr("slimjobs: the callers are hidden; only administrators see them")
 
     def _read_headers(self, headers: Message) -> None:
         # The next page may come from another node, or after retention has dropped more.
@@ -119,6 +124,11 @@ class RemoteHistory(HistorySource):
                 message = f"the server at {self.location} is too old to have a history; {advice}"
                 raise CommandError(ExitCode.FAILED, message) from None
             raise
+
+
+def _is_admin(caller: Row) -> bool:
+    """Whether a response of `/whoami` is that for an administrator. A server without roles names none."""
+    return bool(caller["Internal"]) and caller.get("Role") in (None, "admin")
 
 
 def _lacks_route(refused: RequestRefused) -> bool:

@@ -151,7 +151,7 @@ async def test_search_covers_exactly_the_shown_values(node, clients):
     for text in (*expected, "forged", "hidden", "pid", "p1p", "unset", "null", "%"):
         found = [run for run in (full, plain) if await finds(clients.operate, run, text)]
         assert found == expected.get(text, []), text
-    assert await finds(clients.admin, plain, "region=sü")
+    assert [run for run in (full, plain) if await finds(clients.admin, run, "region=sü")] == [plain]
 
 
 async def test_bulk_retry_selects_only_by_shown_values(node, clients, orchestrator):

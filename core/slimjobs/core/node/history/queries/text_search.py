@@ -25,7 +25,7 @@ _ASSIGNMENT: Final = f"""CASE
     ELSE {_PREFIX} || shown.value END"""
 """`name=value` with the given value or else the default. NULL if the value is withheld, or if there is none."""
 
-_IN_SHOWN_VALUES: Final = f"""+definition IN (SELECT number FROM definitions WHERE instr(args, 'S')) AND EXISTS (
+_IN_SHOWN_VALUES: Final = f"""EXISTS (
     SELECT 1 FROM {_SHOWN} LEFT JOIN triggers ON triggers.seq = runs.seq WHERE number = runs.definition AND CASE
         WHEN name || ' ' || shown.key IN (SELECT name || ' ' || shown.key FROM {_SHOWN} WHERE replaced IS NULL)
         THEN instr({_ASSIGNMENT}, ?) END)"""
@@ -38,4 +38,8 @@ def text_condition(viewer: Rights) -> str:
         (SELECT CASE WHEN instr({given}, ?) THEN 1 WHEN substr(args, 1, 1) != 'D' THEN 0 END
             FROM triggers WHERE triggers.seq = runs.seq),
         definition IN (SELECT number FROM definitions WHERE {is_visible} AND instr({_ARGUMENTS}, ?)))"""
-    return f"({in_input} OR {_IN_SHOWN_VALUES})" if viewer.has_role else in_input
+    if not viewer.has_role:
+        return in_input
+    # Picking out the shown values is slow. For an administrator, `in_input` has searched all but the defaults.
+    may_match = f"instr({_PREFIX} || shown.value, ?)" if viewer.is_admin else "1"
+    return f"({in_input} OR +definition IN (SELECT number FROM {_SHOWN} WHERE {may_match}) AND {_IN_SHOWN_VALUES})"

@@ -43,7 +43,7 @@ lock: $(VENV)/.tools
 	$(RESOLVE) --group cluster --output-file requirements-cluster.lock
 	$(RESOLVE) --group docs --output-file requirements-docs.lock
 	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact \
-		axe-core@latest eslint@9 @eslint/js@9 typescript@5
+		axe-core@latest eslint@9 @eslint/js@9 typescript@5 openapi-typescript@7 openapi-fetch@latest
 
 # Stamp files: the environment is created again when its lock changes. If only pyproject.toml did, the project alone is
 # installed again.
@@ -142,7 +142,7 @@ $(VENV)/proxies/.installed: $(VENV)/.locked $(VENV)/.go
 		github.com/oauth2-proxy/oauth2-proxy/v7@v7.15.6
 	@touch $@
 
-# axe-core, ESLint and TypeScript, for the dashboard's tests. They go beside the Python packages, to keep the sources clean.
+# The tools of the JavaScript and TypeScript tests. They go beside the Python packages, to keep the sources clean.
 $(VENV)/.npm: $(VENV)/.locked $(BROWSER_TESTS)/package-lock.json
 	@mkdir -p $(VENV)/npm
 	@cp $(BROWSER_TESTS)/package.json $(BROWSER_TESTS)/package-lock.json $(VENV)/npm

@@ -1,4 +1,4 @@
-"""Turns the OpenAPI document into Markdown: a page for each tag, and one each for the schemas, errors and headers."""
+"""Turns the OpenAPI document into Markdown: a page for each tag, and for webhooks, schemas, errors and headers."""
 
 import json
 import re
@@ -31,6 +31,7 @@ def write(document: Json, source: Path) -> None:
     components = document["components"]
     tags = {tag["name"]: tag["description"] for tag in document["tags"] if tag["name"] != IMPLIED}
     pages = {tag: (about, _operations(document, tag)) for tag, about in tags.items()}
+    pages["webhooks"] = ("The notifications that a `Standard` webhook receives.", _webhooks(document["webhooks"]))
     pages["schemas"] = ("The fields of request and response bodies.", _schemas(components["schemas"]))
     pages["errors"] = ("An example of each kind of error response.", _errors(components["responses"]))
     pages["headers"] = ("The headers of responses.", _headers(components["headers"]))
@@ -55,6 +56,13 @@ def _operations(document: Json, tag: str) -> Iterator[str]:
             if tag in operation["tags"]:
                 yield f"## `{method.upper()} {path}`"
                 yield from _operation(operation, document["components"]["responses"])
+
+
+def _webhooks(webhooks: Json) -> Iterator[str]:
+    for name, item in webhooks.items():
+        yield f"## `{name}`"
+        yield item["post"]["description"]
+        yield from _bodies("Request body", item["post"]["requestBody"])
 
 
 def _operation(operation: Json, errors: Json) -> Iterator[str]:

@@ -18,7 +18,7 @@ AREAS = {
     ),
     "releases": "compatibility/*",
     "manual": "website/* deploy/test_manual.py test_documents.py",
-    "dashboard": "e2e/dashboard/* e2e/test_other_origin.py",
+    "dashboard": "e2e/dashboard/* e2e/test_other_origin.py e2e/openapi/test_typescript.py",
     "containers": "e2e/containers/*",
     "history": (
         "core/audit/* core/node/history/* deploy/cli/history/* transparency/* e2e/test_archive.py "

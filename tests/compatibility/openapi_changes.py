@@ -1,16 +1,19 @@
 """Finds the changes to an OpenAPI document that break a client written against an earlier one.
 
 A request schema may only accept more. A response schema keeps its types and required keys, and may gain keys and enum
-values. Descriptions and examples are free. Two patterns cannot be ordered by inspection, so a changed one is reported,
-unless that of a request only gains an alternative, or words in a group such as (A|B).
+values, or rule out null. Descriptions and examples are free, and a default may move into the description. Two patterns
+cannot be ordered by inspection, so a changed one is reported, unless that of a request only gains an alternative, or
+words in a group such as (A|B).
 """
 
+import json
 import re
 
 _ANNOTATIONS = {"description", "title", "example", "examples", "deprecated"}
 _UPPER_BOUNDS = {"maximum", "exclusiveMaximum", "maxLength", "maxItems", "maxProperties"}
 _LOWER_BOUNDS = {"minimum", "exclusiveMinimum", "minLength", "minItems", "minProperties"}
 _SUBSCHEMAS = {"items", "additionalProperties", "propertyNames"}
+_NULL = {"type": "null"}
 _METHODS = {"get", "head", "post", "put", "patch", "delete", "options"}
 
 
@@ -46,6 +49,20 @@ def _as_set(value):
     return set(value) if isinstance(value, list) else {value}
 
 
+def _with_default(schema):
+    """The schema with its default as a keyword, wherever it is stated. A default of null counts as none."""
+    stated = re.search(r"Default: `(.*)`\.$", schema.get("description", ""))
+    default = json.loads(stated[1]) if stated else schema.get("default")
+    others = {key: value for key, value in schema.items() if key != "default"}
+    return others if default is None else {**others, "default": default}
+
+
+def _without_null(schema):
+    others = [each for each in schema["anyOf"] if each != _NULL]
+    rest = {key: value for key, value in schema.items() if key != "anyOf"}
+    return rest | (others[0] if len(others) == 1 else {"anyOf": others})
+
+
 class _Comparison:
     def __init__(self, old, new):
         self._old, self._new = old, new
@@ -60,6 +77,12 @@ class _Comparison:
                 yield from self._operation(operation, current[key], " ".join(key))
             else:
                 yield f"{' '.join(key)}: removed"
+        for name, item in self._old.get("webhooks", {}).items():
+            if name in self._new.get("webhooks", {}):  # the service sends this body, so it is judged like a response
+                pair = (each["post"]["requestBody"] for each in (item, self._new["webhooks"][name]))
+                yield from self._response(*pair, f"webhook {name}")
+            else:
+                yield f"webhook {name}: removed"
 
     def _operation(self, old, new, where):
         if old["operationId"] != new.get("operationId"):
@@ -113,6 +136,9 @@ class _Comparison:
         if new is False:
             yield f"{where}: no longer allowed"
             return
+        old, new = _with_default(old), _with_default(new)
+        if not is_request and _NULL in old.get("anyOf", ()) and _NULL not in new.get("anyOf", ()):
+            old = _without_null(old)
         if is_request and "anyOf" in new and "anyOf" not in old:
             shared = {key: old[key] for key in old if key in new}
             old = {**shared, "anyOf": [{key: old[key] for key in old if key not in shared}]}
@@ -145,6 +171,9 @@ class _Comparison:
                 yield changed
         elif keyword == "$ref" and old == new:
             yield from self._named_schema(old, is_request)
+        elif keyword == "not":  # it may be spelled differently, but must exclude the same values
+            for pair in (old, new), (new, old):
+                yield from self._schema(*pair, f"{where}.not", is_request=True)
         elif keyword in ("anyOf", "oneOf", "allOf"):
             yield from self._alternatives(keyword, old, new, where, is_request)
         elif not self._value_is_compatible(keyword, old, new, is_request):

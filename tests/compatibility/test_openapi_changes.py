@@ -1,10 +1,12 @@
 """The comparison of OpenAPI documents reports what shrinks or narrows, and allows growth."""
 
+import json
 from functools import reduce
 from operator import getitem
 
 import pytest
 
+from slimjobs.http.openapi.document import document
 from tests.compatibility.openapi_changes import _accepts_more, breaking_changes
 from tests.compatibility.releases import FIRST_RELEASE
 
@@ -13,6 +15,9 @@ SCHEMAS = ("components", "schemas")
 LIST_RUNS = ("paths", "/job/{name}", "get")
 LIMIT = (*LIST_RUNS, "parameters", 2)
 ARGS = (*SCHEMAS, "TriggerAsked", "properties", "Args")
+PAUSED = (*SCHEMAS, "ScheduleAsked", "properties", "Paused")
+BOOLEAN_OR_NULL = {"anyOf": [{"type": "boolean"}, {"type": "null"}]}
+IMAGE = (*SCHEMAS, "Schedule", "properties", "Image")
 
 
 def changes_after(path, value):
@@ -52,6 +57,10 @@ def changes_after(path, value):
         ((*SCHEMAS, "TriggerAsked", "required"), ["Args"], "TriggerAsked.Args: now required"),
         ((*ARGS, "anyOf", 1), REMOVED, "TriggerAsked.Args"),
         ((*ARGS, "anyOf", 0, "items", "pattern"), "^a$", "pattern changed"),
+        (PAUSED, BOOLEAN_OR_NULL, "Paused: default changed"),
+        (PAUSED, BOOLEAN_OR_NULL | {"description": "Default: `true`."}, "Paused: default changed"),
+        ((*ARGS[:-1], "Environments", "anyOf", 0, "items", "not", "required"), ["value"], "not.valueFrom"),
+        (IMAGE, {"type": "integer"}, "Schedule.Image: type changed"),
     ],
 )
 def test_breaking_change_is_reported(path, value, reported):
@@ -70,11 +79,21 @@ def test_breaking_change_is_reported(path, value, reported):
         ((*SCHEMAS, "TriggerAsked", "properties", "New"), {"type": "integer"}),
         ((*SCHEMAS, "Visibility", "enum"), ["Public", "Private", "New"]),
         ((*SCHEMAS, "ScheduleAsked", "required"), []),
+        ((*ARGS, "default"), REMOVED),
+        (PAUSED, BOOLEAN_OR_NULL | {"description": "Default: `false`."}),
+        (IMAGE, {"type": "string"}),
         ((*SCHEMAS, "ScheduleAsked", "properties", "Schedule"), {"anyOf": [{"type": "string"}, {"type": "null"}]}),
     ],
 )
 def test_growth_is_allowed(path, value):
     assert changes_after(path, value) == []
+
+
+def test_notification_may_not_shrink():
+    old, new = json.loads(document()), json.loads(document())
+    del new["webhooks"]["job.overdue"]
+    new["components"]["schemas"]["RunNotificationData"]["required"].remove("Id")
+    assert breaking_changes(old, new) == ["RunNotificationData.Id: now optional", "webhook job.overdue: removed"]
 
 
 def test_request_pattern_may_gain_an_alternative():

@@ -14,6 +14,7 @@ OPENAPI = {
     "info": {"version": "1", "description": "No routes."},
     "tags": [],
     "paths": {},
+    "webhooks": {},
     "components": {"schemas": {}, "responses": {}, "headers": {}, "securitySchemes": {}},
 }
 GUIDE = """\

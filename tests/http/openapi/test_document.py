@@ -12,6 +12,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+import jsonschema_rs
+import msgspec
 import pytest
 import trio
 
@@ -27,6 +29,7 @@ from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.openapi.refusals import EXAMPLE_DETAILS
 from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.problems import PROBLEM_TYPES
+from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import BadBody, Body
 from slimjobs.http.routes.declaration import RouteGroup
 from slimjobs.http.routes.schedules.schedule_body import SCHEDULE_KEYS, read_schedule
@@ -36,6 +39,7 @@ from slimjobs.http.routes.triggers.trigger_bodies import BATCH_ITEM
 from tests.http.openapi.support.conformance import DOCUMENT, check, resolved
 from tests.http.support.client import Client
 from tests.http.support.memory_service import MemoryService
+from tests.support.documents import table
 
 # A trigger may have any path, even that of a run's logs. The document can have only one template for such a path, so it
 # lists the POST there.
@@ -162,7 +166,7 @@ def test_reader_and_schema_follow_from_a_body() -> None:
     schema = schemas_of([body])[1]["DrainRequest"]
     assert schema["required"] == ["Count"]
     assert schema["properties"]["Count"] == {"type": "integer", "minimum": 1, "maximum": 9}
-    assert schema["properties"]["Force"]["default"] is False
+    assert schema["properties"]["Force"]["description"] == "Default: `false`."
 
 
 @pytest.mark.parametrize(
@@ -203,10 +207,42 @@ def test_body_keys_match_readers(component: str, keys: Mapping[str, str]) -> Non
 def test_defaults_match_readers() -> None:
     plan = read_schedule(b'{"Schedule":"@daily"}', "UTC")
     properties = DOCUMENT["components"]["schemas"]["ScheduleAsked"]["properties"]
-    assert properties["ConcurrencyPolicy"]["default"] == plan.plan.concurrency
-    assert properties["StartingDeadlineSeconds"]["default"] == plan.plan.starting_deadline_seconds
-    assert properties["Paused"]["default"] is plan.paused
+    for key, default in (
+        ("ConcurrencyPolicy", plan.plan.concurrency),
+        ("StartingDeadlineSeconds", plan.plan.starting_deadline_seconds),
+        ("Paused", plan.paused),
+    ):
+        assert properties[key]["description"] == f"Default: `{json.dumps(default)}`."
     assert plan.plan.starting_deadline_seconds == STARTING_DEADLINE_SECONDS
+
+
+def test_no_optional_key_has_a_default() -> None:
+    """openapi-typescript would make it required."""
+    for name, schema in DOCUMENT["components"]["schemas"].items():
+        with_default = {key for key, each in schema.get("properties", {}).items() if "default" in each}
+        assert with_default <= set(schema.get("required", ())), name
+
+
+@pytest.mark.parametrize("omit_defaults", [False, True])
+def test_response_schema_allows_exactly_what_is_encoded(omit_defaults: bool) -> None:
+    fields = [
+        ("plain", int | None),
+        ("none", int | None, None),
+        ("union", int | str | None, None),
+        ("number", int | None, 0),
+        ("unset", int | msgspec.UnsetType | None, msgspec.UNSET),
+        ("factory", list[int] | None, []),
+    ]
+    struct = schema_name("Sample")(msgspec.defstruct("Sample", fields, omit_defaults=omit_defaults))
+    schema = schemas_of([struct])[1]["Sample"]
+    nullable = [key for key, each in schema["properties"].items() if jsonschema_rs.is_valid(each, None)]
+    assert schema["required"] == list(msgspec.to_builtins(struct(1)))
+    assert nullable == list(msgspec.to_builtins(struct(*[None] * len(fields))))
+
+
+def test_every_type_of_notification_in_the_manual_is_described() -> None:
+    rows = table("docs/reference/notifications.md", "`type`", "`data`")
+    assert {name for names, _ in rows for name in names.split("`, `")} == DOCUMENT["webhooks"].keys()
 
 
 async def test_document_is_public(external_client: Client) -> None:

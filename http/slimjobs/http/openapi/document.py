@@ -22,6 +22,7 @@ from slimjobs.core.node.history.rendering import (
 from slimjobs.core.version import VERSION
 from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status_of
 from slimjobs.http.openapi.schemas import schemas_of
+from slimjobs.http.openapi.webhooks import NOTIFICATIONS, webhooks_of
 from slimjobs.http.responses import json_body
 from slimjobs.http.routes.declaration import WITH_BODY, Media, RefusalKind, ResponseSpec, Route
 from slimjobs.http.routes.parameters import Parameter, Schema
@@ -137,7 +138,8 @@ def document() -> bytes:
 
 def build(routes: Sequence[Route]) -> Schema:
     """The document of these routes."""
-    types, components = schemas_of([body_type for route in routes for body_type in _types(route)])
+    bodies = [body_type for route in routes for body_type in _types(route)]
+    types, components = schemas_of([*bodies, *NOTIFICATIONS.values()])
     schemas = iter(types)
     responses: dict[str, Schema] = {}
     paths: dict[str, Schema] = {}
@@ -157,6 +159,7 @@ def build(routes: Sequence[Route]) -> Schema:
         "tags": [{"name": name, "description": description} for name, description in TAGS.items()],
         "security": [{}, {"token": []}],
         "paths": paths,
+        "webhooks": webhooks_of(schemas),
         "components": {
             "securitySchemes": {"token": TOKEN},
             "schemas": {**components, **SCHEMAS},

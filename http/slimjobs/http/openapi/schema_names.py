@@ -24,6 +24,7 @@ from slimjobs.core.node.backups.document import BackupHead
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.work_status import WorkStatusJson
+from slimjobs.core.node.notifications import bodies
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import (
     HookSignature,
@@ -90,4 +91,15 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     WorkStatusJson: "WorkStatus",
     Why: "Why",
     WhyKind: "WhyKind",
+    bodies.FaultData: "NotifiedFault",
+    bodies.FaultsBody: "FaultsNotification",
+    bodies.FaultsData: "FaultsNotificationData",
+    bodies.OverdueBody: "OverdueNotification",
+    bodies.OverdueData: "OverdueNotificationData",
+    bodies.RunBody: "RunNotification",
+    bodies.RunData: "RunNotificationData",
+    bodies.SkippedBody: "SkippedNotification",
+    bodies.SkippedData: "SkippedNotificationData",
+    bodies.WebhookTestBody: "TestNotification",
+    bodies.WebhookTestData: "TestNotificationData",
 }

@@ -38,6 +38,16 @@ def check_response(method: str, target: str, status: int, headers: Mapping[str, 
     _check_body(response, headers, body)
 
 
+def check_notification(headers: Mapping[str, str], body: bytes) -> None:
+    """Fail if the document does not allow this request to a webhook of the format `Standard`."""
+    payload, sent = json.loads(body), {name.lower(): value for name, value in headers.items()}
+    operation = DOCUMENT["webhooks"][payload["type"]]["post"]
+    check(operation["requestBody"]["content"][sent["content-type"]]["schema"], payload)
+    required = {each["name"] for each in operation["parameters"] if each["required"]}
+    named = {each["name"] for each in operation["parameters"]}
+    assert required <= {name for name in sent if name.startswith("webhook-")} <= named
+
+
 def path_of(method: str, path: str) -> str | None:
     """The path in the document that matches this one, if there is one."""
     if method == "POST" and (found := re.fullmatch("/(job|dry-run)/[^/]+/.+", path)):

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from base64 import b64encode
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
 from standardwebhooks import Webhook
 
+from tests.http.openapi.support.conformance import check_notification
 from tests.support.mock_server import MockHandler, MockServer
 
 SECRET = "whsec_" + b64encode(b"the first secret of the receiver").decode()
@@ -65,5 +66,12 @@ class Receiver(MockServer):
         self.url += f"/{TOKEN}"
 
 
+@contextmanager
 def receiver(certificate=None):
-    return Receiver(certificate).running()
+    """A running receiver. Afterwards, each notification that it got is checked against the OpenAPI document."""
+    with Receiver(certificate).running() as server:
+        yield server
+    for request in server.requests:
+        is_whole = len(request.body) == int(request.headers["Content-Length"])  # some tests kill the sender
+        if is_whole and "mrkdwn" not in request.json:  # the document leaves out Slack's format
+            check_notification(request.headers, request.body)

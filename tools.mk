@@ -39,7 +39,7 @@ E2E_TOOLS := $(VENV)/.tools $(VENV)/.go $(VENV)/.npm $(VENV)/s3/.installed $(VEN
 # The development lock is constrained by the runtime's, so that tests run with the versions that users install.
 lock: $(VENV)/.tools
 	$(RESOLVE) pyproject.toml --extra s3 --group build --output-file requirements.lock
-	$(RESOLVE) pyproject.toml --extra s3 --group build --group dev --constraint requirements.lock --output-file requirements-dev.lock
+	$(RESOLVE) pyproject.toml --extra s3 --extra async --group build --group dev --constraint requirements.lock --output-file requirements-dev.lock
 	$(RESOLVE) --group cluster --output-file requirements-cluster.lock
 	$(RESOLVE) --group docs --output-file requirements-docs.lock
 	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact \

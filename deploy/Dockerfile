@@ -19,11 +19,13 @@ COPY http http
 COPY deploy/slimjobs deploy/slimjobs
 # Removes the build tools, and the parts of the Kubernetes client that are never loaded, which is nearly all of it.
 # Of the descriptions of AWS services, the archiver needs only S3 and those that issue credentials.
+# `AsyncClient` goes too, since the image lacks its extra.
 RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
  && pip uninstall --quiet --yes hatchling packaging pathspec pluggy tomlkit trove-classifiers setuptools pip \
  && cd /slimjobs/lib/python*/site-packages/kubernetes \
  && rm -r aio client/api client/models/[!_]* \
  && rm -f */*_test.py */test_*.py \
+ && rm -r ../slimjobs/client/async* \
  && for service in ../botocore/data/*/ ../boto3/data/*/; do \
       case $service in */s3/ | */sts/ | */sso*/ | */signin/) ;; *) rm -r "$service" ;; esac; \
     done

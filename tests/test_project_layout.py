@@ -69,7 +69,7 @@ def test_locks_contain_only_hashed_pins(lock: str) -> None:
     ("lock", "parts"),
     [
         (LOCKS[0], ["project", "s3", "build"]),
-        (LOCKS[1], ["project", "s3", "build", "dev"]),
+        (LOCKS[1], ["project", "s3", "async", "build", "dev"]),
         (LOCKS[2], ["cluster"]),
         (LOCKS[3], ["docs"]),
     ],

@@ -40,6 +40,7 @@ from tests.bench import (
     short_processes,
     side_by_side,
     virtual_time,
+    waiting,
     what_if,
 )
 from tests.bench.growth import run as growth
@@ -55,6 +56,8 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "bulk": ("Many runs at once", bulk.main),
     "groups": ("Groups", groups.main),
     "notifications": ("Notifications of one node", notifications.main),
+    "waiting": (waiting.TITLE, waiting.main),
+    "waiting-5000": (waiting.TITLE, waiting.large),
     "output": (output.TITLE, output.main),
     "history": ("The history store", history.main),
     "backup": ("A full backup", full_backup.main),

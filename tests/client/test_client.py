@@ -33,7 +33,7 @@ from slimjobs.client import (
     UnexpectedServer,
     WaitTimeout,
 )
-from slimjobs.client.client import MAX_KEYED_RETRY_SECONDS
+from slimjobs.client.blocking.operations import MAX_KEYED_RETRY_SECONDS
 from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
 from tests.support.documents import blocks, table
@@ -55,14 +55,15 @@ DEFINITIONS = {
 
 
 @pytest.fixture(scope="module")
-def served(tmp_path_factory):
+def served(connect, tmp_path_factory):
+    """A new node for each kind of client, since the tests count runs."""
     with node(tmp_path_factory.mktemp("client") / "data", DEFINITIONS, SlimFaas__GraceSeconds="1") as running:
         yield running.ready()
 
 
 @pytest.fixture
-def client(served):
-    return Client(served.url)
+def client(connect, served):
+    return connect(served.url)
 
 
 @pytest.fixture
@@ -74,7 +75,8 @@ def count(client, marker):
     return len(list(client.runs(search=marker)))
 
 
-def test_documented_examples_run(served, monkeypatch):
+def test_documented_examples_run(connect, served, monkeypatch):
+    monkeypatch.setattr("slimjobs.client.Client", connect)
     monkeypatch.setenv("SLIMJOBS_URL", served.url)
     examples = doctest.DocTestParser().get_doctest("\n".join(blocks(PAGE, "pycon")), {}, PAGE, PAGE, 0)
     report = []
@@ -144,7 +146,9 @@ def test_deleted_run_comes_from_the_history(client):
 
 
 def test_wait_times_out_and_ends_at_deletion(client, monkeypatch):
-    monkeypatch.setattr("slimjobs.client.watch.LAST_REQUEST_SECONDS", HANG_SECONDS)  # a late response has another error
+    monkeypatch.setattr(
+        "slimjobs.client.deadline.LAST_REQUEST_SECONDS", HANG_SECONDS
+    )  # a late response has another error
     run, seen = client.trigger("sleep"), []
     with pytest.raises(WaitTimeout, match=f"{run} has not ended"):
         client.wait(run, 0.2)
@@ -242,10 +246,10 @@ def test_refusal_has_field_errors_and_pickles(client):
         assert "\n  /Argz: unknown key" in str(error)
 
 
-def test_token_function_is_called_for_each_request(served):
+def test_token_function_is_called_for_each_request(connect, served):
     tokens = iter(["one", "two"])
     with relay(served, *[refuse_with(problem(503, "no-leader"))] * 2) as proxy:
-        client = Client([proxy.url, proxy.url], token=lambda: next(tokens), retry_seconds=0)
+        client = connect([proxy.url, proxy.url], token=lambda: next(tokens), retry_seconds=0)
         with pytest.raises(RequestRefused):
             client.request("GET", "/jobs/status")
     assert [each["Authorization"] for each in proxy.requests] == ["Bearer one", "Bearer two"]
@@ -263,16 +267,16 @@ def test_token_function_is_called_for_each_request(served):
         ("timed-out", replace_with(problem(504, "outcome-unknown"))),
     ],
 )
-def test_trigger_is_repeated_and_enqueues_once(served, client, closed_url, marker, fault):
+def test_trigger_is_repeated_and_enqueues_once(connect, served, client, closed_url, marker, fault):
     with relay(served, fault) as proxy:
-        run = Client([closed_url, proxy.url]).trigger("echo", [marker])
+        run = connect([closed_url, proxy.url]).trigger("echo", [marker])
     assert len(proxy.requests) == 2
     assert [each.ref for each in client.runs(search=marker)] == [run]
 
 
-def test_write_without_key_is_not_repeated(served, client):
+def test_write_without_key_is_not_repeated(connect, served, client):
     with relay(served, cut_after(b"")) as proxy, pytest.raises(ResponseLost) as caught:
-        Client([proxy.url, served.url], generate_keys=False).trigger("echo", ["keyless"])
+        connect([proxy.url, served.url], generate_keys=False).trigger("echo", ["keyless"])
     assert (caught.value.outcome_unknown, caught.value.idempotency_key, count(client, "keyless")) == (True, None, 1)
 
 
@@ -281,10 +285,10 @@ def test_write_without_key_is_not_repeated(served, client):
     [problem(503, "no-leader"), problem(429, "too-many-keys"), problem(403, "forbidden"), foreign(404)],
     ids=["503", "429", "403", "404"],
 )
-def test_later_refusal_keeps_the_outcome_unknown(served, client, later):
+def test_later_refusal_keeps_the_outcome_unknown(connect, served, client, later):
     marker = f"uncertain-{later[9:12].decode()}"
     with relay(served, cut_after(b""), refuse_with(later)) as proxy, pytest.raises(ResponseLost) as caught:
-        Client([proxy.url, proxy.url], retry_seconds=0).trigger("echo", [marker])
+        connect([proxy.url, proxy.url], retry_seconds=0).trigger("echo", [marker])
     assert caught.value.outcome_unknown
     client.trigger("echo", [marker], key=caught.value.idempotency_key)
     assert count(client, marker) == 1
@@ -301,18 +305,18 @@ def test_later_refusal_keeps_the_outcome_unknown(served, client, later):
     ],
     ids=["500", "524", "200", "node-500", "401"],
 )
-def test_unclear_response_leaves_the_outcome_unknown(served, response, is_unknown):
+def test_unclear_response_leaves_the_outcome_unknown(connect, served, response, is_unknown):
     with relay(served, refuse_with(response)) as proxy, pytest.raises(ClientError) as caught:
-        Client(proxy.url).trigger("echo")
+        connect(proxy.url).trigger("echo")
     assert (caught.value.outcome_unknown, len(proxy.requests)) == (is_unknown, 1)
     assert caught.value.idempotency_key == proxy.requests[0]["Idempotency-Key"]
 
 
-def test_generated_key_is_not_resent_after_its_time(served, monkeypatch):
+def test_generated_key_is_not_resent_after_its_time(connect, served, set_constant):
     """As after a first try that hung for longer than the service keeps the key."""
-    monkeypatch.setattr("slimjobs.client.client.MAX_KEYED_RETRY_SECONDS", 0)
+    set_constant("operations.MAX_KEYED_RETRY_SECONDS", 0)
     with relay(served, cut_after(b"")) as proxy, pytest.raises(ResponseLost):
-        Client([proxy.url, proxy.url]).trigger("echo")
+        connect([proxy.url, proxy.url]).trigger("echo")
     assert len(proxy.requests) == 1
 
 
@@ -320,7 +324,7 @@ def test_retries_end_after_their_time(closed_url, monkeypatch):
     errors, pauses = [], []
     clock = SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append)
     with monkeypatch.context() as patch:
-        patch.setattr("slimjobs.client.transport.time", clock)
+        patch.setattr("slimjobs.client.blocking.runtime.time", clock)
         with pytest.raises(ServiceUnreachable) as caught:
             Client(closed_url, retry_seconds=0.2, on_retry=errors.append).trigger("echo")
     assert sum(pauses) == pytest.approx(0.2)
@@ -337,49 +341,49 @@ def test_generated_key_outlives_its_retries_only(client):
 
 
 @pytest.mark.slow
-def test_trigger_needs_no_free_key(tmp_path):
+def test_trigger_needs_no_free_key(connect, tmp_path):
     with node(tmp_path, DEFINITIONS, SlimFaas__MaxIdempotencyKeys="1") as served:
-        client = Client(served.url)
+        client = connect(served.url)
         assert len({client.trigger("echo") for _ in range(3)}) == 3
         with pytest.raises(LimitReached) as caught:
             client.trigger("echo", key="mine")
         assert 0 < caught.value.retry_after <= 600
 
 
-def test_events_resume_in_the_middle_of_an_event(served, client):
+def test_events_resume_in_the_middle_of_an_event(connect, served, client):
     run = client.wait(client.trigger("echo"))
     expected = list(client.events(run=run))
     with relay(served, cut_after(b'"Type":"RunAdm'), cut_after(b'"Type":"RunSucc')) as proxy:
-        assert list(Client(proxy.url).events(run=run)) == expected
+        assert list(connect(proxy.url).events(run=run)) == expected
     assert len(proxy.requests) == 3
 
 
 @pytest.mark.slow
-def test_followed_events_resume_between_id_and_data(served, client):
+def test_followed_events_resume_between_id_and_data(connect, served, client):
     run = client.wait(client.trigger("echo"))
     first, *expected = client.events(run=run)
     with (
         relay(served, cut_after(b"id: %b\ndata" % expected[1].cursor.encode()), refuse_with(BAD_GATEWAY)) as proxy,
-        closing(Client(proxy.url, retry_seconds=0).events(follow=True, after=first.cursor, run=run)) as events,
+        closing(connect(proxy.url, retry_seconds=0).events(follow=True, after=first.cursor, run=run)) as events,
     ):
         assert list(islice(events, len(expected))) == expected
 
 
 @pytest.mark.slow
-def test_followed_output_has_each_byte_once(served, client):
+def test_followed_output_has_each_byte_once(connect, served, client):
     run = client.wait(client.trigger("echo", ["first", "second"]))
     with relay(served, PASS, cut_after(b'"Position":"13"}\n')) as proxy:
-        assert b"".join(Client(proxy.url).follow_logs(run)) == b"first second\n"
+        assert b"".join(connect(proxy.url).follow_logs(run)) == b"first second\n"
     assert len(proxy.requests) == 4
 
 
 @pytest.mark.slow
-def test_calls_outlast_a_killed_node(tmp_path, held):
+def test_calls_outlast_a_killed_node(connect, tmp_path, held):
     jobs = {"patient": {"Command": held.command()}}
     settings = {"SlimFaas__HttpPort": free_port(), "SlimFaas__BackoffSeconds": "0.01"}
     retries = []
     with ThreadPoolExecutor() as pool, node(tmp_path / "data", jobs, **settings) as running:
-        client = Client(running.ready().url, on_retry=retries.append)
+        client = connect(running.ready().url, on_retry=retries.append)
         waiting = pool.submit(client.wait, client.trigger("patient"), 30)
         running.kill()
         triggering = pool.submit(client.trigger, "patient")

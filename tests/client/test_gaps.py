@@ -5,7 +5,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.client import Client
 from slimjobs.client.transport import INDEX_HEADER
 from tests.client.support.relay import refuse_with, relay
 
@@ -39,17 +38,17 @@ def server(*responses):
         (HOLE, {"since": at(2), "until": at(4)}, [(3, 5)]),
     ],
 )
-def test_gap_in_the_period_is_reported_once(headers, filters, hours):
+def test_gap_in_the_period_is_reported_once(connect, headers, filters, hours):
     gaps = []
     with server((f'{headers}Link: </runs?continue=x>; rel="next"\r\n', "[{}]"), (headers, "[{}]")) as proxy:
-        assert len(list(Client(proxy.url).runs(on_gap=lambda *gap: gaps.append(gap), **filters))) == 2
+        assert len(list(connect(proxy.url).runs(on_gap=lambda *gap: gaps.append(gap), **filters))) == 2
     assert gaps == [(at(start), at(end)) for start, end in hours]
 
 
-def test_gap_is_a_warning_by_default():
+def test_gap_is_a_warning_by_default(connect):
     warnings = []
     with server((HOLE, "[]"), (START, '{"Count": 1}')) as proxy:
-        client = Client(proxy.url, on_warning=warnings.append)
+        client = connect(proxy.url, on_warning=warnings.append)
         assert (list(client.runs()), client.retry_runs(since=at(4))) == ([], 1)
     assert warnings == [
         "the history lacks the runs that ended between 1970-01-01T03:00:00+00:00 and 1970-01-01T05:00:00+00:00",

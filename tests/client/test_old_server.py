@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from slimjobs.client import Client, NotFound, RequestInvalid, ServerTooOld
+from slimjobs.client import NotFound, RequestInvalid, ServerTooOld
 from tests.support.builds import extract_release
 from tests.support.nodes import node, slimjobs
 
@@ -12,11 +12,11 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
-def client(tmp_path_factory):
+def client(connect, tmp_path_factory):
     folder = tmp_path_factory.mktemp("release")
     jobs = {"greet": {"Command": ["echo", "hello"], "TtlSecondsAfterFinished": 3600}}
     with node(folder / "data", jobs, build=extract_release(folder / "tree")) as old:
-        yield Client(old.url)
+        yield connect(old.url)
         old.stop()
 
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.client import Client, RequestRefused, watch
+from slimjobs.client import RequestRefused
 from slimjobs.client.transport import INDEX_HEADER
 from tests.client.support.relay import problem, refuse_with, relay
 
@@ -24,17 +24,17 @@ def server(*responses):
     return relay(SimpleNamespace(port=0), *map(refuse_with, (*responses, *[problem(400, "invalid")] * 5)))
 
 
-def test_wait_outlasts_the_outage(monkeypatch):
-    monkeypatch.setattr(watch, "FIRST_DELAY_SECONDS", 0.001)
+def test_wait_outlasts_the_outage(connect, set_constant):
+    set_constant("watch.FIRST_DELAY_SECONDS", 0.001)
     with server(ok(ENDED), UNAVAILABLE, ok(ENDED), ok({**ENDED, "Result": "42"})) as node:
-        assert Client(node.url).wait(RUN).result == "42"
+        assert connect(node.url).wait(RUN).result == "42"
 
 
-def test_get_does_not_claim_that_there_is_no_result():
+def test_get_does_not_claim_that_there_is_no_result(connect):
     with server(ok(ENDED), UNAVAILABLE) as node, pytest.raises(RequestRefused, match="503"):
-        Client(node.url, retry_seconds=0).get(RUN)
+        connect(node.url, retry_seconds=0).get(RUN)
 
 
-def test_following_the_output_needs_no_history():
+def test_following_the_output_needs_no_history(connect):
     with server(ok(ENDED), ok({}), ok(ENDED)) as node:
-        assert b"".join(Client(node.url).follow_logs(RUN)) == b"{}"
+        assert b"".join(connect(node.url).follow_logs(RUN)) == b"{}"

@@ -17,10 +17,10 @@ RUN = f"echo/{'a' * 16}"
 
 
 @pytest.fixture(scope="module")
-def client(tmp_path_factory):
+def client(connect, tmp_path_factory):
     jobs = {"echo": {"Command": ["sh", "-c", 'echo "$@" $ORDER $FILE $SLIMFAAS_JOB_PATH', "sh"]}}
     with node(tmp_path_factory.mktemp("values") / "data", jobs) as running:
-        yield Client(running.url, timeout=MINUTE, connect_timeout=MINUTE, retry_seconds=MINUTE)
+        yield connect(running.url, timeout=MINUTE, connect_timeout=MINUTE, retry_seconds=MINUTE)
 
 
 def test_paths_and_uuids_are_sent_as_text(client):
@@ -47,9 +47,9 @@ def test_timedelta_is_taken_for_seconds(client):
     assert b"".join(client.stream("/ready", timeout=MINUTE))
 
 
-def test_set_is_sent_in_one_order_with_a_warning(client):
+def test_set_is_sent_in_one_order_with_a_warning(connect, client):
     warnings = []
-    sent = Client(client.url, on_warning=warnings.append).dry_run("echo", set("hgfedcba")).definition["Args"]
+    sent = connect(client.url, on_warning=warnings.append).dry_run("echo", set("hgfedcba")).definition["Args"]
     assert sent == list("abcdefgh")
     assert ["args is a set" in each for each in warnings] == [True]
 

@@ -4,9 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.client import Client
 from slimjobs.client.transport import INDEX_HEADER
-from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli import client as cli
 from tests.client.support.relay import refuse_with, relay
 
 BODY = b'{"Id":"mfrggzdfmztwq2lk","Warnings":["the query parameter \'a\' was ignored"]}'
@@ -19,22 +18,22 @@ def url():
         yield server.url
 
 
-def test_client_logs_warnings(url, caplog):
-    assert Client(url).trigger("greet").id == "mfrggzdfmztwq2lk"
+def test_client_logs_warnings(connect, url, caplog):
+    assert connect(url).trigger("greet").id == "mfrggzdfmztwq2lk"
     assert caplog.messages == ["the query parameter 'a' was ignored"]
 
 
 def test_command_line_prints_warnings(url, capfd):
-    connect(url).trigger("greet")
+    cli.connect(url).trigger("greet")
     assert capfd.readouterr().err == "slimjobs: the query parameter 'a' was ignored\n"
 
 
 @pytest.mark.parametrize(("token", "count"), [("revoked", 1), ("", 0)])
-def test_client_warns_once_that_its_token_is_ignored(token, count):
+def test_client_warns_once_that_its_token_is_ignored(connect, token, count):
     response = ACCEPTED.replace(b"\r\n", b'\r\nwww-authenticate: Bearer error="invalid_token"\r\n', 1)
     warnings = []
     with relay(SimpleNamespace(port=0), refuse_with(response), refuse_with(response)) as server:
-        client = Client(server.url, token=token, on_warning=warnings.append)
+        client = connect(server.url, token=token, on_warning=warnings.append)
         client.trigger("greet")
         client.trigger("greet")
     assert sum("ignored the token" in each for each in warnings) == count

@@ -34,7 +34,8 @@ pytestmark = pytest.mark.real_start
 ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 DECLARED = {canonicalize_name(each.name): each for each in map(Requirement, PROJECT["project"]["dependencies"])}
-OPTIONAL = {canonicalize_name(Requirement(each).name) for each in PROJECT["project"]["optional-dependencies"]["s3"]}
+EXTRAS = PROJECT["project"]["optional-dependencies"]
+OPTIONAL = {canonicalize_name(Requirement(each).name) for extra in EXTRAS.values() for each in extra}
 PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
 
 
@@ -64,7 +65,8 @@ def lowest_environment(tmp_path_factory):
     directory = tmp_path_factory.mktemp("lowest")
     venv = directory / "venv"
     uv("venv", "--python", sys.executable, venv)
-    uv("pip", "install", "--python", venv, "--resolution", "lowest-direct", "--requirement", ROOT / "pyproject.toml")
+    requirements = ("--requirement", ROOT / "pyproject.toml", "--extra", "async")
+    uv("pip", "install", "--python", venv, "--resolution", "lowest-direct", *requirements)
     build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", directory]
     subprocess.run(build, cwd=ROOT, check=True, capture_output=True)
     uv("pip", "install", "--python", venv, "--no-deps", *directory.glob("*.whl"))
@@ -145,6 +147,19 @@ def test_lowest_croniter_finds_calendar_days(lowest_environment):
         f"import sys; sys.path.insert(0, {str(packages)!r}); import croniter; del sys.path[0]; import pytest;"
         f"assert croniter.__file__.startswith({str(packages)!r});"
         "sys.exit(pytest.main(['-q', '-m', '', 'tests/core/configuration/cron/test_calendar_days.py']))"
+    )
+    result = subprocess.run([sys.executable, "-c", script], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.slow
+def test_lowest_anyio_runs_the_async_client(lowest_environment):
+    [packages] = lowest_environment.glob("lib/*/site-packages")
+    script = (
+        f"import sys; sys.path.insert(0, {str(packages)!r}); import anyio, trio; del sys.path[0]; import pytest;"
+        f"assert anyio.__file__.startswith({str(packages)!r});"
+        "sys.exit(pytest.main(['-q', '--assert=plain', '-p', 'no:anyio', '-m', 'not release_check',"
+        "'tests/client/test_async_client.py']))"
     )
     result = subprocess.run([sys.executable, "-c", script], cwd=ROOT, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr

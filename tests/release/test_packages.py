@@ -13,7 +13,7 @@ import yaml
 
 from slimjobs.core.version import VERSION
 from tests.compatibility.public_surface import installed_in, run_command, single_node
-from tests.support.documents import REPOSITORY, read
+from tests.support.documents import REPOSITORY, blocks, read
 from tests.support.processes import environment
 
 pytestmark = pytest.mark.real_start
@@ -103,10 +103,19 @@ def test_client_wheel_installs_alone_and_runs_a_job(empty, url):
 
 @pytest.mark.parametrize("installer", [VirtualEnvironment.pip, VirtualEnvironment.uv])
 def test_client_installs_from_the_documented_git_url(installer, empty, url, git_url):
-    [requirement] = re.findall(r'pip install "(.*git\+.*)"', read("docs/reference/python-client.md"))
+    [requirement] = re.findall(r'pip install "(git\+.*)"', read("docs/reference/python-client.md"))
     installer(empty, "install", requirement.replace("https://HOST/REPOSITORY", git_url))
     assert empty.installed() == {"slimjobs-client": VERSION}
     empty.assert_client_runs_a_job("slimjobs_client", url)
+
+
+def test_async_client_installs_from_the_documented_git_url(empty, url, git_url):
+    page = "docs/reference/python-client.md"
+    [requirement] = re.findall(r'pip install "(.*\[async\].*)"', read(page))
+    empty.uv("install", requirement.replace("https://HOST/REPOSITORY", git_url))
+    [example] = (each for each in blocks(page, "python") if "AsyncClient" in each)
+    program = example.replace("slimjobs.client", "slimjobs_client").replace("AsyncClient()", f"AsyncClient({url!r})")
+    assert run(empty.python, "-I", "-c", program, cwd=empty.directory) == "hello Ada\nSucceeded\n"
 
 
 @pytest.mark.parametrize(("removed", "kept"), [("slimjobs", "slimjobs_client"), ("slimjobs-client", "slimjobs.client")])
@@ -122,7 +131,8 @@ def test_wheels_install_together_and_either_can_be_removed(removed, kept, empty,
 def test_client_wheel_has_the_same_files_and_the_licence():
     def files(wheel, folder):
         with zipfile.ZipFile(wheel) as archive:
-            return {each.name: each.read_bytes() for each in zipfile.Path(archive, folder).iterdir()}
+            names = (each for each in archive.namelist() if each.startswith(folder))
+            return {name.removeprefix(folder): archive.read(name) for name in names}
 
     expected = files(WHEEL, "slimjobs/client/") | {"LICENSE": read("LICENSE").encode()}
     assert "py.typed" in expected

@@ -1,19 +1,21 @@
-"""The Python client of slimjobs. It uses only the standard library, and imports nothing of the server.
+"""The Python client of slimjobs. It imports nothing of the server, and `Client` uses only the standard library.
 
     client = Client("http://127.0.0.1:5000")
     run = client.wait(client.trigger("greet", ["Ada"]))
     print(run.status, client.logs(run))
 
-Calls block, and each request has its own connection. Any node can answer, so the client tries its URLs in turn. It
-repeats a write only if that cannot apply it twice; by default, triggers get an idempotency key for this. Results are
-read-only views of the service's JSON, which tolerate older and newer servers.
+`Client` blocks, and `AsyncClient` has the same methods for asyncio and trio. Any node can answer, so a client tries its
+URLs in turn. It repeats a write only if that cannot apply it twice; by default, triggers get an idempotency key for
+this. Results are read-only views of the service's JSON, which tolerate older and newer servers.
 
 deploy/client/pyproject.toml packages these files a second time, as `slimjobs_client`. So their imports are relative,
 and they use nothing that needs Linux.
 
-The names exported here are public; the modules are not. Read `client`, then `transport` (failover and retries), `watch`
-and `events` (streams that resume), `arguments` and `values` (what callers pass), `results` and `errors`.
+The names exported here are public; the modules are not. Read the package `asynchronous`, from which `blocking` is
+generated. Then read `arguments` and `values` (what callers pass), `results` and `errors`.
 """
+
+from typing import TYPE_CHECKING
 
 from .arguments import Instant, RunFilters, RunLike, TriggerOptions
 from .client import Client
@@ -87,3 +89,20 @@ __all__ = [
     "WaitTimeout",
     "WorkStatus",
 ]
+
+# `AsyncClient` is imported when it is first used. `import *` leaves it out, since that must work without the extra.
+if TYPE_CHECKING:
+    from .async_client import AsyncClient
+
+    __all__ += ["AsyncClient"]
+else:
+
+    def __getattr__(name: str) -> object:
+        if name != "AsyncClient":
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        try:
+            from .async_client import AsyncClient
+        except ModuleNotFoundError as error:
+            distribution = "slimjobs" if "." in __name__ else "slimjobs-client"
+            raise ImportError(f"AsyncClient needs the extra 'async': install {distribution}[async] ({error})") from None
+        return AsyncClient

@@ -12,6 +12,11 @@ from .errors import InvalidArgument
 from .results import EPOCH, JobRun, RunRef
 from .values import Text
 
+DEFAULT_URL: Final = "http://127.0.0.1:5000"
+URL_VARIABLE: Final = "SLIMJOBS_URL"
+TOKEN_VARIABLE: Final = "SLIMJOBS_TOKEN"
+CA_FILE_VARIABLE: Final = "SLIMJOBS_CA_FILE"
+
 Instant = datetime | timedelta | int
 """A time: an aware `datetime`, Unix milliseconds, or a `timedelta` from now."""
 

@@ -34,7 +34,7 @@ class Connector:
 
     def credentials(self, connection: socket.socket) -> Mapping[str, str]:
         """The headers that identify the caller on this connection."""
-        return _authorization(self._token() if callable(self._token) else self._token or "")
+        return token_headers(self)
 
     @cached_property
     def _context(self) -> ssl.SSLContext:
@@ -45,6 +45,15 @@ class Connector:
         # Python 3.13 sets this flag. It refuses the certificates of many private CAs, which lack some extensions.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         return context
+
+
+# `AsyncClient` has no socket to give to a connector's methods. These two give it the same settings.
+def tls_context(connector: Connector) -> ssl.SSLContext:
+    return connector._context
+
+
+def token_headers(connector: Connector) -> Mapping[str, str]:
+    return _authorization(connector._token() if callable(connector._token) else connector._token or "")
 
 
 def certificate_error_text(error: OSError | ValueError) -> str:

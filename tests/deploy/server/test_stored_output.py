@@ -10,8 +10,8 @@ from functools import partial
 import pytest
 
 from slimjobs.client import AccessDenied, Client, NotFound, RequestInvalid, RequestRefused, ServerTooOld
-from slimjobs.client.output import AttemptOutput
-from slimjobs.client.watch import RunWatch
+from slimjobs.client.blocking.output import AttemptOutput
+from slimjobs.client.blocking.watch import RunWatch
 from slimjobs.core.configuration.document.definitions import store_output_days
 from slimjobs.core.configuration.document.jobs import read_configuration
 from tests.client.support.relay import PASS, cut_after, refuse_with, relay

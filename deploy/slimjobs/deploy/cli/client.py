@@ -5,15 +5,16 @@ from __future__ import annotations
 import os
 import socket
 import ssl
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from functools import cache
 from pathlib import Path
 from typing import Final
 
 from slimjobs import client
-from slimjobs.client.client import CA_FILE_VARIABLE, TOKEN_VARIABLE, URL_VARIABLE
+from slimjobs.client.arguments import CA_FILE_VARIABLE, TOKEN_VARIABLE, URL_VARIABLE
 from slimjobs.client.connector import certificate_error_text
+from slimjobs.client.json_reader import JsonReader, MalformedJson
 from slimjobs.client.transport import JsonObject
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import is_local, local_token_headers, node_setting
@@ -45,6 +46,18 @@ def connect(url: str) -> client.Client:
         if error.subject == "url" and url and url == os.environ.get(URL_VARIABLE):
             raise client.InvalidArgument(URL_VARIABLE, error.reason) from None
         raise
+
+
+@contextmanager
+def read_json(service: client.Client, path: str) -> Iterator[JsonReader]:
+    """A streaming reader of the JSON body of a GET response."""
+    with service.transport.open(path, None, service.transport.timeout) as response:
+        if response.headers.get_content_type() != "application/json":
+            raise client.UnexpectedServer(response.url, response.status)
+        try:
+            yield JsonReader(iter(response.read, b""))
+        except MalformedJson as error:
+            raise client.ResponseLost(response.url, str(error), False) from error
 
 
 def warn_if_restricted(service: client.Client) -> None:

@@ -16,7 +16,8 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from slimjobs.client.watch import VIRTUAL_TIME_HEADER
+from slimjobs.client.deadline import VIRTUAL_TIME_HEADER
+from slimjobs.client.transport import SIMULATION_HEADER
 from slimjobs.core.configuration.settings.settings import LogFormat, LogLevel
 from slimjobs.core.node.access.tokens import AccessTokens
 from slimjobs.deploy.server.log_messages import configure_logging
@@ -122,14 +123,16 @@ class _Service:
         return create_app(node, self.api, node.killed, self.metrics, backups=node.backups)
 
     async def app(self, scope: Any, receive: Any, send: Callable[[Any], Awaitable[None]]) -> None:
-        """The ASGI application. If timeouts count in virtual time, each response tells the client that time."""
+        """The ASGI application. Each response says that it is simulated, and has the time if timeouts count in it."""
 
-        async def send_with_time(event: dict[str, Any]) -> None:
+        async def send_marked(event: dict[str, Any]) -> None:
             if event["type"] == "http.response.start":
-                event["headers"] = [*event["headers"], (VIRTUAL_TIME_HEADER.encode(), b"%d" % self.engine.node.wall_ms)]
+                event["headers"] = [*event["headers"], (SIMULATION_HEADER.encode(), b"true")]
+                if self.engine.world.has_timeouts:
+                    event["headers"].append((VIRTUAL_TIME_HEADER.encode(), b"%d" % self.engine.node.wall_ms))
             await send(event)
 
-        await self._routes(scope, receive, send_with_time if self.engine.world.has_timeouts else send)
+        await self._routes(scope, receive, send_marked)
 
     async def carry_out(self, call: messages.Call) -> object:
         engine = self.engine

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from slimjobs.client.transport import HttpTransport
+from slimjobs.client.blocking.transport import HttpTransport
 from slimjobs.deploy.cli.sources import remote_history
 from tests.deploy.cli.support.commands import in_process
 from tests.support.nodes import node

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from slimjobs.client.transport import HttpTransport
+from slimjobs.client.blocking.transport import HttpTransport
 from tests.deploy.cli.support.commands import in_process
 from tests.support.builds import FIFTH_CODE, extract_release
 from tests.support.nodes import node

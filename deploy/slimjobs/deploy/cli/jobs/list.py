@@ -7,7 +7,7 @@ import click
 from slimjobs.client.transport import quote_segment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.arguments.options import client_options
-from slimjobs.deploy.cli.client import connect, warn_if_restricted
+from slimjobs.deploy.cli.client import connect, read_json, warn_if_restricted
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.reports.lists import print_runs, print_status
 from slimjobs.deploy.cli.sources.service_status import job_names
@@ -24,7 +24,7 @@ def list_command(name: str | None, status: str | None, url: str, as_json: bool) 
         raise click.UsageError(f"--status needs a job name: slimjobs list NAME --status {status}")
     if name is None:
         client = connect(url)
-        with client.transport.read_json("/jobs/status") as reader:
+        with read_json(client, "/jobs/status") as reader:
             if not print_status(reader, as_json):
                 warn_if_restricted(client)
     else:

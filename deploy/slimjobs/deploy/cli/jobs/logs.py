@@ -8,9 +8,9 @@ from typing import Final
 import click
 
 from slimjobs.client import AccessDenied, Client, ClientError, JobRun, NotFound, RequestRefused, RunRef, ServerTooOld
+from slimjobs.client.blocking.output import AttemptOutput, describe_kept_end
+from slimjobs.client.blocking.watch import POLL_SECONDS, RunWatch, history_output_path, run_path
 from slimjobs.client.errors import UNAVAILABLE
-from slimjobs.client.output import AttemptOutput, describe_kept_end
-from slimjobs.client.watch import POLL_SECONDS, RunWatch, history_output_path, run_path
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, run_argument
 from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.printing.job_output import write_output

@@ -12,7 +12,7 @@ import click
 from slimjobs.client import AttentionItem, Client, RequestRefused, ServerTooOld
 from slimjobs.core.attention import AttentionKind
 from slimjobs.deploy.cli.arguments.options import client_options
-from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.client import connect, read_json
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, with_local_times
 from slimjobs.deploy.cli.sources.older_attention import derive_attention
@@ -77,7 +77,7 @@ def _read_entries(client: Client) -> list[AttentionItem]:
 
 def _count_runs(client: Client) -> tuple[int, int]:
     running = queued = 0
-    with client.transport.read_json("/jobs/status") as reader:
+    with read_json(client, "/jobs/status") as reader:
         for job in read_jobs(reader, []):
             running, queued = running + job["Occupied"], queued + job["Queued"]
     return running, queued

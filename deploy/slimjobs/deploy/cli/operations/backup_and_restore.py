@@ -26,7 +26,7 @@ from slimjobs.core.node.backups.policy import BackupAction, next_action
 from slimjobs.core.node.backups.reading import read_any, read_summary
 from slimjobs.core.node.backups.slimfaas_cron import warnings_of
 from slimjobs.deploy.cli.arguments.options import FileName, client_options, directory_options
-from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.client import connect, read_json
 from slimjobs.deploy.cli.sources.event_log import LOG_ERRORS, open_replayer, retry_if_compacted
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
@@ -190,7 +190,7 @@ def _print_dry_run(client: Client, backup: Backup, as_json: bool) -> None:
 
 
 def _schedule_ids(client: Client, job: str) -> set[str]:
-    with client.transport.read_json(f"/job-schedules/{job}") as reader:
+    with read_json(client, f"/job-schedules/{job}") as reader:
         return {row["Id"] for row in reader.values()}
 
 

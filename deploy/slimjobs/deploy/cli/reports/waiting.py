@@ -8,7 +8,7 @@ from contextlib import suppress
 import click
 
 from slimjobs.client import Client, ClientError, JobRun, RunRef
-from slimjobs.client.watch import RunWatch
+from slimjobs.client.blocking.watch import RunWatch
 from slimjobs.deploy.cli.printing.job_output import write_output
 from slimjobs.deploy.cli.printing.run_text import (
     exit_text,

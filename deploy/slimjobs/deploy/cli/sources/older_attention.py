@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from slimjobs.client import Client, RequestRefused
 from slimjobs.core.attention import AttentionKind, AttentionSeverity
-from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.client import Row, read_json
 from slimjobs.deploy.cli.printing.run_text import job_notes
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.sources.service_status import read_jobs
@@ -16,7 +16,7 @@ def derive_attention(client: Client) -> list[Row]:
     """The faults that such a node knows of."""
     problems: list[str] = []
     failures = _last_failures(client, problems)
-    with client.transport.read_json("/jobs/status") as reader:
+    with read_json(client, "/jobs/status") as reader:
         of_jobs = [each for job in read_jobs(reader, problems) for each in _job_faults(job, failures.get(job["Name"]))]
     repeated = tuple(f"Job '{each['Job']}' is overdue" for each in of_jobs)
     return [*(_fault(None, text) for text in problems if not text.startswith(repeated)), *of_jobs]

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 
 from slimjobs.client import Client
 from slimjobs.client.json_reader import JsonReader
-from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.client import Row, read_json
 from slimjobs.deploy.cli.printing import run_text
 
 
 def job_names(client: Client) -> set[str]:
     """The names of the defined jobs that the caller may see."""
-    with client.transport.read_json("/jobs/status") as reader:
+    with read_json(client, "/jobs/status") as reader:
         return {each["Name"] for each in read_jobs(reader, [])}
 
 

@@ -14,7 +14,7 @@ from slimjobs.client import Client, RequestRefused, ServerTooOld
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments import options
-from slimjobs.deploy.cli.client import Row, connect, print_warnings, warn_if_restricted
+from slimjobs.deploy.cli.client import Row, connect, print_warnings, read_json, warn_if_restricted
 from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
 from slimjobs.deploy.cli.jobs.schedule.make_up_requests import RemoteSchedule, trigger_schedule
 from slimjobs.deploy.cli.printing.json_stream import print_array
@@ -40,7 +40,7 @@ def list_schedules(url: str, name: str | None, as_json: bool) -> None:
     """
     path = "/jobs/status" if name is None else f"/job-schedules/{quote_segment(name)}"
     client = connect(url)
-    with client.transport.read_json(path) as reader:
+    with read_json(client, path) as reader:
         rows = _schedules_in_status(reader) if name is None else reader.values()
         if as_json:
             has_rows = print_array(rows)
@@ -221,7 +221,7 @@ def schedule_remove(schedule: str | None, owner: str | None, dry_run: bool, url:
 
 def _schedules_of_owner(client: Client, owner: str) -> list[Row]:
     try:
-        with client.transport.read_json(with_query("/job-schedules", {"owner": owner})) as reader:
+        with read_json(client, with_query("/job-schedules", {"owner": owner})) as reader:
             return [{"Name": row["Name"], "Id": row["Id"]} for row in reader.values()]
     except RequestRefused as refused:
         if refused.status == 404:

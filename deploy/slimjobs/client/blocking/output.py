@@ -1,3 +1,4 @@
+# Generated from ../asynchronous/output.py by `python -m tests.client.support.generate`. Do not edit.
 """Reads the output of one attempt over any number of requests: each byte once, and a notice for whatever is missing."""
 
 from __future__ import annotations
@@ -5,13 +6,14 @@ from __future__ import annotations
 import json
 import zlib
 from binascii import a2b_base64
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, closing
 from email.message import Message
-from itertools import chain
 from typing import Final
 
-from .errors import ClientError, RequestRefused, ResponseLost, ServerTooOld
-from .transport import HttpTransport, with_query
+from ..errors import ClientError, RequestRefused, ResponseLost, ServerTooOld
+from ..transport import with_query
+from .transport import HttpTransport, OpenResponse
 
 _NDJSON: Final = "application/x-ndjson"
 _ACCEPT: Final = {"Accept": f"{_NDJSON}, text/plain;q=0.5"}
@@ -22,6 +24,9 @@ _CAUSES: Final = {
 }
 _RUNNER_AWAY: Final = "this is only the kept end: the rest of this output cannot be reached now"
 _NO_POSITION: Final = "a part of this output may be missing: it cannot be resumed where the connection broke"
+
+_Parts = Generator[tuple[bytes, str | None], None, None]
+"""Each piece of output, and the position from which to resume after it."""
 
 
 class AttemptOutput:
@@ -49,34 +54,40 @@ class AttemptOutput:
         self._delivered = self._checksum = 0
         self._was_interrupted = False
 
-    def read(self, path: str) -> Iterator[bytes]:
+    def read(self, path: str) -> Generator[bytes, None, None]:
         """Request the output at `path`, and yield the bytes that no earlier call has yielded.
 
         After a `ClientError`, call it again to resume.
         """
-        try:
-            headers, blocks = self._request(path)
-        except ClientError as error:  # the tail moves on meanwhile, even if nothing has arrived yet
-            self._was_interrupted |= self._follow and error.is_temporary
-            raise
-        self.responses += 1
-        self.attempt = int(headers.get("X-SlimFaas-Attempt", 0)) or self.attempt
-        if headers.get("X-SlimFaas-Timestamps") == "false":
-            self._timestamps = False
-            self._on_notice("this output has no times")
-        if headers.get("X-SlimFaas-Output") == "kept":
-            yield from self._read_kept(headers, b"".join(blocks))
-            return
-        parts = self._parts(blocks) if headers.get_content_type() == _NDJSON else ((each, None) for each in blocks)
-        if (self.responses > 1 or self._was_interrupted) and self._position is None:
-            parts = self._without_delivered(parts)
-        for content, position in parts:
-            self._position = position
-            if content:
-                self._delivered, self._checksum = self._delivered + len(content), zlib.crc32(content, self._checksum)
-                yield content
+        with ExitStack() as stack:
+            try:
+                response = self._request(path, stack)
+            except ClientError as error:  # the tail moves on meanwhile, even if nothing has arrived yet
+                self._was_interrupted |= self._follow and error.is_temporary
+                raise
+            self.responses += 1
+            headers = response.headers
+            self.attempt = int(headers.get("X-SlimFaas-Attempt", 0)) or self.attempt
+            if headers.get("X-SlimFaas-Timestamps") == "false":
+                self._timestamps = False
+                self._on_notice("this output has no times")
+            if headers.get("X-SlimFaas-Output") == "kept":
+                for content in self._read_kept(headers, response.read_all()):
+                    yield content
+                return
+            parts = stack.enter_context(closing(self._parts(response)))
+            if (self.responses > 1 or self._was_interrupted) and self._position is None:
+                parts = stack.enter_context(closing(self._without_delivered(parts)))
+            for content, position in parts:
+                self._position = position
+                if content:
+                    self._delivered, self._checksum = (
+                        self._delivered + len(content),
+                        zlib.crc32(content, self._checksum),
+                    )
+                    yield content
 
-    def _request(self, path: str) -> tuple[Message, Iterator[bytes]]:
+    def _request(self, path: str, stack: ExitStack) -> OpenResponse:
         query = {
             "follow": "true" if self._follow else None,
             "tail": 0 if self._delivered and self._tail is not None else self._tail,
@@ -84,19 +95,19 @@ class AttemptOutput:
             "timestamps": "true" if self._timestamps else None,
             "position": self._position,
         }
-        heads: list[Message] = []
         timeout, retry_seconds = (None, 0) if self._follow else (self._transport.timeout, None)
-        blocks = self._transport.stream(with_query(path, query), _ACCEPT, timeout, heads.append, retry_seconds)
+        request = self._transport.open(with_query(path, query), _ACCEPT, timeout, retry_seconds)
         try:
-            first = next(blocks, b"")
+            response = stack.enter_context(request)
         except RequestRefused as refused:  # nodes up to 0.3.0 know neither parameter
             if _older_node_lacks_timestamps(refused):
                 raise ServerTooOld(self._transport.url, "show the times of output") from None
             if refused.status != 400 or self._position is None:
                 raise
             self._position = None
-            return self._request(path)
-        return heads[0], chain([first], blocks)
+            return self._request(path, stack)
+        response.wait_for_body()
+        return response
 
     def _read_kept(self, headers: Message, kept: bytes) -> Iterator[bytes]:
         if self._delivered:  # the kept end has no positions, and would repeat a part
@@ -108,12 +119,14 @@ class AttemptOutput:
             key = headers.get("X-SlimFaas-Left-Out-By", "KeepFailedOutputBytes or KeepSucceededOutputBytes")
             self._on_notice(_RUNNER_AWAY if key == "unreachable" else describe_kept_end(key))
 
-    def _parts(self, blocks: Iterable[bytes]) -> Iterator[tuple[bytes, str | None]]:
-        """Decode JSON lines. Yields each piece of output, and the position from which to resume after it."""
-        rest = b""
-        for block in blocks:
-            *lines, rest = (rest + block).split(b"\n")
-            for part in filter(None, map(json.loads, lines)):
+    def _parts(self, response: OpenResponse) -> _Parts:
+        """Decode JSON lines, or plain text, which has no positions."""
+        if response.headers.get_content_type() != _NDJSON:
+            while block := response.read():
+                yield block, None
+            return
+        while (line := response.read_line()) is not None:
+            if part := json.loads(line):
                 if part.get("End"):
                     return
                 yield a2b_base64(part.get("Content", "")), part.get("Position")
@@ -121,7 +134,7 @@ class AttemptOutput:
                     self._on_notice(_describe_gap(part.get("LeftOut"), cause))
         raise ResponseLost(self._transport.url, "the output breaks off", False)
 
-    def _without_delivered(self, parts: Iterable[tuple[bytes, str | None]]) -> Iterator[tuple[bytes, str | None]]:
+    def _without_delivered(self, parts: _Parts) -> _Parts:
         """Resume without a position, as with an older node, which sends the output from its beginning again.
 
         Skips as many bytes as were already delivered, and checks by their checksum that they are the same.

@@ -1,3 +1,4 @@
+# Generated from ../asynchronous/watch.py by `python -m tests.client.support.generate`. Do not edit.
 """Follows one run until it ends: its status by long polling, and the output of its attempts.
 
 The run exists whatever happens to the service, so both outlast any outage.
@@ -6,26 +7,23 @@ The run exists whatever happens to the service, so both outlast any outage.
 from __future__ import annotations
 
 import math
-import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Generator, Mapping
+from contextlib import closing, suppress
 from functools import partial
 from typing import Final
 
-from .errors import ClientError, NotFound, RequestRefused, WaitTimeout
+from ..deadline import WaitDeadline
+from ..errors import ClientError, NotFound, RequestRefused, WaitTimeout
+from ..results import GroupProgress, JobRun, RunRef, WorkStatus
+from ..transport import quote_segment
+from . import runtime
 from .output import AttemptOutput
-from .results import GroupProgress, JobRun, RunRef
-from .transport import Backoff, HttpTransport, quote_segment
+from .transport import Backoff, HttpTransport
+from .waiters import SHORT_POLL_SECONDS, Waiters
 
 POLL_SECONDS: Final = 20.0
 PROGRESS_SECONDS: Final = 1.0
 FIRST_DELAY_SECONDS: Final = 1.0
-
-LAST_REQUEST_SECONDS: Final = 1.0
-"""How long a node may take to respond when the caller's timeout is nearly up."""
-
-VIRTUAL_TIME_HEADER: Final = "X-SlimFaas-Virtual-Time"
-"""The time in Unix ms of a simulation in which timeouts count in virtual time."""
 
 OnGap = Callable[[int, ClientError | str], None]
 """Gets an attempt's number, and the error if its output is unavailable, or else a sentence on what it lacks."""
@@ -47,11 +45,14 @@ def read_run(
     retry_seconds: float | None = None,
     needs_result: bool = True,
     on_headers: Callable[[Mapping[str, str]], None] = lambda _: None,
+    turn_seconds: float = math.inf,
 ) -> JobRun:
     """A run, after its next change or `wait` seconds. One that has expired or was deleted comes from the history."""
 
     def read(path: str) -> JobRun:
-        response = transport.request("GET", path, timeout=timeout, retry_seconds=retry_seconds)
+        response = transport.request(
+            "GET", path, timeout=timeout, retry_seconds=retry_seconds, turn_seconds=turn_seconds
+        )
         on_headers(response.headers)
         return JobRun(response.body)
 
@@ -77,49 +78,25 @@ def read_run(
     return state
 
 
-class WaitDeadline:
-    """The timeout of one or more waits. It counts in real time, unless responses have `VIRTUAL_TIME_HEADER`."""
-
-    def __init__(self, seconds: float | None) -> None:
-        self._seconds, self._began = math.inf if seconds is None else seconds, time.monotonic()
-        self._virtual_began_ms: int | None = None
-        self._virtual_now_ms = 0
-
-    def read_headers(self, headers: Mapping[str, str]) -> None:
-        for name, value in headers.items():
-            if name.lower() == VIRTUAL_TIME_HEADER.lower() and value.isdecimal():
-                self._virtual_now_ms = int(value)
-                self._virtual_began_ms = self._virtual_began_ms or self._virtual_now_ms
-
-    def elapsed(self) -> float:
-        if self._virtual_began_ms is None:
-            return time.monotonic() - self._began
-        return (self._virtual_now_ms - self._virtual_began_ms) / 1000
-
-    def remaining(self) -> float:
-        """The seconds that are left. Virtual time moves only in whole milliseconds."""
-        seconds = self._seconds - self.elapsed()
-        return seconds if self._virtual_began_ms is None else round(seconds, 3)
-
-    def request_seconds(self) -> float:
-        """How long the next request may take in real time."""
-        return max(0, self.remaining()) + LAST_REQUEST_SECONDS if self._virtual_began_ms is None else math.inf
-
-
 class RunWatch:
-    """Long-polls one run. `on_status` is called with the run's current state before each wait."""
+    """Long-polls one run. `on_status` is called with the run's current state before each wait.
+
+    With `waiters`, it may share a poll with others. That shows no new attempts, so it does not suit `output`.
+    """
 
     def __init__(
         self,
         transport: HttpTransport,
         run: RunRef,
-        on_status: Callable[[JobRun], None] | None,
+        on_status: runtime.Callback[JobRun] | None,
         timeout: WaitDeadline | float | None = None,
-        on_progress: Callable[[GroupProgress], None] | None = None,
+        on_progress: runtime.Callback[GroupProgress] | None = None,
+        waiters: Waiters | None = None,
     ) -> None:
         self._on_progress, self._needs_result = on_progress, True
         self._transport, self._run, self._on_status = transport, run, on_status
-        self._deadline = timeout if isinstance(timeout, WaitDeadline) else WaitDeadline(timeout)
+        self._deadline = timeout if isinstance(timeout, WaitDeadline) else WaitDeadline(timeout, runtime.now)
+        self._waiters, self._new_until = waiters, runtime.now() + SHORT_POLL_SECONDS
 
     def until(self, is_reached: Callable[[JobRun], bool]) -> JobRun:
         """The first state that satisfies the condition, or else the final one. Raises `WaitTimeout`."""
@@ -128,7 +105,7 @@ class RunWatch:
             if self._deadline.remaining() <= 0:
                 raise WaitTimeout(f"{self._run} has not ended in time: it is {state.status}")
             if self._on_status is not None:
-                self._on_status(state)
+                runtime.call(self._on_status, state)
             state = self._next(state)
         self._report_progress(state)
         return state
@@ -140,16 +117,40 @@ class RunWatch:
         """
         status, end = state.status, self._deadline.elapsed() + POLL_SECONDS
         while self._report_progress(state):
-            state = self._read(PROGRESS_SECONDS)
+            state = self._poll(state, PROGRESS_SECONDS)
             if state.status != status or self._deadline.elapsed() >= end or self._deadline.remaining() <= 0:
                 return state
-        return self._read(POLL_SECONDS)
+        return self._poll(state, POLL_SECONDS if self._reports(state) else math.inf)
+
+    def _reports(self, state: JobRun) -> bool:
+        """Whether the caller wants to hear of the run before its end."""
+        return self._on_status is not None or (self._on_progress is not None and state.progress is not None)
+
+    def _poll(self, known: JobRun, seconds: float) -> JobRun:
+        """The state at its next change that the caller wants, or at the latest after `seconds`."""
+        if self._waiters is None:
+            return self._read(min(seconds, POLL_SECONDS))
+
+        def is_news(work: WorkStatus) -> bool:
+            return (
+                work.has_ended or work.current_id != known.id or (self._reports(known) and work.status != known.status)
+            )
+
+        end = self._deadline.elapsed() + seconds
+        while True:
+            seconds = max(0, min(seconds, self._deadline.remaining()))
+            with self._waiters.wait(known.id, seconds, is_news, is_new=runtime.now() < self._new_until) as wait:
+                state = self._read(min(wait, POLL_SECONDS))
+            # A poll that was cut short and found no change is continued, so that the caller gets no extra report.
+            was_whole, seconds = wait == seconds, min(end - self._deadline.elapsed(), self._deadline.remaining())
+            if was_whole or seconds <= 0 or state.status != known.status:
+                return state
 
     def _report_progress(self, state: JobRun) -> bool:
         """Returns whether the run is a group whose progress the caller wants."""
         if self._on_progress is None or state.progress is None:
             return False
-        self._on_progress(state.progress)
+        runtime.call(self._on_progress, state.progress)
         return True
 
     def last_try(self) -> JobRun:
@@ -160,7 +161,7 @@ class RunWatch:
 
     def output(
         self, on_gap: OnGap, *, timestamps: bool = False, on_next_try: Callable[[str], None] = lambda _: None
-    ) -> Iterator[bytes]:
+    ) -> Generator[bytes, None, None]:
         """The output of all attempts, also those of later tries, in order. Waits for each attempt to start.
 
         `on_next_try` gets the id of each later try before its output.
@@ -173,7 +174,8 @@ class RunWatch:
                     self._transport, partial(on_gap, attempt), attempt=attempt, timestamps=timestamps, follow=True
                 )
                 try:
-                    yield from self.follow(output, math.inf)
+                    with closing(self.follow(output, math.inf)) as blocks:
+                        yield from blocks
                 except RequestRefused as refused:
                     on_gap(attempt, refused)
                 attempt += 1
@@ -186,23 +188,28 @@ class RunWatch:
     def _until_attempt(self, attempt: int) -> JobRun:
         return self.until(lambda state: state.attempts >= attempt)
 
-    def follow(self, output: AttemptOutput, outage_seconds: float) -> Iterator[bytes]:
+    def follow(self, output: AttemptOutput, outage_seconds: float) -> Generator[bytes, None, None]:
         """An attempt's output to its end, live or from the history. Raises `RequestRefused` if neither has it."""
         self._needs_result = False
         try:
-            yield from self._resuming(output, f"{run_path(self._run)}/logs", outage_seconds)
+            with closing(self._resuming(output, f"{run_path(self._run)}/logs", outage_seconds)) as blocks:
+                for block in blocks:
+                    yield block
         except RequestRefused as live_error:
             try:
-                yield from self._resuming(output, history_output_path(self._run.id), outage_seconds)
+                with closing(self._resuming(output, history_output_path(self._run.id), outage_seconds)) as blocks:
+                    for block in blocks:
+                        yield block
             except RequestRefused as refused:
                 raise (refused if "History" in live_error.problem else live_error) from None
 
-    def _resuming(self, output: AttemptOutput, path: str, outage_seconds: float) -> Iterator[bytes]:
+    def _resuming(self, output: AttemptOutput, path: str, outage_seconds: float) -> Generator[bytes, None, None]:
         backoff, has_ended = None, False
         while True:
             responses = output.responses
             try:
-                yield from output.read(path)
+                with closing(output.read(path)) as blocks:
+                    yield from blocks
                 return
             except ClientError as error:
                 if backoff is None or output.responses > responses:
@@ -229,6 +236,7 @@ class RunWatch:
                     retry_seconds=0,
                     needs_result=self._needs_result,
                     on_headers=self._deadline.read_headers,
+                    turn_seconds=self._deadline.request_seconds(),
                 )
             except ClientError as error:
                 if not error.is_temporary:

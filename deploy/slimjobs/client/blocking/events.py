@@ -1,18 +1,18 @@
+# Generated from ../asynchronous/events.py by `python -m tests.client.support.generate`. Do not edit.
 """Reads `GET /events`, and resumes after the last delivered event when the connection is lost, on any node."""
 
 from __future__ import annotations
 
 import json
 import math
-import time
-from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import closing
-from email.message import Message
+from collections.abc import Callable, Generator
 from typing import Final
 
-from .errors import ClientError, refusal
-from .results import LogEvent
-from .transport import Backoff, HttpTransport, JsonObject
+from ..errors import ClientError, refusal
+from ..results import LogEvent
+from ..transport import JsonObject
+from . import runtime
+from .transport import Backoff, HttpTransport, OpenResponse
 
 COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
 
@@ -26,11 +26,7 @@ def read_events(
     transport: HttpTransport, path: str, after: str | None, *, follow: bool, on_gap: Callable[[int], None]
 ) -> Generator[LogEvent, None, None]:
     """Every event once and in order. A live stream that has begun outlasts any outage."""
-
-    def on_headers(headers: Message) -> None:
-        if (index := headers.get(COMPLETE_FROM)) is not None:
-            on_gap(int(index))
-
+    read_message = _read_server_sent_event if follow else _read_json_line
     timeout = IDLE_TIMEOUT_SECONDS if follow else None
     backoff: Backoff | None = None
     while True:
@@ -38,8 +34,11 @@ def read_events(
         if after is not None:
             headers["Last-Event-ID"] = after
         try:
-            with closing(transport.stream(path, headers, timeout, on_headers, retry_seconds=0)) as body:
-                for cursor, event in (_server_sent_events if follow else _json_lines)(_lines(body)):
+            with transport.open(path, headers, timeout, retry_seconds=0) as response:
+                if (index := response.headers.get(COMPLETE_FROM)) is not None:
+                    on_gap(int(index))
+                while message := read_message(response):
+                    cursor, event = message
                     if event is not None and "Index" not in event:  # a problem document ends the stream
                         raise refusal(event["status"], event)
                     after = cursor or after
@@ -53,28 +52,25 @@ def read_events(
         else:
             if not follow:
                 return
-            time.sleep(RECONNECT_SECONDS)  # the node is stopping
+            runtime.sleep(RECONNECT_SECONDS)  # the node is stopping
 
 
-def _json_lines(lines: Iterable[bytes]) -> Iterator[tuple[str | None, JsonObject | None]]:
-    return ((event.get("Index"), event) for event in map(json.loads, filter(None, lines)))
+def _read_json_line(response: OpenResponse) -> tuple[str | None, JsonObject | None] | None:
+    while (line := response.read_line()) is not None:
+        if line:
+            event = json.loads(line)
+            return event.get("Index"), event
+    return None
 
 
 # An id counts only at the blank line that ends its message. Otherwise an event whose data was cut off would be skipped.
-def _server_sent_events(lines: Iterable[bytes]) -> Iterator[tuple[str | None, JsonObject | None]]:
-    """The id and the data of each message. A heartbeat has only an id."""
+def _read_server_sent_event(response: OpenResponse) -> tuple[str | None, JsonObject | None] | None:
+    """The id and the data of the next message, or None at the end. A heartbeat has only an id."""
     fields: dict[bytes, bytes] = {}
-    for line in lines:
+    while (line := response.read_line()) is not None:
         if line:
             name, _, value = line.partition(b": ")
             fields[name] = value
         elif fields:
-            yield fields.get(b"id", b"").decode(), json.loads(fields.get(b"data", b"null"))
-            fields = {}
-
-
-def _lines(blocks: Iterable[bytes]) -> Iterator[bytes]:
-    rest = b""
-    for block in blocks:
-        *lines, rest = (rest + block).split(b"\n")
-        yield from lines
+            return fields.get(b"id", b"").decode(), json.loads(fields.get(b"data", b"null"))
+    return None

@@ -1,0 +1,75 @@
+"""Reads `GET /events`, and resumes after the last delivered event when the connection is lost, on any node."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import AsyncGenerator, Callable
+from typing import Final
+
+from ..errors import ClientError, refusal
+from ..results import LogEvent
+from ..transport import JsonObject
+from . import runtime
+from .transport import AsyncBackoff, AsyncHttpTransport, AsyncOpenResponse
+
+COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
+
+IDLE_TIMEOUT_SECONDS: Final = 40.0
+"""Reconnect if a live stream is idle for this long. The service sends a heartbeat every 15 s."""
+
+RECONNECT_SECONDS: Final = 1.0
+
+
+async def read_events(
+    transport: AsyncHttpTransport, path: str, after: str | None, *, follow: bool, on_gap: Callable[[int], None]
+) -> AsyncGenerator[LogEvent, None]:
+    """Every event once and in order. A live stream that has begun outlasts any outage."""
+    read_message = _read_server_sent_event if follow else _read_json_line
+    timeout = IDLE_TIMEOUT_SECONDS if follow else None
+    backoff: AsyncBackoff | None = None
+    while True:
+        headers = {"Accept": "text/event-stream"} if follow else {}
+        if after is not None:
+            headers["Last-Event-ID"] = after
+        try:
+            async with transport.open(path, headers, timeout, retry_seconds=0) as response:
+                if (index := response.headers.get(COMPLETE_FROM)) is not None:
+                    on_gap(int(index))
+                while message := await read_message(response):
+                    cursor, event = message
+                    if event is not None and "Index" not in event:  # a problem document ends the stream
+                        raise refusal(event["status"], event)
+                    after = cursor or after
+                    backoff = AsyncBackoff(math.inf, transport.on_retry, RECONNECT_SECONDS) if follow else None
+                    if event is not None:
+                        yield LogEvent(event)
+        except ClientError as error:
+            backoff = backoff or AsyncBackoff(transport.retry_seconds, transport.on_retry)
+            if not await backoff.pause(error):
+                raise
+        else:
+            if not follow:
+                return
+            await runtime.sleep(RECONNECT_SECONDS)  # the node is stopping
+
+
+async def _read_json_line(response: AsyncOpenResponse) -> tuple[str | None, JsonObject | None] | None:
+    while (line := await response.read_line()) is not None:
+        if line:
+            event = json.loads(line)
+            return event.get("Index"), event
+    return None
+
+
+# An id counts only at the blank line that ends its message. Otherwise an event whose data was cut off would be skipped.
+async def _read_server_sent_event(response: AsyncOpenResponse) -> tuple[str | None, JsonObject | None] | None:
+    """The id and the data of the next message, or None at the end. A heartbeat has only an id."""
+    fields: dict[bytes, bytes] = {}
+    while (line := await response.read_line()) is not None:
+        if line:
+            name, _, value = line.partition(b": ")
+            fields[name] = value
+        elif fields:
+            return fields.get(b"id", b"").decode(), json.loads(fields.get(b"data", b"null"))
+    return None

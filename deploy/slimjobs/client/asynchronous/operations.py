@@ -1,0 +1,567 @@
+"""The methods of `AsyncClient`: one for each task of an operator."""
+
+from __future__ import annotations
+
+import os
+import urllib.parse
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import aclosing, contextmanager
+from datetime import datetime
+from email.message import Message
+from functools import partial
+from typing import Final, Unpack
+
+from .. import arguments, transport, values
+from ..arguments import (
+    CA_FILE_VARIABLE,
+    DEFAULT_URL,
+    TOKEN_VARIABLE,
+    URL_VARIABLE,
+    Instant,
+    RunFilters,
+    RunLike,
+    TriggerOptions,
+)
+from ..connector import Connector
+from ..deadline import WaitDeadline
+from ..errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
+from ..gaps import describe_gap, gaps_in_period
+from ..per_process import PerProcess
+from ..results import (
+    AttentionItem,
+    DryRunResult,
+    GroupProgress,
+    JobRun,
+    LogEvent,
+    Pool,
+    QueueState,
+    RetryCount,
+    RunRef,
+    WorkStatus,
+)
+from ..values import Seconds, Text
+from . import runtime
+from .events import read_events
+from .output import AsyncAttemptOutput
+from .transport import AsyncHttpTransport
+from .waiters import AsyncWaiters
+from .watch import AsyncRunWatch, history_output_path, read_run, run_path
+
+PAGE_ROWS: Final = 500
+
+SHORT_LIVED_KEY_PREFIX: Final = "slimjobs-retry-"
+"""The service forgets a key with this prefix after 10 minutes, so generated keys do not use up its limit."""
+
+MAX_KEYED_RETRY_SECONDS: Final = 300.0
+"""A request with a generated key must not be repeated after the service has forgotten the key."""
+
+BULK_TIMEOUT_SECONDS: Final = 120.0
+MAX_STATUS_WAIT_SECONDS: Final = 60
+
+
+class AsyncOperations:
+    """The base of `AsyncClient`, which describes the settings."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        token: str | Callable[[], str] | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        timeout: Seconds = 30.0,
+        connect_timeout: Seconds = 5.0,
+        retry_seconds: Seconds = 30.0,
+        generate_keys: bool = True,
+        on_retry: Callable[[ClientError], None] | None = None,
+        on_warning: Callable[[str], None] | None = None,
+        connector: Connector | None = None,
+        clock: Callable[[], datetime] = arguments.system_clock,
+    ) -> None:
+        retry_seconds = values.to_seconds("retry_seconds", retry_seconds)
+        if retry_seconds < 0:
+            raise InvalidArgument("retry_seconds", f"must be 0 or more, not {retry_seconds}")
+        token = os.environ.get(TOKEN_VARIABLE) if token is None else token
+        self._on_warning = on_warning or _log_warning
+        self.transport = AsyncHttpTransport(
+            (os.environ.get(URL_VARIABLE) or DEFAULT_URL) if url is None else url,
+            connector or Connector(token, ca_file or os.environ.get(CA_FILE_VARIABLE)),
+            timeout=_timeout("timeout", timeout),
+            connect_timeout=_timeout("connect_timeout", connect_timeout),
+            retry_seconds=retry_seconds,
+            on_retry=on_retry or (lambda error: _log_warning(f"{error}; retrying")),
+            on_warning=self._on_warning,
+        )
+        self._waiters = PerProcess(partial(AsyncWaiters, self.transport))
+        self._clock = clock
+        self._generates_keys = generate_keys
+
+    def __repr__(self) -> str:
+        return f"AsyncClient({self.url!r})"
+
+    @property
+    def url(self) -> str:
+        """The URLs, separated by commas."""
+        return self.transport.url
+
+    # One run ----------------------------------------------------------------------------------------------------------
+
+    async def trigger(
+        self,
+        job: str,
+        args: Sequence[Text] | None = None,
+        *,
+        key: Text | None = None,
+        **options: Unpack[TriggerOptions],
+    ) -> RunRef:
+        """Enqueue a run. It is durable when this returns.
+
+        `args` replace the job's default arguments. A repeated call with the same `key` returns the first run.
+        """
+        body = arguments.trigger_body(args, options, self._on_warning, self._clock)
+        created = (await self._create(f"/job/{_job_path(job, options)}", body, key)).body
+        for warning in created.get("Warnings", ()):
+            self._on_warning(warning)
+        return RunRef(values.to_text("job", job), created["Id"])
+
+    async def dry_run(
+        self,
+        job: str,
+        args: Sequence[Text] | None = None,
+        *,
+        key: Text | None = None,
+        **options: Unpack[TriggerOptions],
+    ) -> DryRunResult:
+        """What `trigger` would run. Raises what it would raise, and changes nothing."""
+        body, headers = arguments.trigger_body(args, options, self._on_warning, self._clock), _key_header(key)
+        with self._route("make a dry run"):
+            path = f"/dry-run/{_job_path(job, options)}"
+            return DryRunResult((await self.transport.request("POST", path, body, headers, is_write=False)).body)
+
+    async def get(self, run: RunLike) -> JobRun:
+        """The present state of a run, also of one that has expired or was deleted."""
+        return await read_run(self.transport, await self._ref(run))
+
+    async def status(self, run: RunLike, *, wait: Seconds | None = None, progress: bool = False) -> WorkStatus:
+        """How a run stands together with its automatic tries. Raises `ServerTooOld` for a node before 0.7.0.
+
+        With `wait`, this returns when the work has ended, or at the latest after that many seconds (at most 60). With
+        `progress`, it also has the percentage that the job has reported.
+        """
+        seconds = 0 if wait is None else values.to_seconds("wait", wait)
+        if not 0 <= seconds <= MAX_STATUS_WAIT_SECONDS:
+            raise InvalidArgument("wait", f"must be from 0 to {MAX_STATUS_WAIT_SECONDS} seconds, not {wait}")
+
+        async def read(run_id: str, wait: float) -> WorkStatus:
+            query = {"wait": f"{wait:.3f}" if wait else None, "progress": "true" if progress else None}
+            path = transport.with_query(f"/runs/{run_id}/status", query)
+            return WorkStatus((await self.transport.request("GET", path, timeout=wait + self.transport.timeout)).body)
+
+        with self._route("report the status of a run with its tries"):
+            work = await read(await self._checked_id(run), 0)
+            if work.has_ended or not seconds:
+                return work
+            async with self._waiters.get().wait(work.id, seconds, lambda each: each.has_ended) as own_wait:
+                return await read(work.id, own_wait)
+
+    async def wait(
+        self,
+        run: RunLike,
+        timeout: Seconds | None = None,
+        *,
+        on_status: runtime.Callback[JobRun] | None = None,
+        on_progress: runtime.Callback[GroupProgress] | None = None,
+    ) -> JobRun:
+        """Wait until a run has succeeded, failed or was deleted, through any outage of the service.
+
+        If its job has `Requeue`, this waits for the last try, and returns that run.
+
+        Raises `WaitTimeout` after `timeout` seconds. While the run has not ended, `on_status` gets it at each change of
+        its status, and every 20 s. For a group, `on_progress` gets the counts of its items every second, and at its
+        end.
+        """
+        seconds = None if timeout is None else values.to_seconds("timeout", timeout)
+        ref = await self._ref(run)
+        return await AsyncRunWatch(self.transport, ref, on_status, seconds, on_progress, self._waiters.get()).last_try()
+
+    async def wait_all(self, runs: Iterable[RunLike], timeout: Seconds | None = None) -> list[JobRun]:
+        """`wait` for each run, whatever the others' outcomes, and return them in order. `timeout` is for all."""
+        given: object = runs
+        if arguments.is_run(given) or not isinstance(given, Iterable):
+            raise values.wrong_type("runs", "a list of runs", runs)
+        deadline = WaitDeadline(None if timeout is None else values.to_seconds("timeout", timeout), runtime.now)
+        refs = [await self._ref(run) for run in runs]  # if a generator triggers them, they still run side by side
+        waiters = self._waiters.get()
+        return [await AsyncRunWatch(self.transport, ref, None, deadline, waiters=waiters).last_try() for ref in refs]
+
+    async def logs(
+        self, run: RunLike, *, tail: int | None = None, attempt: int | None = None, timestamps: bool = False
+    ) -> str:
+        """The output that the latest attempt has written so far.
+
+        For an expired run, this is the output that the runner has stored, or else the end that the history keeps.
+        `timestamps` starts each line with its time. If a part is missing, `on_warning` is told how much and why.
+        """
+        name = run_id = arguments.split_run(run)[1]
+        output = AsyncAttemptOutput(
+            self.transport,
+            lambda notice: self._on_warning(f"{name}: {notice}"),
+            attempt=attempt,
+            tail=tail,
+            timestamps=timestamps,
+        )
+
+        async def read(path: str) -> str:
+            return b"".join([block async for block in output.read(path)]).decode("utf-8", "replace")
+
+        try:
+            name = str(ref := await self._ref(run))  # stored output may outlast the run in the history
+            return await read(f"{run_path(ref)}/logs")
+        except NotFound as missing:
+            try:
+                return await read(history_output_path(run_id))
+            except NotFound:
+                if "History" in missing.problem:
+                    raise
+                raise missing from None
+
+    def follow_logs(
+        self,
+        run: RunLike,
+        *,
+        on_status: runtime.Callback[JobRun] | None = None,
+        on_gap: Callable[[int, ClientError | None], None] | None = None,
+        timestamps: bool = False,
+    ) -> AsyncGenerator[bytes, None]:
+        """The output of all attempts as it is written, until the run or its last try ends. Resumes after any outage.
+
+        For an expired run, this yields the output that the runner has stored, or else the end that the history keeps.
+
+        `on_gap` is called with an attempt's number if its output is incomplete. The second argument is the error if the
+        output is unavailable, and None if only a part is missing. By default, gaps are logged.
+        """
+
+        def report(ref: RunRef, attempt: int, cause: ClientError | str) -> None:
+            if on_gap is None:
+                _log_warning(f"the output of attempt {attempt} of {ref} is incomplete: {cause}")
+            else:
+                on_gap(attempt, cause if isinstance(cause, ClientError) else None)
+
+        async def prepare() -> AsyncGenerator[bytes, None]:
+            ref = await self._ref(run)
+            return AsyncRunWatch(self.transport, ref, on_status).output(partial(report, ref), timestamps=timestamps)
+
+        return runtime.iterate(prepare)
+
+    async def delete_logs(self, run: RunLike) -> None:
+        """Remove the stored output of an expired run. Its kept end stays. Raises if the runner cannot be reached."""
+        try:
+            await self.request("DELETE", f"/runs/{await self._checked_id(run)}/logs")
+        except RequestRefused as refused:
+            if refused.status == 405:
+                raise ServerTooOld(self.url, "delete stored output") from None
+            raise
+
+    async def retry(self, run: RunLike, *, key: Text | None = None, skip_retried: bool = False) -> RunRef:
+        """Run an ended run again, with the same overrides. Returns the new run.
+
+        With `skip_retried`, this raises `Conflict` for an unsuccessful run that already has a retry.
+        """
+        query = {"skipRetried": "true" if skip_retried else None}
+        with self._route("retry runs"):
+            response = await self._create(
+                transport.with_query(f"/runs/{await self._checked_id(run)}/retry", query), None, key
+            )
+        location = next(value for name, value in response.headers.items() if name.lower() == "location")
+        return RunRef(*location.split("/")[-2:])
+
+    async def start(self, run: RunLike) -> None:
+        """Make a delayed run due now. It still needs a slot and its dependencies, and respects a pause."""
+        with self._route("start delayed runs"):
+            await self.request("POST", f"/runs/{await self._checked_id(run)}/start")
+
+    async def cancel(self, run: RunLike) -> bool:
+        """Stop a run and keep its record and output. It ends as `Failed` with the reason `Cancelled`.
+
+        Returns whether the orchestrator has confirmed that nothing of it can start any more.
+        """
+        with self._route("cancel runs"):
+            return (await self.request("POST", f"/runs/{await self._checked_id(run)}/cancel")).status == 200
+
+    async def delete(self, run: RunLike) -> bool:
+        """Stop a run and remove it with its output, except for the end that the history keeps.
+
+        Returns whether the orchestrator has confirmed that nothing of it can start any more.
+        """
+        return (await self.request("DELETE", run_path(await self._ref(run)))).status == 200
+
+    # Many runs --------------------------------------------------------------------------------------------------------
+
+    def runs(
+        self,
+        *,
+        limit: int | None = None,
+        on_gap: Callable[[datetime, datetime], None] | None = None,
+        results: bool = False,
+        **filters: Unpack[RunFilters],
+    ) -> AsyncGenerator[JobRun, None]:
+        """The matching runs, last triggered first, including expired and deleted ones. Reads a page at a time.
+
+        If the filters reach into a period that the history lacks, `on_gap` gets its start and end. By default that is
+        a warning. With `results`, each run has its `result`; that needs a server of 0.6.0 or later.
+        """
+        limit, query = arguments.checked_limit(limit), arguments.run_query(filters, self._clock)
+        options = {"limit": min(limit or PAGE_ROWS, PAGE_ROWS), "results": "true" if results else None}
+        path = transport.with_query("/runs", {**query, **options})
+        reported: set[tuple[datetime, datetime]] = set()
+
+        def on_headers(headers: Message) -> None:
+            for gap in sorted(set(gaps_in_period(headers.items(), query)) - reported):
+                reported.add(gap)
+                (on_gap or self._warn_of_gap)(*gap)
+
+        async def read() -> AsyncGenerator[JobRun, None]:
+            with self._route("have a history"):
+                async with aclosing(self.transport.pages(path, on_headers)) as rows:
+                    count = 0
+                    while count != limit and (row := await anext(rows, None)) is not None:
+                        count += 1
+                        yield JobRun(row)
+
+        return read()
+
+    def current_runs(self, job: str, *, status: str | None = None) -> AsyncGenerator[JobRun, None]:
+        """The queue of a job in order, then its other runs that have not expired, newest first."""
+        job = values.to_text("job", job)
+        path = transport.with_query(f"/job/{transport.quote_segment(job)}", {"status": status})
+
+        async def read() -> AsyncGenerator[JobRun, None]:
+            async with aclosing(self.transport.pages(path)) as rows:
+                async for row in rows:
+                    yield JobRun({**row, "Job": job.lower()})
+
+        return read()
+
+    async def retry_runs(
+        self,
+        *,
+        dry_run: bool = False,
+        include_retried: bool = False,
+        key: Text | None = None,
+        **filters: Unpack[RunFilters],
+    ) -> RetryCount:
+        """Retry the matching runs that have ended, all or none, and return their number. `dry_run` only counts them.
+
+        Unsuccessful runs that already have a retry are left out, unless `include_retried` is set. So are cancelled
+        runs, unless `reason` is `Cancelled`. Runs that `ids` names are always taken.
+        """
+        query = {**arguments.run_query(filters, self._clock), "includeRetried": "true" if include_retried else None}
+        _, headers, counts = await self._bulk("retry", query, dry_run, key)
+        for gap in gaps_in_period(headers.items(), query):
+            self._warn_of_gap(*gap)
+        return RetryCount(counts["Count"], counts.get("SkippedRetried", 0), counts.get("SkippedCancelled", 0))
+
+    async def cancel_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
+        """Cancel the matching runs that have not ended, and return their number. `dry_run` only counts them."""
+        return int((await self._bulk("cancel", arguments.run_query(filters, self._clock), dry_run)).body["Count"])
+
+    async def delete_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
+        """Delete the matching runs that have not expired, and return their number. `dry_run` only counts them."""
+        return int((await self._bulk("delete", arguments.run_query(filters, self._clock), dry_run)).body["Count"])
+
+    # Queues -----------------------------------------------------------------------------------------------------------
+
+    async def pause_queue(self, job: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
+        """Start no more runs of a job. Triggers are still accepted, and running jobs go on."""
+        return await self._change_queue("POST", job, "pause", arguments.restriction_body(until, reason, self._clock))
+
+    async def resume_queue(self, job: str) -> QueueState:
+        """End the pause of a queue, if it has one."""
+        return await self._change_queue("POST", job, "resume")
+
+    async def limit_queue(
+        self, job: str, slots: int, *, until: Instant | None = None, reason: str | None = None
+    ) -> QueueState:
+        """Let fewer runs of a job run at once than its `NumberParallelJob`."""
+        body = {"Limit": values.to_json("slots", slots), **arguments.restriction_body(until, reason, self._clock)}
+        return await self._change_queue("PUT", job, "limit", body)
+
+    async def remove_queue_limit(self, job: str) -> QueueState:
+        """Remove the limit of a queue, if it has one."""
+        return await self._change_queue("DELETE", job, "limit")
+
+    async def pools(self) -> list[Pool]:
+        """The pool `all`, then the others by name."""
+        with self._route("list pools"):
+            return [Pool(each) for each in (await self.request("GET", "/pools")).body]
+
+    async def pause_pool(self, pool: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
+        """Start no more runs of a pool's jobs. Pausing `all` drains the service."""
+        return await self._change_pool(pool, "pause", arguments.restriction_body(until, reason, self._clock))
+
+    async def resume_pool(self, pool: str) -> QueueState:
+        """End the pause of a pool, if it has one."""
+        return await self._change_pool(pool, "resume")
+
+    # Events -----------------------------------------------------------------------------------------------------------
+
+    async def attention(self) -> list[AttentionItem]:
+        """What needs attention, faults first. Raises `ServerTooOld` for a node before 0.5.0."""
+        with self._route("the list of what needs attention"):
+            return [AttentionItem(each) for each in (await self.request("GET", "/attention")).body]
+
+    async def dismiss(self, job: str) -> None:
+        """Settle a job's failures, and the times that its schedules owe, so that `attention` no longer lists them.
+
+        No run is stopped or changed. A run that hangs, and `JobOverdue`, stay listed.
+        """
+        with self._route("dismiss a job's faults"):
+            await self.request("POST", f"/queues/{_job_segment(job)}/dismiss")
+
+    def events(
+        self,
+        *,
+        follow: bool = False,
+        after: str | None = None,
+        start: str | int | None = None,
+        job: str | None = None,
+        types: str | Iterable[str] | None = None,
+        run: RunLike | None = None,
+        since: Instant | None = None,
+        until: Instant | None = None,
+        on_gap: Callable[[int], None] | None = None,
+    ) -> AsyncGenerator[LogEvent, None]:
+        """The events of the log, each once and in order, also if the connection is lost in between.
+
+        They begin after the event whose `cursor` is `after`, or at the index `start`. Without either, they begin with
+        the oldest event, or with the next new one if `follow` is set. With `follow`, the iterator never ends.
+
+        If older events are missing, `on_gap` gets the first index from which the events are complete. By default that
+        is logged.
+        """
+        query = {
+            "from": start,
+            "job": arguments.one_value("job", job),
+            "type": arguments.comma_separated("types", types),
+            "run": None if run is None else arguments.split_run(run)[1],
+            "since": arguments.past_time("since", since, self._clock),
+            "until": arguments.past_time("until", until, self._clock),
+        }
+        after = None if after is None else values.to_text("after", after)
+        on_gap = on_gap or (lambda index: _log_warning(f"events before index {index} are missing"))
+        return read_events(self.transport, transport.with_query("/events", query), after, follow=follow, on_gap=on_gap)
+
+    # Any other route --------------------------------------------------------------------------------------------------
+
+    async def request(
+        self, method: str, path: str, body: object = None, headers: Mapping[str, Text] | None = None
+    ) -> transport.ClientResponse:
+        """Send any request that has a JSON response, with failover and safe retries. `path` must be escaped."""
+        content = body if isinstance(body, bytes) else values.to_json("body", body)
+        return await self.transport.request(method, transport.checked_path(path), content, headers)
+
+    def stream(
+        self,
+        path: str,
+        headers: Mapping[str, Text] | None = None,
+        timeout: Seconds | None = None,
+        on_headers: transport.OnHeaders | None = None,
+    ) -> AsyncGenerator[bytes, None]:
+        """The body of any GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
+        seconds = None if timeout is None else _timeout("timeout", timeout)
+        return self.transport.stream(transport.checked_path(path), headers, seconds, on_headers)
+
+    async def _create(
+        self, path: str, body: object, key: Text | None, timeout: float | None = None
+    ) -> transport.ClientResponse:
+        """A POST that creates runs, with the caller's key or a generated one."""
+        if key is None and self._generates_keys:
+            headers = {transport.KEY_HEADER: SHORT_LIVED_KEY_PREFIX + os.urandom(16).hex()}
+            try:
+                return await self.transport.request(
+                    "POST", path, body, headers, timeout=timeout, key_seconds=MAX_KEYED_RETRY_SECONDS
+                )
+            except LimitReached as refused:
+                # The key was ours, so if the service has too many keys, send the request without one. That cannot
+                # create a duplicate: had an earlier try's outcome been unknown, the transport would have raised that
+                # error instead.
+                if refused.kind != "too-many-keys":
+                    raise
+        return await self.transport.request("POST", path, body, _key_header(key), timeout=timeout)
+
+    async def _bulk(
+        self, action: str, query: Mapping[str, object], dry_run: bool, key: Text | None = None
+    ) -> transport.ClientResponse:
+        path = transport.with_query(f"/runs/{action}", {**query, "dryRun": "true" if dry_run else None})
+        timeout = max(self.transport.timeout, BULK_TIMEOUT_SECONDS)
+        with self._route(f"{action} runs by filters"):
+            if action == "retry" and not dry_run:
+                return await self._create(path, None, key, timeout)
+            return await self.transport.request("POST", path, timeout=timeout, is_write=not dry_run)
+
+    def _warn_of_gap(self, start: datetime, end: datetime) -> None:
+        self._on_warning(describe_gap(start, end))
+
+    async def _change_queue(
+        self, method: str, job: str, route: str, body: Mapping[str, object] | None = None
+    ) -> QueueState:
+        path = f"/queues/{_job_segment(job)}/{route}"
+        with self._route("pause or limit queues"):
+            return QueueState((await self.request(method, path, body)).body)
+
+    async def _change_pool(self, pool: str, route: str, body: Mapping[str, object] | None = None) -> QueueState:
+        path = f"/pools/{transport.quote_segment(values.to_text('pool', pool))}/{route}"
+        with self._route("pause pools"):
+            return QueueState((await self.request("POST", path, body)).body)
+
+    async def _ref(self, run: RunLike) -> RunRef:
+        job, run_id = arguments.split_run(run)
+        if job is not None:
+            return RunRef(job, run_id)
+        with self._route("find a run by its id alone"):
+            return JobRun((await self.request("GET", f"/runs/{transport.quote_segment(run_id)}")).body).ref
+
+    async def _checked_id(self, run: RunLike) -> str:
+        """The id for a route that does not take the job. Raises `NotFound` if `NAME/ID` names another job's run."""
+        if isinstance(run, str) and "/" in run:
+            await self.get(run)
+        return transport.quote_segment(arguments.split_run(run)[1])
+
+    @contextmanager
+    def _route(self, feature: str) -> Iterator[None]:
+        """Raise `ServerTooOld` if the server lacks the route that the block requests.
+
+        Such a server responds with 404 or 405 and no problem type. The 404 for an unknown run or queue has a type.
+        """
+        try:
+            yield
+        except RequestRefused as refused:
+            if refused.status in (404, 405) and refused.kind == "about:blank":
+                raise ServerTooOld(self.url, feature) from None
+            raise
+
+
+def _timeout(name: str, value: Seconds) -> float:
+    seconds = values.to_seconds(name, value)
+    if not 0 < seconds < 1e9:
+        raise InvalidArgument(name, f"must be a positive number of seconds, not {value}")
+    return seconds
+
+
+def _key_header(key: Text | None) -> Mapping[str, str]:
+    return {} if key is None else {transport.KEY_HEADER: values.to_text("key", key)}
+
+
+def _job_segment(job: str) -> str:
+    return transport.quote_segment(values.to_text("job", job))
+
+
+def _job_path(job: str, options: TriggerOptions) -> str:
+    given = options.get("path")
+    path = "" if given is None or given is False else values.to_text("path", given)
+    return _job_segment(job) + (f"/{urllib.parse.quote(path, errors='surrogateescape')}" if path else "")
+
+
+def _log_warning(message: str) -> None:
+    import logging  # the command line has its own messages, and starts faster without this module
+
+    logging.getLogger("slimjobs.client").warning(message)

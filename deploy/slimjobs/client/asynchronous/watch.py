@@ -1,0 +1,250 @@
+"""Follows one run until it ends: its status by long polling, and the output of its attempts.
+
+The run exists whatever happens to the service, so both outlast any outage.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncGenerator, Callable, Mapping
+from contextlib import aclosing, suppress
+from functools import partial
+from typing import Final
+
+from ..deadline import WaitDeadline
+from ..errors import ClientError, NotFound, RequestRefused, WaitTimeout
+from ..results import GroupProgress, JobRun, RunRef, WorkStatus
+from ..transport import quote_segment
+from . import runtime
+from .output import AsyncAttemptOutput
+from .transport import AsyncBackoff, AsyncHttpTransport
+from .waiters import SHORT_POLL_SECONDS, AsyncWaiters
+
+POLL_SECONDS: Final = 20.0
+PROGRESS_SECONDS: Final = 1.0
+FIRST_DELAY_SECONDS: Final = 1.0
+
+OnGap = Callable[[int, ClientError | str], None]
+"""Gets an attempt's number, and the error if its output is unavailable, or else a sentence on what it lacks."""
+
+
+def run_path(run: RunRef) -> str:
+    return f"/job/{quote_segment(run.job)}/{quote_segment(run.id)}"
+
+
+def history_output_path(run_id: str) -> str:
+    return f"/runs/{quote_segment(run_id)}/logs"
+
+
+async def read_run(
+    transport: AsyncHttpTransport,
+    run: RunRef,
+    wait: float = 0,
+    timeout: float | None = None,
+    retry_seconds: float | None = None,
+    needs_result: bool = True,
+    on_headers: Callable[[Mapping[str, str]], None] = lambda _: None,
+    turn_seconds: float = math.inf,
+) -> JobRun:
+    """A run, after its next change or `wait` seconds. One that has expired or was deleted comes from the history."""
+
+    async def read(path: str) -> JobRun:
+        response = await transport.request(
+            "GET", path, timeout=timeout, retry_seconds=retry_seconds, turn_seconds=turn_seconds
+        )
+        on_headers(response.headers)
+        return JobRun(response.body)
+
+    history_path = f"/runs/{quote_segment(run.id)}"
+    path = run_path(run) + (f"?wait={wait:.3f}" if wait else "")
+    try:
+        state = await read(path)
+    except NotFound as missing:
+        if "History" not in missing.problem:
+            raise
+        try:
+            return await read(history_path)
+        except NotFound:
+            raise missing from None
+    # The run's own route leaves the result out while the history is unavailable. So ask the history's route, which
+    # fails in that case, and is tried again.
+    may_have_result = state.has_ended and state.attempts and state.definition.get("KeepResult")
+    if needs_result and may_have_result and state.result is None:
+        with suppress(NotFound):
+            if (past := await read(history_path)).result is not None:
+                result = {key: value for key, value in past.raw.items() if key.startswith("Result")}
+                return JobRun({**state.raw, **result})
+    return state
+
+
+class AsyncRunWatch:
+    """Long-polls one run. `on_status` is called with the run's current state before each wait.
+
+    With `waiters`, it may share a poll with others. That shows no new attempts, so it does not suit `output`.
+    """
+
+    def __init__(
+        self,
+        transport: AsyncHttpTransport,
+        run: RunRef,
+        on_status: runtime.Callback[JobRun] | None,
+        timeout: WaitDeadline | float | None = None,
+        on_progress: runtime.Callback[GroupProgress] | None = None,
+        waiters: AsyncWaiters | None = None,
+    ) -> None:
+        self._on_progress, self._needs_result = on_progress, True
+        self._transport, self._run, self._on_status = transport, run, on_status
+        self._deadline = timeout if isinstance(timeout, WaitDeadline) else WaitDeadline(timeout, runtime.now)
+        self._waiters, self._new_until = waiters, runtime.now() + SHORT_POLL_SECONDS
+
+    async def until(self, is_reached: Callable[[JobRun], bool]) -> JobRun:
+        """The first state that satisfies the condition, or else the final one. Raises `WaitTimeout`."""
+        state = await self._read(0)
+        while not (state.has_ended or is_reached(state)):
+            if self._deadline.remaining() <= 0:
+                raise WaitTimeout(f"{self._run} has not ended in time: it is {state.status}")
+            if self._on_status is not None:
+                await runtime.call(self._on_status, state)
+            state = await self._next(state)
+        await self._report_progress(state)
+        return state
+
+    async def _next(self, state: JobRun) -> JobRun:
+        """The state at its next change, or after `POLL_SECONDS`.
+
+        A group's progress does not end a long poll. So while the caller wants progress, this makes short polls.
+        """
+        status, end = state.status, self._deadline.elapsed() + POLL_SECONDS
+        while await self._report_progress(state):
+            state = await self._poll(state, PROGRESS_SECONDS)
+            if state.status != status or self._deadline.elapsed() >= end or self._deadline.remaining() <= 0:
+                return state
+        return await self._poll(state, POLL_SECONDS if self._reports(state) else math.inf)
+
+    def _reports(self, state: JobRun) -> bool:
+        """Whether the caller wants to hear of the run before its end."""
+        return self._on_status is not None or (self._on_progress is not None and state.progress is not None)
+
+    async def _poll(self, known: JobRun, seconds: float) -> JobRun:
+        """The state at its next change that the caller wants, or at the latest after `seconds`."""
+        if self._waiters is None:
+            return await self._read(min(seconds, POLL_SECONDS))
+
+        def is_news(work: WorkStatus) -> bool:
+            return (
+                work.has_ended or work.current_id != known.id or (self._reports(known) and work.status != known.status)
+            )
+
+        end = self._deadline.elapsed() + seconds
+        while True:
+            seconds = max(0, min(seconds, self._deadline.remaining()))
+            async with self._waiters.wait(known.id, seconds, is_news, is_new=runtime.now() < self._new_until) as wait:
+                state = await self._read(min(wait, POLL_SECONDS))
+            # A poll that was cut short and found no change is continued, so that the caller gets no extra report.
+            was_whole, seconds = wait == seconds, min(end - self._deadline.elapsed(), self._deadline.remaining())
+            if was_whole or seconds <= 0 or state.status != known.status:
+                return state
+
+    async def _report_progress(self, state: JobRun) -> bool:
+        """Returns whether the run is a group whose progress the caller wants."""
+        if self._on_progress is None or state.progress is None:
+            return False
+        await runtime.call(self._on_progress, state.progress)
+        return True
+
+    async def last_try(self) -> JobRun:
+        """The final state of the run, or of its last try if it is requeued. Raises `WaitTimeout`."""
+        while (state := await self.until(lambda _: False)).requeued_as is not None:
+            self._run = RunRef(self._run.job, state.requeued_as)
+        return state
+
+    async def output(
+        self, on_gap: OnGap, *, timestamps: bool = False, on_next_try: Callable[[str], None] = lambda _: None
+    ) -> AsyncGenerator[bytes, None]:
+        """The output of all attempts, also those of later tries, in order. Waits for each attempt to start.
+
+        `on_next_try` gets the id of each later try before its output.
+        """
+        attempt, self._needs_result = 1, False
+        while True:
+            state = await self._until_attempt(attempt)
+            if state.attempts >= attempt:
+                output = AsyncAttemptOutput(
+                    self._transport, partial(on_gap, attempt), attempt=attempt, timestamps=timestamps, follow=True
+                )
+                try:
+                    async with aclosing(self.follow(output, math.inf)) as blocks:
+                        async for block in blocks:
+                            yield block
+                except RequestRefused as refused:
+                    on_gap(attempt, refused)
+                attempt += 1
+            elif state.requeued_as is not None:
+                on_next_try(state.requeued_as)
+                self._run, attempt = RunRef(self._run.job, state.requeued_as), 1
+            else:
+                return
+
+    async def _until_attempt(self, attempt: int) -> JobRun:
+        return await self.until(lambda state: state.attempts >= attempt)
+
+    async def follow(self, output: AsyncAttemptOutput, outage_seconds: float) -> AsyncGenerator[bytes, None]:
+        """An attempt's output to its end, live or from the history. Raises `RequestRefused` if neither has it."""
+        self._needs_result = False
+        try:
+            async with aclosing(self._resuming(output, f"{run_path(self._run)}/logs", outage_seconds)) as blocks:
+                async for block in blocks:
+                    yield block
+        except RequestRefused as live_error:
+            try:
+                async with aclosing(
+                    self._resuming(output, history_output_path(self._run.id), outage_seconds)
+                ) as blocks:
+                    async for block in blocks:
+                        yield block
+            except RequestRefused as refused:
+                raise (refused if "History" in live_error.problem else live_error) from None
+
+    async def _resuming(
+        self, output: AsyncAttemptOutput, path: str, outage_seconds: float
+    ) -> AsyncGenerator[bytes, None]:
+        backoff, has_ended = None, False
+        while True:
+            responses = output.responses
+            try:
+                async with aclosing(output.read(path)) as blocks:
+                    async for block in blocks:
+                        yield block
+                return
+            except ClientError as error:
+                if backoff is None or output.responses > responses:
+                    backoff = AsyncBackoff(outage_seconds, self._transport.on_retry, FIRST_DELAY_SECONDS)
+                # If the service is there but the output is not, try only once more after the attempt's end.
+                is_refused = isinstance(error, RequestRefused)
+                if (is_refused and has_ended) or not await backoff.pause(error):
+                    raise
+            if is_refused:
+                state = await self._read(0)
+                has_ended = state.has_ended or state.attempts > (output.attempt or 0)
+
+    async def _read(self, wait: float) -> JobRun:
+        backoff = AsyncBackoff(self._deadline.remaining(), self._transport.on_retry, FIRST_DELAY_SECONDS)
+        while True:
+            remaining = max(0, self._deadline.remaining())
+            timeout = min(wait + self._transport.timeout, self._deadline.request_seconds())
+            try:
+                return await read_run(
+                    self._transport,
+                    self._run,
+                    min(wait, remaining),
+                    timeout,
+                    retry_seconds=0,
+                    needs_result=self._needs_result,
+                    on_headers=self._deadline.read_headers,
+                    turn_seconds=self._deadline.request_seconds(),
+                )
+            except ClientError as error:
+                if not error.is_temporary:
+                    raise
+                if not await backoff.pause(error):
+                    raise WaitTimeout(f"{self._run} was not seen to end in time: {error}") from error

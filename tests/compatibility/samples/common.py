@@ -71,6 +71,10 @@ NOTIFYING = Definition(
     notify=(Subscription("ops", (NotifyOutcome.FAILED, NotifyOutcome.SUCCEEDED, NotifyOutcome.SCHEDULE_SKIPPED)),)
 )
 ALERTING = Definition(notify=(Subscription("ops", JOB_OUTCOMES[:6], 20),), expect_success_seconds=1)
+CALLING_BACK = Definition(
+    notify=(Subscription("app", (NotifyOutcome.FAILED, NotifyOutcome.CANCELLED)),),
+    parameters=(Parameter("A", default="acme", shown=True),),
+)
 ACTORS = (
     Actor(ActorKind.INTERNAL, "10.0.0.7", "r-1", "web-0", "jobs/web", "ada", "token", "node-1", SCHEDULE, AT),
     *(Actor(kind) for kind in ActorKind if kind is not ActorKind.INTERNAL),

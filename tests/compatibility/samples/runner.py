@@ -68,6 +68,7 @@ from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from tests.compatibility.samples.common import (
     ALERTING,
     AT,
+    CALLING_BACK,
     CHAINED,
     DEFINITION,
     NOTIFYING,
@@ -104,6 +105,7 @@ EFFECTS = {
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
     "Create/alerts": Create(Job("fib-1", "c1", RUN, "fib", "", ALERTING)),
+    "Create/cancelled": Create(Job("fib-1", "c1", RUN, "fib", "", CALLING_BACK)),
     "Create/result": Create(Job("fib-1", "c1", RUN, "fib", "", WITH_RESULT)),
     "Create/pool": Create(Job("fib-1", "c1", RUN, "fib", "", POOLED)),
     "Create/notify": Create(Job("fib-1", "c1", RUN, "fib", "", NOTIFYING)),
@@ -278,6 +280,7 @@ REPLIES = {
         )
     ),
     "DefinitionsFound/alerts": DefinitionsFound((FoundDefinition("fib", ALERTING),)),
+    "DefinitionsFound/cancelled": DefinitionsFound((FoundDefinition("fib", CALLING_BACK),)),
     "DefinitionsFound/result": DefinitionsFound((FoundDefinition("fib", WITH_RESULT),)),
     "DefinitionsFound/pool": DefinitionsFound((FoundDefinition("fib", POOLED),)),
     "DefinitionsFound/parameters": DefinitionsFound(

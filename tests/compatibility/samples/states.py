@@ -102,6 +102,7 @@ from slimjobs.projections.state import State
 from tests.compatibility.samples.common import (
     ALERTING,
     AT,
+    CALLING_BACK,
     DAILY,
     DEFINITION,
     EXCLUSIVE,
@@ -370,6 +371,16 @@ SMALL_LOGS = {
     "outcomes": OUTCOMES,
     "owed-times": OWED_TIMES,
     "notifications": notifications_log(),
+    "callbacks": [
+        *FOUNDING,
+        [LevelRaised(7), DefinitionDeclared(3, "fib", Source.CONFIGURATION, CALLING_BACK)],
+        *started(1, definition=3),
+        [RunFailed(run(1), "Error", requeued_as=run(2)), RunEnqueued(run(2), "fib", 3, retry_of=run(1), requeues=1)],
+        [RunAdmitted(run(2)), RunFailed(run(2), "Error")],
+        *started(3, definition=3),
+        [RunFailed(run(3), "Error", requeued_as=run(4)), RunEnqueued(run(4), "fib", 3, retry_of=run(3), requeues=1)],
+        [RunEnqueued(run(5), "fib", 3), RunDeleted(run(5))],
+    ],
     "overdue": [
         *FOUNDING,
         [LevelRaised(3), DefinitionDeclared(3, "fib", Source.CONFIGURATION, ALERTING)],

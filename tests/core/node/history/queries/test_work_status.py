@@ -67,6 +67,26 @@ def test_end_in_a_gap_is_unknown_only_once_no_peer_can_fill_it(log):
         assert summary(history, run) == ("Failed", True, 4, "CreateRejected")
 
 
+def test_end_from_a_snapshot_waits_for_the_copy_of_its_result(log):
+    run = log.builder.enqueue("fib")
+    log.store.catch_up(log.write())
+    for _ in range(3):
+        run = fail(log.builder, run)
+    log.builder.append((runs.ResultKept(run, b"55"), runs.RunFailed(run, "CreateRejected")))
+    unfinished = log.builder.enqueue("fib")
+    log.drop_before(log.snapshot() + 1)
+    log.builder.enqueue("fib")
+    with log.history(is_copying=True) as history:
+        assert history.row(run).value.status == "Failed"
+        assert summary(history, unfinished) == ("Pending", False, 1, None)
+        with pytest.raises(HistoryIncomplete):
+            history.work_statuses([run])
+    with closing(log.peer()) as peer:
+        log.store.copy_from(peer)
+    with log.history() as history:
+        assert history.work_statuses([run]).value[0].status.result == "55"
+
+
 def test_failure_that_is_stored_before_its_next_try_is_no_end(log):
     run = log.builder.enqueue("fib")
     log.store.catch_up(log.write())

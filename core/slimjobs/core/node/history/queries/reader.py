@@ -267,7 +267,9 @@ class HistoryReader:
         """See `HistoryQueries`."""
         latest = work_status.latest_tries(self.tables, self._scope, runs, self._cluster)
         lacks_outcomes = any(map(work_status.lacks_outcome, latest.values()))
-        if self._is_copying and (lacks_outcomes or len(latest) < len(set(runs))):
+        # A snapshot has the ends of its runs, but their results and expired retries come only with the copy.
+        has_old_end = any(row.ended_at >= 0 and row.index < self.progress.start.index for row in latest.values())
+        if self._is_copying and (lacks_outcomes or has_old_end or len(latest) < len(set(runs))):
             raise api.HistoryIncomplete(WORK_NOT_STORED)
         if self.progress.events_ahead and lacks_outcomes:
             raise api.HistoryUnavailable(WORK_NOT_STORED)

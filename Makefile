@@ -117,6 +117,7 @@ soak: test test-slow
 sim: $(VENV)/.tools
 	$(BIN)/python -m tests.simulation.run --seeds $(SEEDS) --first $(FIRST) $(ARGS)
 	$(BIN)/python -m tests.simulation.programs.run --seeds $$((($(SEEDS) + 49) / 50)) --first $(FIRST)
+	$(BIN)/python -m tests.simulation.application.run --seeds $$((($(SEEDS) + 49) / 50)) --first $(FIRST)
 
 memory-search: $(VENV)/.tools $(VENV)/.go
 	$(BIN)/python -m tests.e2e.memory_search.run $(ARGS)

@@ -7,6 +7,7 @@ from typing import Final
 
 from tests.mutants import (
     access,
+    application,
     cluster,
     consensus,
     disk,
@@ -48,6 +49,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     *requeues.MUTANTS,
     *run_actions.MUTANTS,
     *rest.MUTANTS,
+    *application.MUTANTS,
     *restrictions.MUTANTS,
     *secret_files.MUTANTS,
     *shared_reads.MUTANTS,

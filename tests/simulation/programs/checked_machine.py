@@ -1,7 +1,4 @@
-"""The production machine, with all its inputs, responses and commits checked in every turn.
-
-It also pauses with its process, and returns nothing after the process has died.
-"""
+"""The production machine in a simulated process, with all its inputs, responses and commits checked."""
 
 from __future__ import annotations
 
@@ -18,7 +15,6 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.raft import Index, NodeId, Start, Term
 from slimjobs.eventlog.raft.messages import VoteRequest, VoteResponse
 from slimjobs.eventlog.storage.requests import Persist
-from slimjobs.eventlog.transport.hello import NO_BACKUP, BackupMark
 from slimjobs.projections.state import State
 from tests.simulation.checkers.consistency_checker import raft_of
 from tests.simulation.engine.cluster_world import ROUND_TRIP_NS
@@ -28,25 +24,12 @@ from tests.support.disk import SimulatedDisk, SnapshotFile
 MAX_TURNS_PER_INSTANT = 20_000
 
 
-class CheckedMachine(Machine):
-    """`expected_log`: the log once the disk has done its work. `_held`: inputs that came during a pause."""
+class ProcessMachine(Machine):
+    """Pauses with its process, and returns nothing after that has died. `_held`: inputs that came during a pause."""
 
-    def __init__(
-        self,
-        start: Start,
-        state: State,
-        writable_bytes: int,
-        founding_id: str,
-        settings: MachineSettings,
-        blank: bool,
-        cluster: str = "",
-        backup: BackupMark = NO_BACKUP,
-        checks_addresses: bool = False,
-    ) -> None:
-        super().__init__(start, state, writable_bytes, founding_id, settings, blank, cluster, backup, checks_addresses)
+    def __init__(self, start: Start, *arguments, **keywords) -> None:
+        super().__init__(start, *arguments, **keywords)
         self.id: NodeId = start.id
-        self.expected_log = SimulatedDisk(start.id)
-        self._timeout_seconds = settings.request_timeout_seconds
         self._held: list[Input] = []
         self._suspended_since: int | None = None
         self._turned_at, self._turns = 0, 0
@@ -56,13 +39,7 @@ class CheckedMachine(Machine):
             self._process.name, "opens as", start.id, "with", start.last_index, "entries"
         )
 
-    @property
-    def committed(self) -> Index:
-        """The commit index that this node knows."""
-        return raft_of(self).commit
-
     def handle(self, inputs: Sequence[Input], now: Now) -> list[Output]:
-        """A turn of the machine, with all checks."""
         process = self._process
         if process.dead:
             return []
@@ -74,12 +51,11 @@ class CheckedMachine(Machine):
         self._held.clear()
         self._on_resume(now)
         self._check_time(now)
-        for each in taken:
-            self._on_input(each, now)
         process.cluster.trace.note(" ".join((process.name, *map(_input_name, taken))).encode())
-        outputs = [self._check_output(output) for output in super().handle(taken, now)]
-        self._check(outputs, now)
-        return outputs
+        return self._take_turn(taken, now)
+
+    def _take_turn(self, inputs: Sequence[Input], now: Now) -> list[Output]:
+        return super().handle(inputs, now)
 
     def _on_resume(self, now: Now) -> None:
         if self._suspended_since is not None:
@@ -90,6 +66,36 @@ class CheckedMachine(Machine):
         self._turns = self._turns + 1 if now.monotonic_ns == self._turned_at else 0
         self._turned_at = now.monotonic_ns
         assert self._turns < MAX_TURNS_PER_INSTANT, f"{self._process.name} loops while no time passes"
+
+
+class CheckedMachine(ProcessMachine):
+    """`expected_log`: the log once the disk has done its work."""
+
+    def __init__(
+        self,
+        start: Start,
+        state: State,
+        writable_bytes: int,
+        founding_id: str,
+        settings: MachineSettings,
+        *rest,
+        **keywords,
+    ) -> None:
+        super().__init__(start, state, writable_bytes, founding_id, settings, *rest, **keywords)
+        self.expected_log = SimulatedDisk(start.id)
+        self._timeout_seconds = settings.request_timeout_seconds
+
+    @property
+    def committed(self) -> Index:
+        """The commit index that this node knows."""
+        return raft_of(self).commit
+
+    def _take_turn(self, inputs: Sequence[Input], now: Now) -> list[Output]:
+        for each in inputs:
+            self._on_input(each, now)
+        outputs = [self._check_output(output) for output in super()._take_turn(inputs, now)]
+        self._check(outputs, now)
+        return outputs
 
     # Inputs -----------------------------------------------------------------------------------------------------------
 

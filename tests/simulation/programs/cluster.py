@@ -21,7 +21,7 @@ from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.service import Reply
-from slimjobs.eventlog.raft import NodeId, Role, Term
+from slimjobs.eventlog.raft import Membership, NodeId, Role, Term
 from slimjobs.eventlog.storage.errors import DiskFailed
 from slimjobs.eventlog.storage.retention import Retention
 from tests.simulation.checkers.client_checker import ClientChecker
@@ -84,6 +84,10 @@ class ProgramCluster:
     restarted.
     """
 
+    process_type = NodeProcess
+    retention_seconds = RETENTION_SECONDS
+    configuration = staticmethod(configuration)
+
     def __init__(self, seed: int, nursery: trio.Nursery) -> None:
         self.random = Random(seed)
         self.trace = ProgramTrace()
@@ -100,7 +104,7 @@ class ProgramCluster:
         self._process_count = 0
         interval = self.random.choice([7, 30, 50_000])
         election = self.random.choice([1000, 1000, 400])
-        days = self.random.choice(RETENTION_SECONDS) / 86_400
+        days = self.random.choice(self.retention_seconds) / 86_400
         self.options = replace(OPTIONS, retention=Retention(days, OPTIONS.retention.bytes))
         self.histories = Histories(self.options.retention)
         self.hosts = {name: ProgramHost(name, settings_of(name, interval, election, days)) for name in NAMES}
@@ -111,7 +115,7 @@ class ProgramCluster:
         """Start a process on the host. It is started again when it ends."""
         assert host.process is None, f"{host.name} is already running"
         self._process_count += 1
-        host.process = NodeProcess(self, host, self._process_count)
+        host.process = self.process_type(self, host, self._process_count)
         self.network.blackholed.discard(host.name)
         self.network.changed()
         self.nursery.start_soon(self._live, host, host.process)
@@ -206,6 +210,11 @@ class ProgramCluster:
     def serving(self) -> list[NodeProcess]:
         """The processes that can serve requests."""
         return [host.process for host in self.hosts.values() if host.process is not None and host.process.serves]
+
+    @property
+    def membership(self) -> Membership:
+        """The latest committed membership."""
+        return self.consistency.membership
 
     @property
     def leader(self) -> NodeProcess | None:

@@ -37,6 +37,9 @@ class Secrets:
     def token_hex(self, size: int) -> str:
         return self._random.randbytes(size).hex()
 
+    def token_bytes(self, size: int) -> bytes:
+        return self._random.randbytes(size)
+
     def randbits(self, size: int) -> int:
         return self._random.getrandbits(size)
 

@@ -12,7 +12,7 @@ import trio
 
 from slimjobs.core.decide.commands import TransferLeadership
 from tests.simulation.checkers.consistency_checker import raft_of
-from tests.simulation.programs.cluster import FAST, NAMES, ProgramCluster, configuration
+from tests.simulation.programs.cluster import FAST, NAMES, ProgramCluster
 from tests.simulation.programs.histories import AgingFiles
 from tests.simulation.programs.network import HEALTHY
 from tests.simulation.programs.process import NodeProcess
@@ -58,7 +58,7 @@ class FaultInjector:
             return False
         nodes = {process.checked_machine.id for process in serving}
         seen = [
-            self.cluster.consistency.membership,
+            self.cluster.membership,
             *(raft_of(process.checked_machine).membership for process in serving),
         ]
         return all(set(membership.voters) == nodes for membership in seen)
@@ -184,6 +184,7 @@ async def transfer(injector: FaultInjector) -> None:
 
 async def reload(injector: FaultInjector) -> None:
     """The configuration file changes on one host or on all, sometimes to something unreadable."""
+    configuration = injector.cluster.configuration
     content = (
         configuration(injector.random.randrange(5)) if injector.random.random() < 0.8 else b'{"Configurations": [}'
     )
@@ -235,7 +236,7 @@ async def end_faults(cluster: ProgramCluster) -> None:
     cluster.network.changed()
     cluster.slowest_start_seconds = 0.5
     for host in cluster.hosts.values():
-        host.configuration = configuration(0)
+        host.configuration = cluster.configuration(0)
         host.skew_ms = 0
         host.disk_seconds = FAST
         host.files.capacity = host.files.syncs_to_failure = host.files.steps_to_power_loss = None

@@ -103,10 +103,14 @@ class Histories:
         self.had, self.errors, self.latest_ms = {}, [], 0
         self._retention, self._folder = retention, TemporaryDirectory()
 
+    def folder_of(self, incarnation):
+        folder = Path(self._folder.name, incarnation)
+        folder.mkdir(exist_ok=True)
+        return folder
+
     def open(self, process, node, opened):
         """The history of a process that has opened its directory."""
-        folder = Path(self._folder.name, opened.incarnation)
-        folder.mkdir(exist_ok=True)
+        folder = self.folder_of(opened.incarnation)
         return CheckedHistory(
             self, process, node, opened.log_source(StoreFiles(process.files, folder)), self._retention
         )

@@ -18,7 +18,7 @@ from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.configuration.task import propose_forever
 from slimjobs.core.node.history.copies.backfill import Backfill
 from slimjobs.core.node.program import Node
-from slimjobs.core.node.startup import open_machine
+from slimjobs.core.node.startup import OpenedNode, open_machine
 from slimjobs.deploy.server.node_settings import machine_settings
 from slimjobs.deploy.server.peering import create_transport
 from tests.support.simulated_files import SimulatedFiles
@@ -142,6 +142,7 @@ class NodeProcess:
                 )
                 node.on_backfill = backfill.receive
                 self._nursery.start_soon(backfill.run)
+                self.add_parts(node, opened, source)
                 await self._nursery.start(self._run_node, node)
                 await self._nursery.start(self.history.run)
                 self._nursery.start_soon(propose_forever, node, source)
@@ -150,6 +151,9 @@ class NodeProcess:
                     await trio.sleep_forever()
                 finally:
                     self._closing = True
+
+    def add_parts(self, node: Node, opened: OpenedNode, source: ConfigurationSource) -> None:
+        """Lets a subclass assemble more of a node, before its machine starts."""
 
     async def _run_node(self, node: Node, task_status: trio.TaskStatus[None]) -> None:
         with self._running:

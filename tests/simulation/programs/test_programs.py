@@ -5,50 +5,24 @@
 
 from __future__ import annotations
 
-import json
-import os
 import shlex
-import subprocess
-import sys
 
 import pytest
 import trio
 import trio._core._run as run_of_trio
 
 from tests.simulation.programs.faults import FAULT_NAMES, FAULTS, FaultInjector
+from tests.simulation.programs.hash_seeds import traces_by_hash_seed
 from tests.simulation.programs.run import PROGRAMS
 from tests.simulation.programs.simulation import play
 from tests.simulation.run import main
 from tests.simulation.scenario import Scenario
-from tests.timing import HANG_SECONDS
-
-TIMEOUT_SECONDS = 15 * HANG_SECONDS
-
-
-def start_runner(hashes: str, seeds: int) -> subprocess.Popen[str]:
-    """Start a process that plays the first seeds with this PYTHONHASHSEED."""
-    environment = {**os.environ, "PYTHONHASHSEED": hashes, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-    arguments = ["-m", "tests.simulation.programs.run", "--seeds", str(seeds), "--processes", "1", "--json"]
-    warnings = [f"-W{each}" for each in sys.warnoptions] or ["-Werror"]
-    command = [sys.executable, *warnings, *arguments]
-    return subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", [4, pytest.param(10, marks=pytest.mark.release_check)])
 def test_programs_are_clean_and_deterministic(seeds: int) -> None:
-    runners = [start_runner(hashes, seeds) for hashes in ("1", "2")]
-    outputs = []
-    try:
-        for runner in runners:
-            output, errors = runner.communicate(timeout=TIMEOUT_SECONDS)
-            assert runner.returncode == 0, errors
-            outputs.append(json.loads(output)["traces"])
-    finally:
-        for runner in runners:
-            runner.kill()
-            runner.communicate()
-    assert len(outputs[0]) == seeds
+    outputs = traces_by_hash_seed(PROGRAMS, seeds)
     assert outputs[0] == outputs[1]
 
 

@@ -55,7 +55,10 @@ def pool(served, proxy):
 def sharing(connect, proxy, set_constant):
     """A client whose callers all share the poll."""
     set_constant("waiters.OWN_POLLS", 0)
-    return connect(proxy.url)
+    client = connect(proxy.url)
+    client.pools()  # it learns that this is no simulation
+    proxy.requests.clear()
+    return client
 
 
 def delayed(served, count):
@@ -102,6 +105,15 @@ def test_shared_wait_returns_what_a_lone_one_does(sharing, served, proxy, pool):
     proxy.until_listed(1)
     start_and_check(served, runs, [waiting])
     assert waiting.result().definition == served.get(f"/job/{runs[0]}")["Definition"]
+    assert [each.target for each in proxy.requests if not each.listed_ids] == [f"/job/{runs[0]}"]
+
+
+@pytest.mark.slow
+def test_shared_wait_for_a_wrong_run_is_refused(sharing, served, proxy, pool):
+    [run] = delayed(served, 1)
+    for wrong in (f"held/{run.id}", f"exit/{'a' * 16}", "exit/no id,é"):
+        assert isinstance(pool.submit(sharing.wait, wrong).exception(HANG_SECONDS), NotFound)
+    assert proxy.until_listed(2) == {run.id, "a" * 16}
 
 
 @pytest.mark.slow
@@ -177,7 +189,7 @@ def test_shared_wait_reports_each_status_once_and_progress(sharing, served, prox
 def test_timeout_ends_only_its_own_wait(sharing, served, proxy, pool):
     patient, hasty = delayed(served, 2)
     polling = pool.submit(sharing.wait, hasty, 2)
-    until(lambda: len(proxy.requests) > 1 or polling.done(), "the first caller polls")
+    until(lambda: proxy.requests or polling.done(), "the first caller polls")
     waiting = pool.submit(sharing.wait, patient)
     assert isinstance(polling.exception(HANG_SECONDS), WaitTimeout)
     with pytest.raises(WaitTimeout):

@@ -165,7 +165,7 @@ class AsyncHttpTransport:
         self.around_request: Callable[[], AbstractContextManager[None]] = nullcontext
         self._turns, self._idle = PerProcess(AsyncTurns), PerProcess(AsyncIdleConnections)
         self.keeps_connections = True
-        self.is_simulation = False
+        self.is_simulation: bool | None = None  # unknown before the first response
 
     async def close_idle_connections(self) -> None:
         await self._idle.get().close_older(0)

@@ -99,7 +99,7 @@ class AsyncRunWatch:
 
     async def until(self, is_reached: Callable[[JobRun], bool]) -> JobRun:
         """The first state that satisfies the condition, or else the final one. Raises `WaitTimeout`."""
-        state = await self._read(0)
+        state = await self._first()
         while not (state.has_ended or is_reached(state)):
             if self._deadline.remaining() <= 0:
                 raise WaitTimeout(f"{self._run} has not ended in time: it is {state.status}")
@@ -108,6 +108,17 @@ class AsyncRunWatch:
             state = await self._next(state)
         await self._report_progress(state)
         return state
+
+    async def _first(self) -> JobRun:
+        """The present state. If many callers arrive at once, those who want only the end skip to that."""
+        if self._waiters is None or self._on_status is not None or self._on_progress is not None:
+            return await self._read(0)
+
+        def is_news(work: WorkStatus) -> bool:
+            return work.has_ended or work.current_id != work.id or work.job != self._run.job.lower()
+
+        async with self._waiters.wait(self._run.id, self._deadline.remaining(), is_news, is_new=True):
+            return await self._read(0)
 
     async def _next(self, state: JobRun) -> JobRun:
         """The state at its next change, or after `POLL_SECONDS`.

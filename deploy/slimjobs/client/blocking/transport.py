@@ -166,7 +166,7 @@ class HttpTransport:
         self.around_request: Callable[[], AbstractContextManager[None]] = nullcontext
         self._turns, self._idle = PerProcess(Turns), PerProcess(IdleConnections)
         self.keeps_connections = True
-        self.is_simulation = False
+        self.is_simulation: bool | None = None  # unknown before the first response
 
     def close_idle_connections(self) -> None:
         self._idle.get().close_older(0)

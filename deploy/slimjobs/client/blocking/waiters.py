@@ -13,6 +13,7 @@ from __future__ import annotations
 import heapq
 import math
 import random
+import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -32,7 +33,7 @@ SHORT_POLL_SECONDS: Final = 1.0
 
 MAX_IDS: Final = 200
 
-IDS_PER_SECOND: Final = 400
+IDS_PER_SECOND: Final = 250
 MIN_INTERVAL_SECONDS: Final = 0.05
 """These two pace the shared polls, so that they take a small part of a node's time however many callers wait."""
 
@@ -43,6 +44,8 @@ READS_PER_FAILURE: Final = 50
 UNSUPPORTED_SECONDS: Final = 60.0
 """For how long all callers poll alone after a node has refused the route. It may be upgraded meanwhile."""
 
+_RUN_ID: Final = re.compile("[a-z2-7]{16}")
+
 
 class _Waiter:
     """A caller that relies on the shared poll."""
@@ -52,10 +55,14 @@ class _Waiter:
         self.wake_up = runtime.WakeUp()
         self.arrived_at = self.polled_at = runtime.now()
         self.polls_alone = False
+        self.position = 0
 
     def urgency(self, now: float) -> float:
-        """Decides who is in a poll that has no room for all. A new caller is in up to ten times as many."""
-        return (now - self.polled_at) / min(1 + now - self.arrived_at, 10)
+        """Decides who is in a poll that has no room for all.
+
+        A new caller is polled three times as often as others, and up to 20 times as often as those far back in a queue.
+        """
+        return (now - self.polled_at) / min(1 + now - self.arrived_at, 3 + self.position / 50, 20)
 
 
 class Waiters:
@@ -74,7 +81,7 @@ class Waiters:
     def wait(
         self, run_id: str, seconds: float, is_news: Callable[[WorkStatus], bool], *, is_new: bool = False
     ) -> Iterator[float]:
-        """Wait up to `seconds` for news of a run that exists, or leave the waiting to the caller.
+        """Wait up to `seconds` for news of a run, or leave the waiting to the caller.
 
         The caller reads its run within the block. This yields the seconds for which that request may wait.
         """
@@ -93,7 +100,8 @@ class Waiters:
     def _join(self, waiter: _Waiter, is_new: bool) -> float | None:
         """Returns the limit in seconds of the caller's own poll, or None if it shares."""
         # A wait moves a simulation's time, so it must be exactly the one that the caller has asked for.
-        can_share = not self._transport.is_simulation and runtime.now() >= self._unsupported_until
+        can_share = self._transport.is_simulation is False and runtime.now() >= self._unsupported_until
+        can_share &= _RUN_ID.fullmatch(waiter.run_id) is not None  # a node would refuse the whole list
         with self._lock:
             if not can_share or (len(self._alone) < OWN_POLLS and not self._sharing):
                 self._alone.add(waiter)
@@ -141,8 +149,9 @@ class Waiters:
         self._max_ids = min(MAX_IDS, math.ceil(1.1 * self._max_ids))
         statuses = {status.id: status for status in map(WorkStatus, response.body)}
         for each in batch:
-            each.polled_at = now
-            each.polls_alone = each.run_id not in statuses
+            status = statuses.get(each.run_id)
+            each.polled_at, each.polls_alone = now, status is None
+            each.position = 0 if status is None else status.position or 0
         self._release(each for each in batch if each.polls_alone or each.is_news(statuses[each.run_id]))
 
     def _handle_failure(self, batch: Sequence[_Waiter], error: ClientError) -> None:

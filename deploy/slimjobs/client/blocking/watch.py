@@ -100,7 +100,7 @@ class RunWatch:
 
     def until(self, is_reached: Callable[[JobRun], bool]) -> JobRun:
         """The first state that satisfies the condition, or else the final one. Raises `WaitTimeout`."""
-        state = self._read(0)
+        state = self._first()
         while not (state.has_ended or is_reached(state)):
             if self._deadline.remaining() <= 0:
                 raise WaitTimeout(f"{self._run} has not ended in time: it is {state.status}")
@@ -109,6 +109,17 @@ class RunWatch:
             state = self._next(state)
         self._report_progress(state)
         return state
+
+    def _first(self) -> JobRun:
+        """The present state. If many callers arrive at once, those who want only the end skip to that."""
+        if self._waiters is None or self._on_status is not None or self._on_progress is not None:
+            return self._read(0)
+
+        def is_news(work: WorkStatus) -> bool:
+            return work.has_ended or work.current_id != work.id or work.job != self._run.job.lower()
+
+        with self._waiters.wait(self._run.id, self._deadline.remaining(), is_news, is_new=True):
+            return self._read(0)
 
     def _next(self, state: JobRun) -> JobRun:
         """The state at its next change, or after `POLL_SECONDS`.

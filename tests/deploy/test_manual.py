@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.client_alone import copy_client
 from tests.support.clocks import seconds_to_midday, shifted_clock
 from tests.support.documents import REPOSITORY, blocks, read
 from tests.support.ports import free_ports
@@ -135,5 +136,7 @@ def test_commands_print_what_the_page_shows(name, tmp_path):
     transcript = Transcript(page)
     can_fire = "Schedules:" in read(page) and "slimjobs serve" in transcript.script
     clock = shifted_clock(seconds_to_midday()) if can_fire else {}
+    if "slimjobs_client" in read(page):
+        copy_client(tmp_path)
     output = run_in_shell(transcript.script, tmp_path, saved_files(page), **clock)
     transcript.check(output, failing=FAILING_COMMANDS.get(name, ()))

@@ -76,14 +76,21 @@ def services(tmp_path_factory, held):
         yield simulation, real.client
 
 
+def required_values(job):
+    return {key: "1" for key, each in job.get("Parameters", {}).items() if each.get("Required")}
+
+
 def trigger_all(client, jobs):
     """Trigger each job three times. Returns a function that reads the events since."""
     start = int(client.request("GET", "/pools").headers[INDEX_HEADER.lower()]) + 1
     for _ in range(3):
         for name, job in jobs.items():
-            required = {key: "1" for key, each in job.get("Parameters", {}).items() if each.get("Required")}
+            items = [{"Name": each, "Parameters": required_values(jobs[each])} for each in job.get("GroupOf", ())]
             client.trigger(
-                name, parameters=required, concurrency_key="acme" if job.get("NumberParallelPerKey") else None
+                name,
+                parameters=required_values(job),
+                items=items if any(each["Parameters"] for each in items) else None,
+                concurrency_key="acme" if job.get("NumberParallelPerKey") else None,
             )
     return lambda: list(client.events(start=start, types=COMPARED))
 

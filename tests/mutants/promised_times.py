@@ -19,6 +19,20 @@ STATIC: Final = "http/dashboard/static"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
+        "status-waits-three-seconds-for-progress",
+        "http/progress/reader.py",
+        "READ_SECONDS: Final = 2.0",
+        "READ_SECONDS: Final = 3.0",
+        ("http/progress/test_reader.py::test_hanging_reads_delay_no_caller_beyond_two_seconds",),
+    ),
+    Mutant(
+        "reads-of-progress-are-logged-every-two-minutes",
+        "http/progress/reader.py",
+        "LOGGED_SECONDS: Final = 60.0",
+        "LOGGED_SECONDS: Final = 120.0",
+        ("http/progress/test_reader.py::test_each_caller_and_run_is_logged_once_a_minute",),
+    ),
+    Mutant(
         "late-work-is-a-notice-after-two-hours",
         "core/machine/attention/lateness.py",
         "late.since < max(NOTICE_MS, allowance)",

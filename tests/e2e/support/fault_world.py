@@ -40,6 +40,7 @@ def definitions(held_job: HeldJob) -> Mapping[str, Mapping[str, Any]]:
         "long": {**capped, "Command": ENDLESS},
         "stubborn": {**capped, "Command": held_job.command("trap '' TERM; hold")},
         "talkative": {**capped, "Command": held_job.command("trap 'hold cleanup; exit 0' TERM; echo working; hold")},
+        "reporting": {**capped, "Command": held_job.command("echo 40% page 200; hold")},
         "fleeting": {**capped, "Command": held_job.command(), "TtlSecondsAfterFinished": 1},
         "doomed": {**failing, "Command": ["sh", "-c", "seq 5000; echo no database; exit 3"]},
         "preemptible": {

@@ -42,6 +42,7 @@ import {
   withAside,
   withLocalTimes,
 } from "../parts/widgets.js";
+import { WorkStatusSource, attemptProgressCard, lastTryNotice } from "../parts/work-status.js";
 
 /** The run from the history, with `live`: what the state has about it, or null once it has left the lists. */
 async function loadRun(id, knownJob, before) {
@@ -232,6 +233,7 @@ export function runView(query, job, id) {
     loadRun(id, job, source.value).catch((error) => Promise.reject(explainMissingRun(id, error))),
   );
   const comparison = new Source(() => getJson(`runs/${id}/comparison`), 4 * SECOND);
+  const work = new WorkStatusSource(id, source);
   const output = new OutputCard(query);
 
   function draw() {
@@ -244,10 +246,11 @@ export function runView(query, job, id) {
       ),
       run.live?.Why.length > 0 && whyNotice(run),
       outcomeNotice(run),
+      lastTryNotice(run, work.value),
       run.Warnings?.map((warning) => notice(warning, "waiting", `Warning: ${warning}`)),
       withAside(
         [
-          run.Progress && progressCard(run),
+          run.Progress ? progressCard(run) : attemptProgressCard(run, work.value),
           run.failedItems && failedItemsCard(run, run.failedItems),
           !run.isFromState && card("Timeline", null, phasesChart(run)),
           run.Result && resultCard(run),
@@ -267,7 +270,7 @@ export function runView(query, job, id) {
     title: job ? `${job}/${id}` : id,
     section: "Runs",
     required: [source],
-    optional: [comparison],
+    optional: [comparison, work],
     draw,
     afterDraw: (main) => output.afterDraw(main, source.value),
     pause: () => output.pause(),

@@ -40,8 +40,9 @@ def last_report(output: bytes) -> ProgressReport:
     tail = output[-TAIL_BYTES - 1 :].translate(_REDRAWS_AS_LINES)
     if len(tail) > TAIL_BYTES:
         tail = tail.partition(b"\n")[2]  # the first line may be cut, which would turn 45% into 5%
-    for line in reversed(tail.split(b"\n")):
-        if b"%" in line and (report := _report_in(plain_text(line.decode(errors="replace")))) is not None:
+    candidates = [line for line in tail.split(b"\n") if b"%" in line]
+    for line in reversed(candidates[-TAIL_LINES:]):
+        if (report := _report_in(plain_text(line.decode(errors="replace")))) is not None:
             return report
     return NO_REPORT
 

@@ -156,7 +156,7 @@ def test_lowest_croniter_finds_calendar_days(lowest_environment):
 def test_lowest_anyio_runs_the_async_client(lowest_environment):
     [packages] = lowest_environment.glob("lib/*/site-packages")
     script = (
-        f"import sys; sys.path.insert(0, {str(packages)!r}); import anyio, trio; del sys.path[0]; import pytest;"
+        f"import sys; sys.path.insert(0, {str(packages)!r}); import anyio; del sys.path[0]; import pytest;"
         f"assert anyio.__file__.startswith({str(packages)!r});"
         "sys.exit(pytest.main(['-q', '--assert=plain', '-p', 'no:anyio', '-m', 'not release_check',"
         "'tests/client/test_async_client.py']))"

@@ -86,7 +86,7 @@ class Simulation:
         try:
             self.url = child.call(opening)
         except BaseException:
-            self.close()
+            child.close()
             raise
         self.client = Client(
             self.url,
@@ -105,6 +105,7 @@ class Simulation:
 
     def close(self) -> None:
         """End the service, and remove its files. It may be called again."""
+        self.client.transport.close_idle_connections()
         with self._child.functions.around_call():
             self._child.close()
 

@@ -80,10 +80,8 @@ class AsyncAttemptOutput:
             async for content, position in parts:
                 self._position = position
                 if content:
-                    self._delivered, self._checksum = (
-                        self._delivered + len(content),
-                        zlib.crc32(content, self._checksum),
-                    )
+                    self._delivered += len(content)
+                    self._checksum = zlib.crc32(content, self._checksum)
                     yield content
 
     async def _request(self, path: str, stack: AsyncExitStack) -> AsyncOpenResponse:

@@ -81,10 +81,8 @@ class AttemptOutput:
             for content, position in parts:
                 self._position = position
                 if content:
-                    self._delivered, self._checksum = (
-                        self._delivered + len(content),
-                        zlib.crc32(content, self._checksum),
-                    )
+                    self._delivered += len(content)
+                    self._checksum = zlib.crc32(content, self._checksum)
                     yield content
 
     def _request(self, path: str, stack: ExitStack) -> OpenResponse:

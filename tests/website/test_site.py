@@ -7,6 +7,7 @@ from urllib.parse import unquote, urlsplit
 
 import pytest
 
+from slimjobs.http.openapi.webhooks import NOTIFICATIONS
 from slimjobs.http.routes.table import ROUTES
 from tests.e2e.dashboard.support.browser import NARROW, WIDE, chromium
 from tests.support.documents import REPOSITORY, read
@@ -104,10 +105,10 @@ def test_link_to_a_source_file_shows_it(page):
     assert page.locator("pre").text_content() == read("core/slimjobs/core/version.py")
 
 
-def test_rest_reference_has_every_route():
+def test_rest_reference_has_every_route_and_notification():
     text = "".join(file.read_text(encoding="utf-8") for file in SITE.glob("rest-api/*.html"))
     headings = {re.sub("<[^>]+>", "", code) for code in re.findall("<h2>(<code.*?</code>)", text)}
-    assert headings == {f"{route.method} {route.path}" for route in ROUTES}
+    assert headings == {f"{route.method} {route.path}" for route in ROUTES} | NOTIFICATIONS.keys()
 
 
 def test_page_with_a_wide_table_fits_a_phone(page):

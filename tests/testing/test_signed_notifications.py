@@ -5,7 +5,7 @@ from unittest.mock import patch
 import pytest
 from standardwebhooks import Webhook, WebhookVerificationError, webhooks
 
-from slimjobs.testing import SentNotification, Simulation, SimulationError
+from slimjobs.testing import SentNotification, Simulation
 
 SECRET, OTHER = "whsec_" + "test" * 8, "whsec_" + "next" * 8
 WEBHOOKS = {
@@ -14,6 +14,7 @@ WEBHOOKS = {
     "rotating": {"UrlFile": "/missing/url", "SecretFile": "/missing/secret", "Format": "Slack"},
     "not-given": {"UrlVariable": "URL", "SecretVariable": "PATH"},
     "shared": {"UrlVariable": "URL", "SecretVariable": "GITHUB"},
+    "invalid": {"UrlVariable": "URL", "SecretVariable": "SHORT"},
     "mail": {"Url": "smtp://127.0.0.1?from=a@example.com&to=b@example.com"},
     "job": {"Job": "send"},
 }
@@ -53,7 +54,7 @@ def test_signatures_hold_in_virtual_time(sent):
 
 def test_other_headers(sent):
     assert sent["literal"].headers["Authorization"] == "Basic dXNlcjp3b3Jk"
-    for unsigned in sent["not-given"], sent["shared"]:
+    for unsigned in sent["not-given"], sent["shared"], sent["invalid"]:
         assert unsigned.headers.keys() == {"User-Agent", "Content-Type", "webhook-id", "webhook-timestamp"}
     assert sent["mail"].headers == sent["job"].headers == {}
 
@@ -64,11 +65,3 @@ def test_comparison_ignores_only_what_is_not_given(sent):
     assert request == SentNotification(*released)
     assert request != SentNotification(*released, content=b"")
     assert request != SentNotification(*released, headers={})
-
-
-def test_unusable_secret_is_refused(simulation):
-    with pytest.raises(SimulationError, match=r"webhook 'app' cannot use its entry of secrets: .* expected 'whsec_'"):
-        simulation.reload({"Webhooks": {"app": {"UrlVariable": "URL", "SecretVariable": "SHORT"}}})
-    count = len(simulation.notifications)
-    simulation.client.wait(simulation.client.trigger("work"))
-    assert len(simulation.notifications) == count + len(WEBHOOKS)

@@ -379,9 +379,9 @@ async def test_skip_retried_sees_the_retry_of_an_earlier_try(operator):
 
 
 @pytest.mark.slow
-async def test_skip_retried_repeats_a_success_once(operator):
+async def test_skip_retried_repeats_a_success_every_time(operator):
     await operator.end(run := await trigger(operator.client, "letter"))
-    assert [(await operator.post(f"/runs/{run}/retry{SKIP}")).status for _ in range(2)] == [202, 409]
+    assert [(await operator.post(f"/runs/{run}/retry{SKIP}")).status for _ in range(2)] == [202, 202]
 
 
 @pytest.mark.slow

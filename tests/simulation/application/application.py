@@ -82,6 +82,10 @@ class Application:
         # Items do not know their group, so the judge assigns them by the time of the click. That needs a known end.
         if len(upload.works) >= MAX_WORKS or (upload.pages and work.end is None):
             return []
+        # `skipRetried` guards only failures. So work that may have succeeded gets one click, while it is the newest.
+        is_guarded = work.end is not None and work.end.status["Status"] != "Succeeded"
+        if not is_guarded and work is not upload.works[-1]:
+            return []
         work.clicks.append(click := Click(trio.current_time()))
 
         async def send(query: str) -> None:
@@ -95,7 +99,7 @@ class Application:
             await send("")  # one request for the newest id is safe without `skipRetried`
         else:
             async with trio.open_nursery() as nursery:
-                for _ in range(self._random.choice([1, 2])):
+                for _ in range(self._random.choice([1, 2]) if is_guarded else 1):
                     nursery.start_soon(send, "?skipRetried=true")
         new = [Work(each, click.at) for each in click.accepted]
         upload.works += new

@@ -113,7 +113,7 @@ class VirtualNode(MachineService):
 
     async def configure(self, configuration: Configuration) -> None:
         """Put a configuration in force. Raises `SimulationError` if the machine refuses it."""
-        self._world.receiver.configure(configuration)
+        self._world.receiver.configure(configuration.webhooks)
         self._post(webhooks_loaded(configuration.webhooks))
         definitions = (*configuration.definitions.values(), *(each.definition for each in self._world.cron_jobs))
         self._make_ready(name for each in definitions if each is not None for name in each.depends_on)

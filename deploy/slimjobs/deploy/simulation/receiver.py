@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.webhooks import (
     Credential,
     JobWebhook,
@@ -24,7 +23,7 @@ from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import message_headers, render
 from slimjobs.core.node.notifications.sender import kept_outputs
 from slimjobs.deploy.simulation.disk import OnDemandHistory
-from slimjobs.deploy.simulation.messages import SentNotification, SimulationError
+from slimjobs.deploy.simulation.messages import SentNotification
 from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.utc import utc_datetime
 
@@ -43,20 +42,14 @@ class NotificationReceiver:
         self._links = links
         self._received: dict[NotificationId, SentNotification] = {}
 
-    def configure(self, configuration: Configuration) -> None:
-        """Raises `SimulationError` if one of `secrets` cannot sign the requests of its webhook."""
-        hooks = (each.hook for each in configuration.definitions.values() if each.hook is not None)
-        used_by_hooks = {each.secret_file or each.secret_variable for each in hooks}
+    def configure(self, webhooks: Webhooks) -> None:
         endpoints = {}
-        for name, webhook in http_webhooks(configuration.webhooks).items():
+        for name, webhook in http_webhooks(webhooks).items():
             try:
                 endpoints[name] = load_endpoint(_with_literals(webhook, self.secrets))
-            except WebhookError as error:
-                # A test may give a hook any text as its secret. A webhook that shares it then stays unsigned.
-                if webhook.secret is None or webhook.secret.text not in used_by_hooks:
-                    raise SimulationError(f"the webhook '{name}' cannot use its entry of secrets: {error}") from None
+            except WebhookError:  # tests may give any text as a secret, so the webhook only stays unsigned
                 endpoints[name] = load_endpoint(_with_literals(webhook, {}))
-        self._webhooks = configuration.webhooks
+        self._webhooks = webhooks
         self._endpoints = {name: each for name, each in endpoints.items() if isinstance(each, Endpoint)}
 
     @property

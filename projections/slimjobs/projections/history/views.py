@@ -174,8 +174,6 @@ class RetrySkips(msgspec.Struct, frozen=True):
     """Leave out items whose work has succeeded since, and groups whose work has succeeded or is partly under way."""
     repaired_groups: bool = False
     """Leave out groups whose failed items have all succeeded in a retry since."""
-    retried_successes: bool = False
-    """Leave out successful runs that were retried before."""
 
     @property
     def superseded(self) -> bool:

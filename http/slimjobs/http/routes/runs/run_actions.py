@@ -75,7 +75,7 @@ DRY_RUN: Final = switch("dryRun", "Only count the runs.")
 INCLUDE_RETRIED: Final = switch("includeRetried", "Also retry unsuccessful runs that have a retry already.")
 SKIP_RETRIED: Final = switch(
     "skipRetried",
-    "Refuse a run that has a retry already, or whose work another run has taken over. "
+    "Refuse an unsuccessful run that has a retry already, or whose work another run has taken over. "
     "If the run was requeued, its last automatic try is retried, unless that has succeeded.",
 )
 
@@ -181,7 +181,7 @@ async def _retry_undone_work(
 async def _refuse_second_retry(
     api: ApiContext, context: RequestContext, source: views.RetrySource
 ) -> errors.WrongState | None:
-    where, skips = views.RunFilter(ids=(source.id,)), views.RetrySkips(retried=True, retried_successes=True)
+    where, skips = views.RunFilter(ids=(source.id,)), views.RetrySkips(retried=True)
     counts = (await api.read_history(context, lambda history: history.retry_counts(where, skips))).value
     rule = "it has a retry already, or another run has taken over its work"
     return None if counts.taken else errors.WrongState(source.id, source.status, source.reason, rule)

@@ -103,8 +103,6 @@ class RetryQuery:
             self._retried = f"""{NOT_SUCCEEDED} AND ({has_retry("runs")}
                 OR (reason = '{CANCELLED}' OR definition IN ({", ".join(replacing)})) AND is_replaced(body)
                 OR {_work_state("runs")} != {WorkState.UNDONE})"""
-        if skips.retried_successes:
-            self._retried += f" OR status = {_SUCCEEDED} AND {has_retry('runs')}"
         if skips.by_group:
             where.add(
                 f"""CASE WHEN {_HAS_ITEMS} THEN EXISTS (SELECT 1 FROM {_failed_items("runs.id")})

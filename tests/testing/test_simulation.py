@@ -279,3 +279,9 @@ def test_seed_decides_everything_whoever_polls():
     assert first == again
     assert first[0][0].run_id != other[0][0].run_id
     assert first[0][0].finished_at != other[0][0].finished_at
+
+
+@pytest.mark.slow
+def test_unknown_setting_is_named_in_a_plain_line():
+    with pytest.raises(SimulationError, match=r"(?m)^SlimFaas__BackofSeconds"):
+        Simulation({}, settings={"SlimFaas__BackofSeconds": "1"})

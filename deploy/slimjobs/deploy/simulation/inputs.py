@@ -37,7 +37,7 @@ def simulated_settings(given: Mapping[str, str]) -> Settings:
     result = read_settings(environment, {}, Environment("simulation"))
     foreign = [key for key in given if not key.casefold().startswith(PREFIXES)]
     problems = [f"{key}: not the name of a setting, such as SlimFaas__BackoffSeconds" for key in foreign]
-    problems += map(str, (*result.problems, *result.warnings))
+    problems += (*map(str, result.problems), *(each.text for each in result.warnings))
     if problems or result.settings is None:
         raise SimulationError("\n".join(("the settings are invalid:", *problems)))
     return result.settings

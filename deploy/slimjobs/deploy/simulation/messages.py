@@ -55,7 +55,10 @@ class SentNotification(ComparesGivenFields, frozen=True):
     content: bytes = OMITTED_NONE
     """The exact bytes of `body`, which the signature covers."""
     headers: dict[str, str] = msgspec.field(default_factory=OmittedDict)
-    """All but `Host` and `Content-Length`, with the virtual time. Empty for an e-mail, and for a webhook with `Job`."""
+    """All but `Host` and `Content-Length`, with the virtual time. Empty for an email, and for a webhook with `Job`."""
+
+    def __hash__(self) -> int:
+        return hash((self.webhook, self.job, self.at))
 
 
 class Behaviour(msgspec.Struct, frozen=True):

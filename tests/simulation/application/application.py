@@ -55,6 +55,8 @@ class Application:
                 return
             work = upload.works[-1] if self._random.random() < 0.85 else self._random.choice(upload.works)
             action = self._random.choice(["cancel", "delete", "retry", "retry", "retry", "look"])
+            if action == "look" and await self._wait_until_running(work):
+                action = "delete"
             if action in ("cancel", "delete"):
                 await self._stop(upload, work, action)
             await self.read(work)
@@ -111,6 +113,15 @@ class Application:
         while work.end is None:
             await self.read(work, self._random.choice([0, 1, 3, LONGEST_WAIT]))
             await trio.sleep(self._random.uniform(0, 1))
+
+    async def _wait_until_running(self, work: Work) -> bool:
+        """False if it has ended first."""
+        while work.end is None:
+            await self.read(work)
+            if work.readings[-1].status["Status"] == "Running":
+                return True
+            await trio.sleep(0.5)
+        return False
 
     async def _watch_list(self, returning: list[Upload], first_new: int) -> None:
         """Keep a page with all unfinished uploads up to date."""

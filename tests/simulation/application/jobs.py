@@ -12,7 +12,9 @@ from slimjobs.core import ports
 from tests.simulation.application.records import FINAL_EXIT_CODE, TRIES, Attempt
 from tests.simulation.programs.server import Objects
 
-SLOTS = {"convert": 3, "index": 2, "page": 3}
+SLOTS = {"convert": 10, "index": 2, "page": 4}
+"""`convert` has free slots, so that a wrong retry starts at once. `index` has a queue, so that runs are replaced."""
+
 STEP_SECONDS = 0.1
 
 
@@ -57,7 +59,7 @@ class LedgerObjects(Objects):
             await trio.sleep(STEP_SECONDS)
             for name in self.moving():
                 job = self.objects[name]
-                mean_seconds = 0.2 if name not in self._running else 2 if job.ending else 0.7
+                mean_seconds = 0.2 if name not in self._running else 3 if job.ending else 0.8
                 if self._random.random() < STEP_SECONDS / mean_seconds:
                     self._advance(job)
 

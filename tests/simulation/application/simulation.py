@@ -9,7 +9,7 @@ import io
 import traceback
 from collections import Counter
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from random import Random
 from time import process_time
 
@@ -104,22 +104,23 @@ class _Runner:
     @asynccontextmanager
     async def _new_cluster(self) -> AsyncIterator[RestCluster]:
         """A cluster whose hosts have not booted yet. It is lost at the end of the block."""
-        async with trio.open_nursery() as nursery:
+        async with AsyncExitStack() as stack, trio.open_nursery() as nursery:
             cluster = self._application.cluster = RestCluster(self._random.getrandbits(64), nursery, self._records)
             self._clusters.append(cluster)
             nursery.start_soon(cluster.server.objects.move_forever)
-            with messages_into(cluster.trace), closing(cluster.histories):
-                try:
-                    with trio.fail_after(2 * self._scenario.seconds + SETTLE_SECONDS):
-                        yield cluster
-                finally:
-                    self._simulated_seconds += cluster.trace.now
-                if cluster.histories.errors:
-                    raise cluster.histories.errors[0]
-                self._entries += max(process.machine.settled for process in cluster.serving)
-                cluster.stopping = True
-                for process in cluster.serving:
-                    await cluster.stop(process)
+            stack.enter_context(messages_into(cluster.trace))
+            stack.callback(cluster.histories.close)
+            try:
+                with trio.fail_after(2 * self._scenario.seconds + SETTLE_SECONDS):
+                    yield cluster
+            finally:
+                self._simulated_seconds += cluster.trace.now
+            if cluster.histories.errors:
+                raise cluster.histories.errors[0]
+            self._entries += max(process.machine.settled for process in cluster.serving)
+            cluster.stopping = True
+            for process in cluster.serving:
+                await cluster.stop(process)
             nursery.cancel_scope.cancel()
 
     async def _serve_with_faults(self, cluster: RestCluster, seconds: float, returning: list[Upload]) -> None:

@@ -148,7 +148,7 @@ class Judge:
 
     def _check_clicks(self, upload: Upload, work: Work) -> None:
         status, retries = work.end.status, []
-        can_be_retried = status["Status"] == "Failed" and not status["ReplacedBy"] and not (upload.pages and work.stops)
+        can_be_retried = _must_be_retryable(upload, work)
         for click in work.clicks:
             retries += click.accepted
             if can_be_retried and click.at >= work.end.answered_at:
@@ -189,6 +189,17 @@ def _attempts_by_work(upload: Upload, attempts: list[Attempt]) -> list[list[Atte
         assert current is not None, f"{attempt} belongs to no stored id"
         current.append(attempt)
     return list(by_id.values())
+
+
+def _must_be_retryable(upload: Upload, work: Work) -> bool:
+    """Whether it has failed, and its work is certainly undone.
+
+    Without `skipRetried`, a user can retry a first try although a later one has succeeded. That work stays done, even
+    if the retry fails. A group may be cancelled after its last page.
+    """
+    status, earlier = work.end.status, (each.end.status for each in upload.works[: upload.works.index(work)])
+    is_done = any(each["Status"] == "Succeeded" and each["Tries"] > 1 for each in earlier)
+    return status["Status"] == "Failed" and not (status["ReplacedBy"] or is_done or (upload.pages and work.stops))
 
 
 def _check_tries(attempts: list[Attempt]) -> None:

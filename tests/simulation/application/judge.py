@@ -156,7 +156,7 @@ class Judge:
             if click.accepted:
                 self._count("a double click starts one retry", bool(click.refusals))
                 self._count("a group is retried", bool(upload.pages))
-                self._count("a retry follows the last failed try", status["Tries"] == TRIES and can_be_retried)
+                self._count("a requeued failure is retried by its first id", status["Tries"] > 1 and can_be_retried)
             for words, cause in REFUSALS.items():
                 self._count(f"a retry is refused because {cause}", any(words in each for each in click.refusals))
         assert len(retries) <= 1, f"one id has the retries {retries}"

@@ -19,7 +19,7 @@ CASES = {
     *(f"a wait for {ids} {end}" for ids in ("one id", "a list") for end in ("returns an end", "times out")),
     *(f"a retry is refused because {cause}" for cause in REFUSALS.values()),
     "a status shows a waiting try",
-    "a retry follows the last failed try",
+    "a requeued failure is retried by its first id",
     "a double click starts one retry",
     "a trigger is replayed",
     "a retry is replayed",

@@ -5,13 +5,22 @@ from itertools import pairwise
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import AddSchedule, CancelRun, DeleteRun, ResetClock
+from slimjobs.core.decide.commands import (
+    AddSchedule,
+    CancelRun,
+    DeleteRun,
+    EndRuns,
+    ItemRequest,
+    ResetClock,
+    RunRequest,
+    Trigger,
+)
 from slimjobs.core.machine.inputs import Now, WebhooksLoaded
 from slimjobs.core.machine.leader.notifier import OUTPUT_WAIT_MS, REQUESTS_PER_WEBHOOK, SHARED_REQUESTS
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.event_feed.cursor import EventQuery
 from slimjobs.core.node.event_feed.filter import EventFilter, StateResolver
-from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Subscription
+from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, Definition, Parameter, Subscription
 from slimjobs.eventlog.events.notifications import (
     GiveUpReason,
     NotificationDelivered,
@@ -199,6 +208,31 @@ def test_overflow_drops_cancellations_first():
     failed += end_runs(world, 3)
     assert [each.run for each in logged(world, NotificationGivenUp)] == [*cancelled, failed.pop(1)]  # one is in flight
     assert [each.notification.run for each in deliver(world)] == failed
+
+
+@pytest.mark.parametrize("delete", [False, True])
+@pytest.mark.parametrize("as_group", [False, True])
+def test_ending_many_runs_queues_long_notifications_in_small_steps(as_group, delete):
+    job = msgspec.structs.replace(
+        definition(1),
+        parameters=tuple(Parameter(f"{'N' * 120}{number}", default="value", shown=True) for number in range(20)),
+        notify=tuple(Subscription(name, (CANCELLED,)) for name in "abcdefgh"),
+    )
+    world = World(
+        {"job": job, "group": Definition(group_of=("job",))}, MachineSettings(max_pending_notifications=10**6)
+    )
+    wait(world, 1)
+    if as_group:
+        runs = [RunId(b"the group!")]
+        world.call(Trigger((RunRequest(runs[0], "group", items=(ItemRequest(),) * 100),), True))
+    else:
+        runs = trigger(world, 100)
+    work(world)
+
+    world.call(EndRuns(tuple(runs), delete, keep_slots=False))
+
+    queues = world.machine.state.notifications.queues.values()
+    assert 0 < sum(len(each) for queue in queues for each in queue.pending.values()) < 1 << 20
 
 
 def test_dead_receiver_displaces_no_cancellation_of_another():

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome
 from slimjobs.eventlog.events.faults import FaultMessageQueued
 from slimjobs.projections.notifications.tables import RunParameters, SentValue
 from slimjobs.projections.runs.parameters import shown_values
@@ -14,6 +15,9 @@ from slimjobs.projections.state import Run, State
 
 MAX_VALUE_BYTES: Final = 256
 """For all values of one run together, in UTF-8."""
+
+_PLAIN_BYTES: Final = 256
+"""About the memory of a pending notification without values."""
 
 
 def values_to_send(state: State, run: Run) -> tuple[SentValue, ...]:
@@ -31,6 +35,13 @@ def values_to_send(state: State, run: Run) -> tuple[SentValue, ...]:
         if total <= MAX_VALUE_BYTES:
             kept[name] = values[name]
     return tuple(SentValue(name, kept.get(name)) for name in values)
+
+
+def cancellation_bytes(definition: Definition) -> int:
+    """About the most memory that the notifications about one cancelled run take, with their values."""
+    webhooks = sum(NotifyOutcome.CANCELLED in each.on for each in definition.notify)
+    names = sum(len(each.name) for each in definition.parameters if each.shown)
+    return webhooks * (_PLAIN_BYTES + (names + MAX_VALUE_BYTES if names else 0))
 
 
 def parameters_of_faults(state: State, message: FaultMessageQueued) -> RunParameters:

@@ -172,6 +172,11 @@ class Notifications:
     def __init__(self) -> None:
         self.queues: dict[str, WebhookQueue] = {}
 
+    @property
+    def pending_count(self) -> int:
+        """How many notifications are pending, for all webhooks together."""
+        return sum(len(queue.pending) for queue in self.queues.values())
+
     def add(self, webhook: str, notification: Notification, cluster: str, index: int, at: int) -> None:
         """Make a notification pending."""
         pending = msgspec.structs.replace(notification, index=index, pending_since=at)

@@ -22,14 +22,16 @@ from slimjobs.core.decide.runs.stopping import keeping_owed, run_to_stop, was_en
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunStopping, run_id_text
+from slimjobs.projections.notifications.parameters import cancellation_bytes
 from slimjobs.projections.state import Run, State, queued_numbers
 
 CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
 
 MAX_BYTES_TO_END: Final = 256 * 1024
-"""The bytes of queued runs that one bulk command ends. The batch stops after the run that reaches this size.
+"""The bytes of queued runs that one bulk command ends, with the notifications about them.
 
-An ended run takes up to twice as much, and counts towards `Limits.finished_bytes` only from the next record on.
+The batch stops after the run that reaches this size. An ended run takes up to twice as much. The limits of ended runs
+and of pending notifications apply only from the next record on.
 """
 
 
@@ -67,7 +69,7 @@ def decide_ending(state: State, command: EndRuns, limits: Limits) -> Decision:
             (holders if command.keep_slots else runs).append(run)
         elif (packed := state.queued.get(run)) is not None:
             runs.append(run)
-            size += len(packed)
+            size += len(packed) + cancellation_bytes(state.versions[queued_numbers(packed).definition].definition)
         elif command.delete and run in state.finished:
             runs.append(run)
         elif command.repeated:

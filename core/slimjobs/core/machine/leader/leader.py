@@ -60,7 +60,7 @@ REASON_MIN_AGE_MS = 10_000
 """The minimum time between two records of one condition. An error text that keeps changing would fill the log."""
 
 GROUP_EVENTS_PER_CALL = 250
-"""After this many events, ending groups waits for their commit, so that requests and followers keep up."""
+"""After this many events and notifications, ending groups waits for a commit, so requests and followers keep up."""
 
 MAX_REASON_LENGTH = 500
 
@@ -265,10 +265,11 @@ class Leader:
             return
         self._has_group_steps = False
         while state.groups.ending and (events := next_group_step(state, self._memory.limits_for_ended_runs())):
+            pending = state.notifications.pending_count
             if room <= 0 or not self._follow_ups.record(events, causes.GROUP, now):
                 self._has_group_steps, self._group_steps_index = True, state.index
                 return
-            room -= len(events)
+            room -= len(events) + state.notifications.pending_count - pending
 
     def _end_holds(self, now: Now) -> None:
         state = self._journal.state

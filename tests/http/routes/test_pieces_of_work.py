@@ -7,6 +7,7 @@ from ipaddress import ip_network
 
 import pytest
 import trio
+from msgspec import msgpack
 
 from slimjobs.core import ports
 from slimjobs.core.configuration.document.jobs import read_configuration
@@ -17,6 +18,8 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes.runs import run_actions
+from slimjobs.projections.history.merging import closed_run
+from slimjobs.projections.history.rows import StoredRun
 from tests.http.support import live_node
 from tests.http.support.client import running
 from tests.http.support.live_node import node_with_history
@@ -306,6 +309,18 @@ async def test_only_skip_retried_waits_for_a_deleted_first_try(operator, orchest
     async with stopping(operator, orchestrator, "delete", run):
         assert "still stopping" in (await operator.post(f"/runs/{run}/retry{SKIP}")).json["detail"]
         assert (await operator.post(f"/runs/{run}/retry")).status == 202
+
+
+@pytest.mark.slow
+async def test_deleted_run_is_stopping_although_a_gap_has_closed_its_row(operator, orchestrator, tmp_path):
+    await in_status(operator.client, run := await trigger(operator.client, "flaky"), "Running")
+    async with stopping(operator, orchestrator, "delete", run):
+        await in_status(operator.client, run, "Deleted")
+        with closing(sqlite3.connect(tmp_path / "data" / "history.sqlite", isolation_level=None)) as store:
+            [(body,)] = store.execute("SELECT body FROM runs")
+            closed = closed_run(msgpack.decode(body, type=StoredRun), 0)
+            store.execute("UPDATE runs SET body = ?", (msgpack.encode(closed),))
+        assert (await operator.post(f"/runs/{run}/retry{SKIP}")).status == 409
 
 
 @asynccontextmanager

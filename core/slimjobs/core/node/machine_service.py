@@ -176,6 +176,11 @@ class MachineService(ABC):
         """Report which webhooks this node has, and what is wrong with them. Queries show it."""
         self._post(loaded)
 
+    def is_being_deleted(self, run: RunId) -> bool:
+        """See `NodeService`."""
+        deleted = self._machine.state.deleted.get(run)
+        return deleted is not None and deleted.holds_slot
+
     def new_run_ids(self, count: int) -> list[RunId]:
         """See `NodeService`."""
         return ids_of_batch(self._random_bytes(RUN_ID_BYTES), count)

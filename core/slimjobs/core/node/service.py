@@ -95,6 +95,9 @@ class NodeService(Protocol):
     def report_refused_delivery(self, job: str, cause: str) -> None:
         """Tell operators that a request to this job's hook was refused."""
 
+    def is_being_deleted(self, run: RunId) -> bool:
+        """Whether a run was deleted before its end and may still be running, by this node's state."""
+
     def new_run_ids(self, count: int) -> list[RunId]:
         """Random ids for new runs."""
 

@@ -146,7 +146,10 @@ async def _run_to_retry(
     if not found.value:  # the history has dropped it just now
         return errors.UnknownRun("", source.id)
     [work] = found.value
-    if (refusal := refuse_unfinished_work(source, work.current, skip_retried=skip_retried)) is not None:
+    # After a snapshot was installed, only the state knows that a deleted run still has its slot.
+    holds_slot = work.current.holds_slot or api.service.is_being_deleted(work.current.id)
+    latest = msgspec.structs.replace(work.current, holds_slot=holds_slot)
+    if (refusal := refuse_unfinished_work(source, latest, skip_retried=skip_retried)) is not None:
         return refusal
     if not skip_retried or work.current.id == source.id:
         return source.id

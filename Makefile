@@ -99,7 +99,7 @@ test-newest: $(VENV)/.tools $(PYTHON_PREFIX)/.installed
 	$(BIN)/uv venv --quiet --clear --python $(PYTHON_PREFIX)/bin/python $(NEWEST_VENV)
 	$(BIN)/python -m hatchling build --target wheel --directory $(NEWEST_VENV)
 	$(BIN)/uv pip install --quiet --refresh --python $(NEWEST_VENV) $(NEWEST_VENV)/*.whl \
-		$$(grep -oE '^(pytest[a-z-]*|aiosmtpd|anyio|apprise|hypothesis|jsonschema-rs|standardwebhooks)==[^ ]+' requirements-dev.lock)
+		$$(grep -oE '^(pytest[a-z-]*|aiosmtpd|anyio|apprise|hypothesis|jsonschema-rs|standardwebhooks|tqdm)==[^ ]+' requirements-dev.lock)
 	$(NEWEST_VENV)/bin/python -m pytest --numprocesses 2 --dist loadfile --override-ini pythonpath=. \
 		-m "not slow" tests/http tests/deploy/test_lean_imports.py tests/compatibility/test_older_certificates.py $(ARGS)
 	$(NEWEST_VENV)/bin/python -m pytest --numprocesses 2 --override-ini pythonpath=. tests/deploy/test_manual.py -k "$(NEWEST_PAGES)"

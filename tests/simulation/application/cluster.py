@@ -12,6 +12,7 @@ import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from ipaddress import ip_network
+from itertools import count
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
@@ -37,6 +38,7 @@ from slimjobs.eventlog.storage.files import LOCK, DirectoryOnDisk
 from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.http.application import create_app
 from slimjobs.http.context import api_settings
+from slimjobs.http.middleware import tracing
 from tests.simulation.application import jobs
 from tests.simulation.application.records import Callback, Records
 from tests.simulation.checkers.consistency_checker import raft_of
@@ -184,6 +186,9 @@ def simulated_parts(random: Random) -> Iterator[None]:
             (program, "secrets", Secrets(random)),
             (recovery, "secrets", Secrets(random)),
             (recovery, "time", clock),
+            # Records have the id of their request, so its length changes when segments fill.
+            (tracing, "_numbers", count(1)),
+            (tracing, "_ID_PREFIX", "0" * 8),
         ):
             stack.enter_context(patch.object(module, name, part))
         yield

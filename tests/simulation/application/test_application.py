@@ -58,3 +58,8 @@ def test_every_case_occurs():
 def test_seed_is_deterministic():
     first, second = traces_by_hash_seed(APPLICATION, 1)
     assert first == second
+
+
+def test_seed_does_not_depend_on_earlier_ones():
+    scenario = Scenario(2, APPLICATION.seconds, runner=APPLICATION.runner)
+    assert APPLICATION.play(scenario).trace == APPLICATION.play(scenario).trace

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.decide.errors import NotPossible, UnknownRun
+from slimjobs.core.node.history.api import HistoryTimeout
 from slimjobs.core.node.history.work_status import FoundWork, WorkStatusJson
 from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.core.ports.output import OutputQuery
@@ -120,7 +121,10 @@ async def _read_after_wait(
 ) -> HistoryResult[list[FoundWork]]:
     """The work of these ids, once one has ended or is missing, the time is up, or the node stops."""
     while True:
-        found = await api.read_history(context, lambda queries: queries.work_statuses(ids), stale=stale)
+        try:
+            found = await api.read_history(context, lambda queries: queries.work_statuses(ids), stale=stale)
+        except HistoryTimeout:  # its own text advises filters that these routes do not have
+            raise HistoryTimeout("The history of this node is busy. Try again, or ask another node.") from None
         unfinished = [work.current.id for work in found.value if not work.status.has_ended]
         if len(unfinished) < len(ids) or seconds <= 0:
             return found

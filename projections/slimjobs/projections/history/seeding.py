@@ -23,7 +23,7 @@ from slimjobs.projections.history.rows import (
 )
 from slimjobs.projections.history.views import ChangeTopic
 from slimjobs.projections.queues.history import as_dependency, min_hold_of, pool_as_dependency
-from slimjobs.projections.queues.holds import min_hold_seconds
+from slimjobs.projections.queues.holds import min_hold_seconds, oldest_hold_start
 from slimjobs.projections.queues.pools import pause_events
 from slimjobs.projections.queues.restrictions import event_of
 from slimjobs.projections.schedules.tables import Schedule
@@ -80,7 +80,8 @@ def _restrictions(state: State) -> Iterator[tuple[ChangeTopic, Event, Dependency
         yield ChangeTopic.QUEUE, (change := event_of(name, restriction)), as_dependency(change), restriction.since
     for name, slots in state.pools.slots.items():
         size = PoolChanged(name, slots, min_hold_seconds(state, name))
-        yield ChangeTopic.POOL, size, pool_as_dependency(size), state.at
+        # The history counts only the holds of runs that ended after this time.
+        yield ChangeTopic.POOL, size, pool_as_dependency(size), oldest_hold_start(state, name)
     for pause in pause_events(state):
         yield ChangeTopic.POOL, pause, pool_as_dependency(pause), state.pools.pauses[pause.pool].since
 

@@ -49,6 +49,12 @@ def count_holds(state: State, pool: str) -> int:
     return len(state.pool_holds[pool].releases) if pool in state.pool_holds else 0
 
 
+def oldest_hold_start(state: State, pool: str) -> int:
+    """The time from which the pool's oldest hold counts; the state's time if it has none."""
+    holds = state.pool_holds.get(pool)
+    return state.at if holds is None or not holds.releases else holds.releases[0] - 1000 * holds.seconds
+
+
 def has_min_hold(state: State, queue: Queue) -> bool:
     """Whether one of the queue's pools has `MinHoldSeconds`."""
     return not state.pool_holds.keys().isdisjoint(queue.pools)

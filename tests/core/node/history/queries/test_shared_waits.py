@@ -124,3 +124,18 @@ def test_holds_that_arise_during_a_wait_are_named(tmp_path, builder, takes, is_n
     with closing(LoggedDirectory(tmp_path, builder)) as log, log.history() as history:
         [wait] = history.run(second).value.waits
     assert (wait.until - wait.since, "MinHoldSeconds" in wait.detail) == (60_000, is_named)
+
+
+def test_wait_for_a_hold_from_before_a_snapshot_is_explained(tmp_path):
+    builder = LogBuilder()
+    builder.append((LevelRaised(5),))
+    builder.configure({"fib": FIB}, holds={"all": 30}, all=1)
+    with closing(LoggedDirectory(tmp_path, builder)) as log:
+        finish(builder, builder.enqueue("fib"))
+        builder.wait(1)
+        builder.delete("fib", builder.enqueue("fib"))
+        log.drop_before(log.snapshot() + 1)
+        run = builder.enqueue("fib")
+        builder.wait(29)
+        with log.history() as history:
+            assert [(wait.kind, wait.until - wait.since) for wait in history.run(run).value.waits] == [("Pool", 29_000)]

@@ -74,6 +74,8 @@ def fill(member, shift):
         "/schedule-preview": [f"/schedule-preview?schedule=@daily&from={now}"],
         "/runs": [f"/runs?job={job}" for job in JOBS if job != LOAD],
         "/runs/{id}": [f"/runs/{run}" for run in (failed, deleted, *dict(listed).values())],
+        "/runs/{id}/status": [f"/runs/{run}/status" for run in (failed, deleted)],
+        "/runs/status": [f"/runs/status?id={','.join(run for _, run in listed)}"],
         "/runs/{id}/comparison": [f"/runs/{failed}/comparison"],
         "/runs/{id}/logs": [f"/runs/{failed}/logs"],
         "/stats": [f"/stats?from={hour - 3_600_000}&to={hour + 3_600_000}"],

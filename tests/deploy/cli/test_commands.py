@@ -588,7 +588,8 @@ def test_module_runs_and_help_groups_commands():
 
 
 def test_help_of_serve_has_every_setting_under_a_heading() -> None:
-    _, *parts = re.split(r"(?m)^(\w[\w ]*):$", slimjobs_in_process("serve", "--help").stdout)
+    # In its own process: Click caches the help option of a command, and other tests build that without `-h`.
+    _, *parts = re.split(r"(?m)^(\w[\w ]*):$", slimjobs("serve", "--help").stdout)
     flags = dict(zip(parts[::2], (re.findall(r"(?m)^  (-[\w-]+)", text) for text in parts[1::2]), strict=True))
     assert flags.pop("Other options") == ["-h"], "add the flag to a section in serve_and_runner.py"
     assert sorted(flag for section in flags.values() for flag in section) == sorted(each.flag for each in SETTINGS)

@@ -200,7 +200,7 @@ class Operations:
         """The output that the latest attempt has written so far.
 
         For an expired run, this is the output that the runner has stored, or else the end that the history keeps.
-        `timestamps` starts each line with its time. If a part is missing, `on_warning` is told how much and why.
+        `timestamps` starts each line with its time. If a part is missing, `on_warning` gets its size and the cause.
         """
         name = run_id = arguments.split_run(run)[1]
         output = AttemptOutput(

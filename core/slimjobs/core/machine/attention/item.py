@@ -20,6 +20,8 @@ class AttentionItem(NamedTuple):
     describe: Callable[[], AttentionEntry]
     schedule: ScheduleId | None = None
     """The schedule that has failed, was skipped or is paused."""
+    may_be_worker: bool = False
+    """Whether this late work is a notice only because its run may be a permanent worker."""
 
 
 def item_of(entry: AttentionEntry) -> AttentionItem:

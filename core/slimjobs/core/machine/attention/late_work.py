@@ -50,7 +50,9 @@ class LateWork:
         """An item for each late job that none of the `others` explains, by name."""
         for late in sorted(self._by_job(others), key=lambda late: late.job):
             describe = partial(self._entry, late)
-            yield AttentionItem(AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe)
+            yield AttentionItem(
+                AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe, may_be_worker=late.may_be_worker
+            )
 
     def _by_job(self, others: Iterable[AttentionEntry]) -> Collection[Late]:
         """The most serious late work of each job, unless one of the `others` explains it."""
@@ -65,8 +67,8 @@ class LateWork:
                 worst[late.job] = late
         return worst.values()
 
-    def _rank(self, late: Late) -> tuple[bool, bool, int]:
-        return late.is_fault, late.run in self._reasons, -late.since
+    def _rank(self, late: Late) -> tuple[bool, bool, bool, int]:
+        return late.is_fault, late.may_be_worker, late.run in self._reasons, -late.since
 
     def _may_see(self, late: Late) -> bool:
         if late.schedule is not None and not access.may_use_job(self._state, self._viewer, Right.READ, late.job):

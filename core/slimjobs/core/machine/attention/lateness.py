@@ -49,6 +49,8 @@ class Late(NamedTuple):
     """The unfinished run that is to do the work; None if there is none."""
     schedule: Schedule | None
     """The schedule that owes the time `since`; None if only the run is late."""
+    may_be_worker: bool = False
+    """Whether it is a notice only because the run may be a permanent worker."""
 
 
 def skip_is_under_way(state: State, owed: Owed, skip: Unmet) -> bool:
@@ -113,7 +115,8 @@ class Lateness:
             # A pause or an outage gives time to catch up, unless the work was a fault before it began.
             if began < fault_at and late.since < ended <= self._now_ms:
                 fault_at = max(fault_at, ended + catch_up_ms)
-        yield late._replace(is_fault=late.is_fault and self._now_ms >= fault_at)
+        is_due = self._now_ms >= fault_at and not (late.run and self._is_of_exempt_schedule(late.run))
+        yield late._replace(is_fault=late.is_fault and is_due, may_be_worker=is_due and not late.is_fault)
 
     def _last_pause_of_schedule(self, late: Late) -> Interval | None:
         owed = self._state.owed

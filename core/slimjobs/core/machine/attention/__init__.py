@@ -16,5 +16,6 @@ forgets them when it restarts. `node.attention` gets them from the leader, and p
   what only the leader knows of it, and `late_work` its entries
 - `remedies`: the commands that do the work which a schedule owes
 - `work_list`: all that follows from the state, for callers and for alerts. Each `item` makes its text on demand
+- `lasting`: the entries of that list that alerts send as notices after a day
 - `listing`: the response for one caller, which adds `service` to that list and limits its length
 """

@@ -1,0 +1,36 @@
+"""Selects the entries that may be intended: possible workers, paused schedules, and pauses with a declared end.
+
+Each of them may also be a mistake that stops work. So alerts send it as a notice once it has lasted a day.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.attention.item import AttentionItem
+from slimjobs.eventlog.events.schedules import Author
+from slimjobs.projections.state import State
+from slimjobs.projections.views import Restriction
+
+LASTING_MS: Final = 86_400_000
+
+
+def lasting_since(state: State, item: AttentionItem) -> int | None:
+    """The time (Unix ms) from which the item's age counts. None if it is never sent as a notice."""
+    match item.kind:
+        case AttentionKind.SCHEDULE_PAUSED if item.schedule is not None:
+            return None if state.schedules.by_id[item.schedule].author is Author.EXTERNAL else item.at
+        case AttentionKind.WORK_LATE if item.may_be_worker:
+            return item.at
+        case AttentionKind.QUEUE_PAUSED:
+            return _planned_since(state.restrictions.pauses[item.job])
+        case AttentionKind.QUEUE_LIMITED:
+            return _planned_since(state.restrictions.limits[item.job])
+        case AttentionKind.POOL_PAUSED:
+            return _planned_since(state.pools.pauses[item.describe().subject])
+    return None
+
+
+def _planned_since(restriction: Restriction) -> int | None:
+    return None if restriction.until is None else restriction.since

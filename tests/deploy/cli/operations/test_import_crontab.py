@@ -39,7 +39,8 @@ def test_variables_zones_and_comments_apply_to_what_follows(convert):
     ("line", "reason"),
     [
         ("@reboot app start", "@reboot has no equivalent"),
-        ("@daily root clean", "runs as the user root, not as app"),
+        ("@daily root clean", "runs as the user root, not as app; import the file as root, and use `slimjobs install"),
+        ("@daily www-data clean", "write `root /sbin/runuser -u www-data -- sh -c 'COMMAND'`, import the file as root"),
         ("0 0 */2 * mon app a", "cron needs both"),
         ("0 0 * * 2#1 app a", "does not support '2#1'"),
         ("5/10 * * * * app a", "write 5-59/10"),

@@ -70,8 +70,9 @@ class Conversion:
         values = {name: each.value for name, each in self._variables.items()}
         refuse_further_fields(entry, values["PATH"])
         schedule = convert_times(entry.times)
-        if entry.user not in (None, self._defaults.user):
-            raise NotImportable(f"it runs as the user {entry.user}, not as {self._defaults.user}")
+        if entry.user is not None and entry.user != self._defaults.user:
+            remedy = differences.other_user_remedy(entry.user)
+            raise NotImportable(f"it runs as the user {entry.user}, not as {self._defaults.user}; {remedy}")
         if (zone := values.get("CRON_TZ") or self._defaults.zone) is None:
             raise NotImportable("this machine's time zone has no known name; set CRON_TZ above this line")
         if complaint := time_zone_complaint(zone):

@@ -34,6 +34,14 @@ def general_notes(defaults: CronDefaults) -> Iterator[str]:
         yield _missing_home(defaults.home)
 
 
+def other_user_remedy(user: str) -> str:
+    """How to import a line of another user. Cron's `PATH` lacks the folder of `runuser`."""
+    steps = "import the file as root, and use `slimjobs install --user root`"
+    if user == "root":
+        return steps
+    return f"after its times, write `root /sbin/runuser -u {user} -- sh -c 'COMMAND'`, {steps}"
+
+
 def variable_notes(name: str, value: str) -> Iterator[str]:
     """What differs for an assignment."""
     if name in ("MAILTO", "MAILFROM") and value:

@@ -1,6 +1,7 @@
 """The documents match the code: everything that they name exists, and their lists are complete.
 
-Run as a program, this file writes docs/reference/settings.md and docs/reference/metrics.md.
+Run as a program, this file writes docs/reference/settings.md and docs/reference/metrics.md, and the tables of job
+keys, routes and commands.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from slimjobs.projections.runs.desired import DesiredPhase
 from slimjobs.projections.runs.states import RUN_STATES
 from slimjobs.projections.views import WhyKind
 from tests.support.documents import REPOSITORY, blocks, read, table
+from tests.support.reference_tables import TABLES_BY_PAGE, replace_tables
 
 SETTINGS_PAGE: Final = REPOSITORY / "docs/reference/settings.md"
 METRICS_PAGE: Final = REPOSITORY / "docs/reference/metrics.md"
@@ -248,6 +250,18 @@ def test_metrics_page_is_current() -> None:
     assert METRICS_PAGE.read_text(encoding="utf-8") == metrics_page(), "write it: python -m tests.test_documents"
 
 
+@pytest.mark.parametrize("page", TABLES_BY_PAGE)
+def test_generated_tables_are_current(page: str) -> None:
+    assert read(page) == replace_tables(read(page), TABLES_BY_PAGE[page]()), "write it: python -m tests.test_documents"
+
+
+def test_generating_a_table_keeps_its_links_and_the_rest_of_the_page() -> None:
+    page = "## Keys\n\nText.\n\n| key | meaning | see |\n|---|---|---|\n{}\n| other |\n|---|\n"
+    old = page.format("| `Gone` | old | [Gone](gone.md) |\n| `Kept` | old | [Kept](kept.md) |\n")
+    new = replace_tables(old, {"Keys": [("key", "meaning"), ("`Kept`", "new"), ("`Added`", "a|b")]})
+    assert new == page.format("| `Kept` | new | [Kept](kept.md) |\n| `Added` | a\\|b |  |\n")
+
+
 def test_every_setting_is_used() -> None:
     table_itself = REPOSITORY / "core/slimjobs/core/configuration/settings/settings.py"
     sources = {path for root in ("core", "http", "deploy") for path in (REPOSITORY / root).rglob("*.py")}
@@ -262,7 +276,7 @@ def test_schedules_page_lists_every_key() -> None:
 
 
 def test_jobs_page_lists_every_key() -> None:
-    keys = [key for key, *_ in table("docs/reference/jobs.md", "key", "if absent", "meaning")]
+    keys = [key for key, *_ in table("docs/reference/jobs.md", "key", "default", "meaning", "see")]
     assert sorted(keys) == sorted(job_fields.DEFINITION_KEYS.values())
 
 
@@ -285,14 +299,13 @@ def test_every_manifest_begins_with_a_comment_on_its_purpose() -> None:
 
 
 def test_rest_page_lists_every_route() -> None:
-    listed = {cell for cell, *_ in table("docs/reference/rest.md", "route", "response")}
-    routes = {f"{route.method} {route.path}" for route in ROUTES} - {"POST /job/{name}/{id}/logs"}
-    assert {re.sub("{(path|schedule)}", "{id}", cell) for cell in listed} == routes
+    listed = {cell for cell, *_ in table("docs/reference/rest.md", "route", "what it does", "status", "see")}
+    assert listed == {f"{route.method} {route.path}" for route in ROUTES}
 
 
 def test_cli_page_lists_commands_and_exit_codes() -> None:
     assert sorted(
-        name for name, *_ in table("docs/reference/command-line.md", "command", "what it does", "reads")
+        name for name, *_ in table("docs/reference/command-line.md", "command", "what it does", "see")
     ) == sorted(slimjobs.commands)
     assert [int(code) for code, _ in table("docs/reference/command-line.md", "exit code", "meaning")] == sorted(
         ExitCode
@@ -345,3 +358,5 @@ def _table_of(rows: list[list[str]]) -> Mapping[str, set[str]]:
 if __name__ == "__main__":
     SETTINGS_PAGE.write_text(settings_page(), encoding="utf-8")
     METRICS_PAGE.write_text(metrics_page(), encoding="utf-8")
+    for path, tables in TABLES_BY_PAGE.items():
+        (REPOSITORY / path).write_text(replace_tables(read(path), tables()), encoding="utf-8")

@@ -1,55 +1,106 @@
-"""What an editor shows for each key of a job and of a schedule."""
+"""What an editor shows for each key of a job and of a schedule. The manual has a table for each topic."""
 
 from __future__ import annotations
 
 from typing import Final
 
-JOB_KEYS: Final = {
-    "ActiveDeadlineSeconds": "The timeout for all attempts of a run together.",
-    "AllowPublicParents": "Whether public jobs may start this job through OnSuccess, OnFailure, GroupOf or Notify.",
-    "AllowReferenceOverrides": "Kubernetes: whether a trigger may add references to Secrets and ConfigMaps.",
-    "AllowedOverrides": "What external callers may override, such as Args or Environments/REPORT_*.",
-    "Args": "The arguments that follow the command. A trigger may replace them.",
-    "BackoffLimit": "How many failed attempts are retried.",
-    "Command": "The program and its first arguments.",
-    "Container": "Docker: the mounts, user and network of the container.",
-    "DependsOn": "Services that must be ready before a run starts.",
-    "Description": "Plain text about the job, for the dashboard and its search.",
-    "Environments": "Variables. Their values are stored, so give secrets by reference.",
-    "ExpectSuccessSeconds": "The job is overdue when no run has succeeded for this long.",
-    "GroupOf": "Instead of a command: the jobs to run as a group.",
-    "Hook": "Lets the webhook of another service start the job, with POST /hooks/JOB.",
-    "Image": "The container image.",
-    "ImagePullDeadlineSeconds": "A run fails when its image cannot be pulled for this long.",
-    "ImagesWhitelist": "Images that a trigger may choose. * matches any characters.",
-    "JobMetadata": "Kubernetes: labels and annotations for the Job itself.",
-    "KeepFailedOutputBytes": "How much of the end of a failed attempt's output stays in the history.",
-    "KeepResult": "Whether the job returns what it writes to $SLIMFAAS_RESULT_FILE.",
-    "KeepSucceededOutputBytes": "How much of the end of a successful attempt's output stays in the history.",
-    "MaxDelaySeconds": "The longest delay that external callers may ask for.",
-    "MaxPriority": "The highest priority that external callers may ask for.",
-    "MaxQueuedJobs": "How many runs may wait. A trigger above it gets 429.",
-    "Notify": "The webhooks to notify, and of what.",
-    "NumberParallelJob": "The number of slots: how many runs may be active at once.",
-    "NumberParallelPerKey": "How many runs with the same ConcurrencyKey may be active at once.",
-    "OnFailure": "Jobs to start after a run that failed.",
-    "OnSuccess": "Jobs to start after a run that succeeded.",
-    "Parameters": "The checked inputs that a trigger may give, by the name of their variable.",
-    "PodFailurePolicy": "Kubernetes: the podFailurePolicy of the Job.",
-    "PodTemplate": "Kubernetes: the template that the job's pods are made from.",
-    "Pool": "A pool whose slots the job shares with others.",
-    "ReplaceQueued": "Whether a new run cancels the queued run with the same ConcurrencyKey.",
-    "Requeue": "Retries that free the slot while they wait.",
-    "Resources": "Requests and limits of the container. Processes get the limits only with SlimFaas__EnforceResources.",
-    "RestartPolicy": "Kubernetes: OnFailure retries in the same pod.",
-    "StartDeadlineSeconds": "The timeout for a run that has a slot but does not start.",
-    "FinishesOnStop": "Whether exit code 0 is a success even after the pod or container was stopped from outside.",
-    "StopSidecars": "Kubernetes: whether an attempt ends with the job's own container, even if others keep running.",
-    "StoreOutputDays": "For how long the runner stores the output of an expired run: 7, or 0 if the job keeps none.",
-    "TtlSecondsAfterFinished": "How long after its end a run expires. Then only the history lists it.",
-    "Visibility": "Public lets external callers see and trigger the job.",
-    "WorkingDirectory": "An absolute path in which the job starts.",
+JOB_KEYS_BY_TOPIC: Final = {
+    "What to run": {
+        "Description": "Plain text about the job, for the dashboard and its search. Whoever sees the job can read it.",
+        "Command": (
+            "The program and its first arguments, by default those of the image. A relative path starts at the working "
+            "directory."
+        ),
+        "Args": (
+            "The arguments that follow the command. A trigger may replace them. After `sh -c SCRIPT`, the first is "
+            "`$0`, and the second `$1`."
+        ),
+        "Environments": (
+            "Environment variables, as `[{name: A, value: 1}]`, or in the configuration also as `{A: 1}`. Their values "
+            "are stored, so give secrets by reference. A process inherits only `PATH` and `HOME`."
+        ),
+        "Parameters": "The checked inputs that a trigger may give, by the name of their variable.",
+        "Hook": "Lets the webhook of another service start the job, with `POST /hooks/JOB`.",
+        "WorkingDirectory": "An absolute path in which the job starts. By default, that of the service or the image.",
+        "GroupOf": "Instead of a command: up to 100 jobs to run as a group.",
+    },
+    "When it starts": {
+        "NumberParallelJob": "The number of slots: how many runs may be active at once.",
+        "NumberParallelPerKey": "How many runs with the same `ConcurrencyKey` may be active at once.",
+        "Pool": "A pool whose slots the job shares with others.",
+        "MaxQueuedJobs": (
+            "How many runs may wait. A trigger above it gets 429. `SlimFaas__MaxQueuedJobs` always applies too."
+        ),
+        "ReplaceQueued": "Whether a new run cancels the queued run with the same `ConcurrencyKey`.",
+        "DependsOn": "Services that must be ready before a run starts.",
+    },
+    "Retries": {
+        "BackoffLimit": (
+            "How many further attempts may follow a failed one. They start after 10 s, 20 s and so on, up to 10 min."
+        ),
+        "Requeue": "Further tries, which free the slot while they wait.",
+    },
+    "Timeouts": {
+        "ActiveDeadlineSeconds": "The timeout for all attempts of a run together.",
+        "StartDeadlineSeconds": "The timeout for a run that has a slot but does not start.",
+    },
+    "After a run": {
+        "OnSuccess": "Up to 10 jobs to start after a run that succeeded.",
+        "OnFailure": "Up to 10 jobs to start after a run that failed.",
+        "Notify": "The webhooks that get this job's own messages. Alerts for all jobs do not need it.",
+        "ExpectSuccessSeconds": "The job is overdue when no run has succeeded for this long.",
+        "TtlSecondsAfterFinished": (
+            "How long after its end a run expires. Its pod is then removed, and only the history lists it. A run "
+            "expires sooner if the job has more ended runs than `SlimFaas__MaxFinishedJobs`."
+        ),
+        "StoreOutputDays": (
+            "For how many days after a run's end the runner stores its output. By default 7, or 0 if the job keeps no "
+            "output."
+        ),
+        "KeepFailedOutputBytes": "How much of the end of a failed attempt's output stays in the history.",
+        "KeepSucceededOutputBytes": "How much of the end of a successful attempt's output stays in the history.",
+        "KeepResult": "Whether the job returns what it writes to `$SLIMFAAS_RESULT_FILE`.",
+    },
+    "What external callers may do": {
+        "Visibility": "`Public` lets external callers see and trigger the job.",
+        "AllowedOverrides": (
+            "What external callers may override, such as `[Args, Environments/REPORT_*]`. Set it in every public job: "
+            "by default, they may override everything but unsafe variables."
+        ),
+        "MaxPriority": "The highest priority that external callers may ask for.",
+        "MaxDelaySeconds": "The longest delay that external callers may ask for.",
+        "AllowPublicParents": (
+            "Whether public jobs may start this job through `OnSuccess`, `OnFailure`, `GroupOf` or `Notify`."
+        ),
+    },
+    "Containers and pods": {
+        "Image": "The container image.",
+        "ImagesWhitelist": "Images that a trigger may choose. `*` matches any characters.",
+        "ImagePullDeadlineSeconds": "A run fails when its image cannot be pulled for this long.",
+        "Resources": (
+            "The `Requests` and `Limits` of the container. Processes get the limits only with "
+            "`SlimFaas__EnforceResources`."
+        ),
+        "Container": "Docker: the mounts, user and network of the container.",
+        "RestartPolicy": "Kubernetes: `OnFailure` retries in the same pod.",
+        "FinishesOnStop": (
+            "Whether the job completes its work after SIGTERM. Exit code 0 is then a success even if its pod or "
+            "container was stopped from outside."
+        ),
+        "StopSidecars": (
+            "Kubernetes: whether an attempt ends with the job's own container, even if others keep running."
+        ),
+        "PodTemplate": "Kubernetes: the template that the job's pods are made from.",
+        "JobMetadata": "Kubernetes: `labels` and `annotations` for the Job itself.",
+        "PodFailurePolicy": "Kubernetes: the `podFailurePolicy` of the Job. It needs `RestartPolicy: Never`.",
+        "AllowReferenceOverrides": (
+            "Kubernetes: whether a trigger may add references to Secrets and ConfigMaps (`valueFrom`). An external one "
+            "also needs an entry in `AllowedOverrides`."
+        ),
+    },
 }
+
+JOB_KEYS: Final = {key: text for keys in JOB_KEYS_BY_TOPIC.values() for key, text in keys.items()}
 
 SCHEDULE_KEYS: Final = JOB_KEYS | {
     "Args": "Arguments that replace the job's Args.",

@@ -32,7 +32,7 @@ _EXAMPLE: Final = OutcomeJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED,
 @group.add(
     "GET /jobs/recent",
     "listRecentOutcomes",
-    "List the last outcomes of every definition",
+    "List the last outcomes of every job",
     ResponseSpec(
         200,
         "The definitions with runs that succeeded or failed, by name. Cancelled and deleted runs are left out.",

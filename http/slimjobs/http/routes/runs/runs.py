@@ -155,7 +155,7 @@ async def delete_run(api: ApiContext, context: RequestContext, arguments: parame
 @group.add(
     "GET /jobs/status",
     "showStatus",
-    "Show all definitions that the caller may see",
+    "Show every job's runs and schedules, and the problems of the service",
     ResponseSpec(
         200,
         "The definitions by name, with their queues, runs and schedules. Every page has all problems and pools.",

@@ -65,7 +65,7 @@ async def show_metrics(api: ApiContext, context: RequestContext, arguments: Rout
 @group.add(
     "GET /openapi.json",
     "showOpenApi",
-    "Show this document",
+    "Show the OpenAPI document",
     ResponseSpec(200, "OpenAPI 3.1.", {JSON_TYPE: ({"type": "object"}, {"openapi": "3.1.1"})}),
     refusals=(429,),
 )

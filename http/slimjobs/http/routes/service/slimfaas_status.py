@@ -79,7 +79,7 @@ _EXAMPLE: Final = SlimFaasJobJson(
 @group.add(
     "GET /status-jobs",
     "showSlimFaasStatus",
-    "Show all definitions that the caller may see, with the keys of SlimFaas",
+    "Show all jobs that the caller may see, with the keys of SlimFaas",
     ResponseSpec(200, "The definitions.", {JSON_TYPE: (Sequence[SlimFaasJobJson], [_EXAMPLE])}),
     refusals=READ,
     parameters=(STALE,),

@@ -108,6 +108,12 @@ def _no_screen_width():
 
 
 @pytest.fixture(scope="session", autouse=True)
+def _no_installation():
+    """Without a token, even an empty one, root's commands would administer the service that is installed here."""
+    os.environ["SLIMJOBS_TOKEN"] = ""
+
+
+@pytest.fixture(scope="session", autouse=True)
 def _no_inherited_options():
     """Some tests start pytest and read its output, which an option such as `-v` would change."""
     os.environ.pop("PYTEST_ADDOPTS", None)

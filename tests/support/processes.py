@@ -159,10 +159,11 @@ def environment(settings: Mapping[str, object]) -> dict[str, str]:
     """The environment for a process, without those of the tests' own variables that would configure the service.
 
     It names a container engine that does not exist, so that no test reaches the one of this machine by default.
+    The empty token keeps commands from using this machine's installation.
     A setting that is None is not set at all.
     """
     inherited = {name: value for name, value in os.environ.items() if not name.lower().startswith(SETTING_PREFIXES)}
-    variables = {**inherited, "DOCKER_HOST": "unix:///dev/null/no-engine", **settings}
+    variables = {**inherited, "DOCKER_HOST": "unix:///dev/null/no-engine", "SLIMJOBS_TOKEN": "", **settings}
     return {name: str(value) for name, value in variables.items() if value is not None}
 
 

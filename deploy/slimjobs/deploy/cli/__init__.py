@@ -2,7 +2,7 @@
 
 `jobs`, `history` and `operations` are the sections of `--help`, with a module or a package for each command. Commands
 do not import each other. What they share is below them, from top to bottom: `reports`, `sources`, `arguments` and
-`printing`, and `client`, which connects the Python client to a service.
+`printing`, and `client`, which connects the Python client to a service. `installed` finds the one on this machine.
 
 A command may run in a node's small pod and share its memory limit. So its module is imported only when it runs, no
 `__init__` imports anything, and a list is printed while it is read.

@@ -3,24 +3,23 @@
 from __future__ import annotations
 
 import os
-import socket
-import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache
-from pathlib import Path
 from typing import Final
+
+import click
+from click.core import ParameterSource
 
 from slimjobs import client
 from slimjobs.client.arguments import CA_FILE_VARIABLE, TOKEN_VARIABLE, URL_VARIABLE
-from slimjobs.client.connector import certificate_error_text
 from slimjobs.client.json_reader import JsonReader, MalformedJson
 from slimjobs.client.transport import JsonObject
+from slimjobs.deploy.cli.connectors import CONNECT_SECONDS, InstalledConnector, LocalConnector
+from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR, read_endpoint
+from slimjobs.deploy.cli.installed.installation import InstalledService, find_installation
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.local_token import is_local, local_token_headers, node_setting
 from slimjobs.deploy.streams import print_stderr, printable
-
-NODE_CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"
 
 Row = JsonObject
 
@@ -30,22 +29,54 @@ _SETTING_NAMES: Final = {"url": "--url", "token": TOKEN_VARIABLE, "ca_file": f"{
 def connect(url: str) -> client.Client:
     """A client that tries each URL once, and sends only the keys that the user gives.
 
-    The token comes from the environment: as an option, other users of the machine could read it.
+    The token comes from the environment: as an option, other users of the machine could read it. A user who gives
+    neither a URL nor a token gets those of this machine's installation.
     """
+    installation = default_installation(url)
     try:
+        connector: client.Connector
+        if installation and (endpoint := read_endpoint(installation.node)):
+            url, connector = endpoint.url, InstalledConnector(endpoint)
+        else:
+            connector = LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE))
         return client.Client(
             url,
-            connect_timeout=30,
+            connect_timeout=CONNECT_SECONDS,
             retry_seconds=0,
             generate_keys=False,
             on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
             on_warning=cache(print_warning),  # once, although a preview and its request have the same warnings
-            connector=_LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE)),
+            connector=connector,
         )
     except client.InvalidArgument as error:
         if error.subject == "url" and url and url == os.environ.get(URL_VARIABLE):
             raise client.InvalidArgument(URL_VARIABLE, error.reason) from None
         raise
+
+
+def default_installation(url: str) -> InstalledService | None:
+    """This machine's installation, if `url` is only the default of the running command and no token is given."""
+    context = click.get_current_context(silent=True)
+    if context is None or context.get_parameter_source("url") is not ParameterSource.DEFAULT:
+        return None
+    return _installation_unless_configured() if url == context.params["url"] else None
+
+
+def _installation_unless_configured() -> InstalledService | None:
+    # An empty token counts: a script whose secret is missing must not become the administrator.
+    return None if os.environ.get(URL_VARIABLE) or TOKEN_VARIABLE in os.environ else find_installation()
+
+
+def sign_in_advice() -> str:
+    """What a caller who has sent no token can do."""
+    advice = f"set {TOKEN_VARIABLE}"
+    if (installation := _installation_unless_configured()) is None:
+        return advice
+    if (endpoint := read_endpoint(installation.node)) and endpoint.token:
+        return advice
+    if os.geteuid() != 0:
+        return f"{advice}, or use sudo for the service that is installed on this machine"
+    return f"{advice}; the service that is installed on this machine has no valid token named {ADMINISTRATOR}"
 
 
 @contextmanager
@@ -65,7 +96,7 @@ def warn_if_restricted(service: client.Client) -> None:
     with suppress(client.ClientError):  # 0.1.0 lacks the route, and a proxy may forbid it
         caller = service.request("GET", "/whoami").body
         if not caller["Internal"]:
-            print_warning(f"only public jobs were searched; for the others, set {TOKEN_VARIABLE}")
+            print_warning(f"only public jobs were searched; for the others, {sign_in_advice()}")
         elif caller.get("Role") == "trigger":
             print_warning("the role trigger sees only its own runs")
         elif patterns := caller.get("Jobs"):
@@ -82,32 +113,6 @@ def print_warning(warning: str) -> None:
     print_stderr(printable(f"slimjobs: {warning}"))
 
 
-class _LocalConnector(client.Connector):
-    """A connector for commands that may run beside a node, such as in its pod.
-
-    On a local connection, it also sends that node's local token, and trusts exactly that node's certificate.
-    """
-
-    def credentials(self, connection: socket.socket) -> Mapping[str, str]:
-        return {**super().credentials(connection), **local_token_headers(connection)}
-
-    # A node's certificate is rarely issued for 127.0.0.1.
-    def start_tls(self, connection: socket.socket, host: str) -> ssl.SSLSocket:
-        certificate = node_setting(NODE_CERTIFICATE_VARIABLE)
-        if not certificate or os.environ.get(CA_FILE_VARIABLE) or not is_local(connection):
-            return super().start_tls(connection, host)
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname = False
-        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-        try:
-            first, end, _ = Path(certificate).read_text("ascii", "ignore").partition(ssl.PEM_FOOTER)
-            context.load_verify_locations(cadata=first + end)
-        except (OSError, ValueError) as error:
-            reason = f"{certificate}: {certificate_error_text(error)}"
-            raise client.InvalidArgument(f"{NODE_CERTIFICATE_VARIABLE}:", reason) from error
-        return context.wrap_socket(connection, server_hostname=host)
-
-
 def command_error(error: client.ClientError) -> CommandError:
     """The error with advice in the terms of the command line, and its exit code."""
     code, message = ExitCode.FAILED, str(error)
@@ -116,6 +121,10 @@ def command_error(error: client.ClientError) -> CommandError:
             code, message = ExitCode.USAGE, f"{_SETTING_NAMES.get(error.subject, error.subject)} {error.reason}".strip()
         case client.ServiceUnreachable(is_untrusted=True):
             message += f"; for a private CA, set {CA_FILE_VARIABLE}"
+        case client.ServiceUnreachable() | client.UnexpectedServer() if _installation_unless_configured():
+            # Only root can read the installation's address, which may not be the default one.
+            advice = "see" if os.geteuid() == 0 else "use sudo, or see"
+            message += f"; for the service that is installed on this machine, {advice} `systemctl status slimjobs`"
         case client.ServiceUnreachable():
             message += "; start one with 'slimjobs serve', or give --url"
         case client.UnexpectedServer():
@@ -149,7 +158,7 @@ def trigger_error(refused: client.RequestRefused, parameters: Mapping[str, str])
 # The service ignores a wrong token, so its refusal cannot name these mistakes.
 def _token_advice() -> str:
     if not (token := os.environ.get(TOKEN_VARIABLE)):
-        return f"\n  to send a token, set {TOKEN_VARIABLE}"
+        return f"\n  to send a token, {sign_in_advice()}"
     if ":" in token:
         return f"\n  {TOKEN_VARIABLE} must hold only the token, without the name and colon before it"
     return ""

@@ -99,6 +99,8 @@ def test_all_failed_checks_are_listed_together(machine, listener):
     """)
     done = dry_run(machine.jobs, "--user", "nobody")
     expected = [
+        "warning: dump may run twice: line 3 of .*/cron.d/shop has its command, for the user daemon",
+        "warning: dump may run twice: line 1 of .*/cron.d/shop.disabled has",
         "opt/lib/module.py is writable by its group",
         f"the port {listener.getsockname()[1]} is in use",
         "cannot execute .*/var/lib/slimjobs/dump .*give it a WorkingDirectory",

@@ -172,7 +172,8 @@ def url_option(command: _F) -> _F:
         default=f"{'https' if has_certificate else 'http'}://127.0.0.1:5000",
         is_eager=True,  # --directory checks for it
         show_default=True,
-        help="URL of the service. Several, separated by commas, are tried in turn.",
+        help="URL of the service. Several, separated by commas, are tried in turn. Without a URL or SLIMJOBS_TOKEN, "
+        "root uses the service that is installed on this machine.",
     )(command)
 
 

@@ -12,7 +12,7 @@ import click
 from slimjobs.client import AttentionItem, Client, RequestRefused, ServerTooOld
 from slimjobs.core.attention import AttentionKind
 from slimjobs.deploy.cli.arguments.options import client_options
-from slimjobs.deploy.cli.client import connect, read_json
+from slimjobs.deploy.cli.client import Row, connect, default_installation, read_json, sign_in_advice
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, with_local_times
 from slimjobs.deploy.cli.sources.older_attention import derive_attention
@@ -39,7 +39,8 @@ def status(url: str, as_json: bool) -> None:
     and problems of the service, such as an invalid configuration. Notices, such as work that is an hour late, do not
     change the exit code. In a pipe and with --json, they go to stderr.
 
-    Also exits with 1 if a refused token hides the private jobs.
+    Also exits with 1 if the private jobs are hidden because a token was refused, or because the service that is
+    installed on this machine needs sudo.
     """
     client = connect(url)
     entries = _read_entries(client)
@@ -52,9 +53,11 @@ def status(url: str, as_json: bool) -> None:
         (jobs.setdefault(fault.job, []) if fault.job else problems).append(text)
     lines = [*problems, *(f"{name}: {note}" for name, notes in jobs.items() for note in notes)]
     running, queued = _count_runs(client)
+    external = _external_caller(client)
+    needs_sudo = external is not None and default_installation(url) is not None
     if as_json:
         click.echo(json.dumps({"Running": running, "Queued": queued, "Problems": problems, "Jobs": jobs}))
-    else:
+    elif lines or not needs_sudo:
         for line in (*(lines or ["nothing needs attention"]), f"{running:,} running, {queued:,} queued"):
             print_line(with_local_times(line))
     for notice in (each for each in entries if not each.is_fault):
@@ -63,7 +66,7 @@ def status(url: str, as_json: bool) -> None:
             print_line(line)
         else:
             print_stderr(f"slimjobs: {printable(line)}")
-    _check_caller(client)
+    _report_hidden_jobs(external, needs_sudo=needs_sudo)
     if lines:
         raise CommandError(ExitCode.FAILED)
 
@@ -83,15 +86,24 @@ def _count_runs(client: Client) -> tuple[int, int]:
     return running, queued
 
 
-# A monitor whose token was revoked would otherwise report for ever that all is well.
-def _check_caller(client: Client) -> None:
+def _external_caller(client: Client) -> Row | None:
+    """The response of `/whoami`, if this caller sees only public jobs."""
     with suppress(RequestRefused, ServerTooOld):  # 0.1.0 lacks the route
-        caller = client.request("GET", "/whoami").body
-        if caller["Internal"]:
-            return
-        if caller.get("TokenRefused"):
-            raise CommandError(ExitCode.FAILED, "this covers public jobs only, because the token was refused")
-        print_stderr("slimjobs: this covers public jobs only; for the others, set SLIMJOBS_TOKEN")
+        caller: Row = client.request("GET", "/whoami").body
+        return None if caller["Internal"] else caller
+    return None
+
+
+# A monitor whose token was revoked, or that lacks sudo, would otherwise report for ever that all is well.
+def _report_hidden_jobs(external: Row | None, *, needs_sudo: bool) -> None:
+    if external is None:
+        return
+    if external.get("TokenRefused"):
+        raise CommandError(ExitCode.FAILED, "this covers public jobs only, because the token was refused")
+    message = f"this covers public jobs only; for the others, {sign_in_advice()}"
+    if needs_sudo:
+        raise CommandError(ExitCode.FAILED, message)
+    print_stderr(f"slimjobs: {message}")
 
 
 def _text(entry: AttentionItem) -> str:

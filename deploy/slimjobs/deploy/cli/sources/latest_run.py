@@ -5,7 +5,6 @@ from __future__ import annotations
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.arguments.options import RUN_ID, run_argument
-from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.cli.sources.service_status import job_names
@@ -30,7 +29,7 @@ def run_or_latest(source: HistorySource, text: str, *, for_output: bool = False)
     if is_like_id:
         return text
     source.warn_if_restricted()
-    names = job_names(connect(source.location)) if isinstance(source, RemoteHistory) else set()
+    names = job_names(source.client) if isinstance(source, RemoteHistory) else set()
     if text.lower() in names:
         raise CommandError(ExitCode.FAILED, f"no runs of '{text}'")
     if suggestion := did_you_mean(text, names):

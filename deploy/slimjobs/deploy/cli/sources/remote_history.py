@@ -20,13 +20,13 @@ class RemoteHistory(HistorySource):
     """The `HistorySource` of a running service."""
 
     def __init__(self, client: Client) -> None:
-        self._client, self.location = client, client.url
+        self.client, self.location = client, client.url
         self._has_checked_caller = False
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
         path = with_query(f"/{listing}", {**where.parameters(), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
         with self._route():
-            for count, row in enumerate(self._client.transport.pages(path, self._read_headers), 1):
+            for count, row in enumerate(self.client.transport.pages(path, self._read_headers), 1):
                 yield row
                 if count == limit:
                     return
@@ -34,12 +34,12 @@ class RemoteHistory(HistorySource):
     def csv(self, listing: Listing, where: HistoryFilter, limit: int | None, *, all_columns: bool) -> Iterator[bytes]:
         path = with_query(f"/{listing}", {**where.parameters(), "limit": limit, "allColumns": all_columns or None})
         with self._route():
-            yield from self._client.stream(path, {"Accept": "text/csv"}, on_headers=self._read_headers)
+            yield from self.client.stream(path, {"Accept": "text/csv"}, on_headers=self._read_headers)
 
     def run(self, run_id: str) -> Row | None:
         try:
             with self._route():
-                run: Row = self._client.request("GET", f"/runs/{quote_segment(run_id)}").body
+                run: Row = self.client.request("GET", f"/runs/{quote_segment(run_id)}").body
                 return run
         except RequestRefused as refused:
             if refused.status != 404:
@@ -56,14 +56,14 @@ class RemoteHistory(HistorySource):
     def _extended_runs(self, run_ids: Sequence[str], **extras: str) -> Iterator[Row]:
         path = with_query("/runs", {"id": ",".join(run_ids), **extras, "limit": PAGE_ROWS})
         try:
-            yield from self._client.transport.pages(path)
+            yield from self.client.transport.pages(path)
         except RequestRefused as refused:
             if refused.status != 400:  # an older node refuses the parameter, and may serve any page during an upgrade
                 raise
 
     def comparison(self, run_id: str) -> Row | None:
         try:
-            comparison: Row = self._client.request("GET", f"/runs/{quote_segment(run_id)}/comparison").body
+            comparison: Row = self.client.request("GET", f"/runs/{quote_segment(run_id)}/comparison").body
         except RequestRefused as refused:
             if _lacks_route(refused):
                 return None
@@ -73,7 +73,7 @@ class RemoteHistory(HistorySource):
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
         path = with_query(f"/runs/{quote_segment(run_id)}/logs", {"attempt": attempt, "tail": tail})
         try:
-            yield from self._client.stream(path, on_headers=self._read_headers)
+            yield from self.client.stream(path, on_headers=self._read_headers)
         except RequestRefused as refused:
             raise OutputNotFound(refused.problem.get("detail", str(refused))) from None
 
@@ -81,7 +81,7 @@ class RemoteHistory(HistorySource):
         if where.text is None:
             return
         try:
-            caller = self._client.request("GET", "/whoami").body
+            caller = self.client.request("GET", "/whoami").body
         except RequestRefused as refused:  # a proxy may forbid this route, and still allow the search
             if refused.status != 404:  # a server without this route has no parameters either
                 print_stderr("slimjobs: hidden parameters were searched only if you are an administrator")
@@ -94,11 +94,11 @@ class RemoteHistory(HistorySource):
     def warn_if_restricted(self) -> None:
         if not self._has_checked_caller:  # a command may look for one run in several places
             self._has_checked_caller = True
-            warn_if_restricted(self._client)
+            warn_if_restricted(self.client)
 
     def warn_if_callers_are_hidden(self) -> None:
         with suppress(ClientError):  # a proxy may forbid this route
-            if not _is_admin(self._client.request("GET", "/whoami").body):
+            if not _is_admin(self.client.request("GET", "/whoami").body):
                 print_stderr("slimjobs: the callers are hidden; only administrators see them")
 
     def _read_headers(self, headers: Message) -> None:

@@ -16,6 +16,7 @@ from slimjobs.core.configuration.fields.webhooks import http_webhooks
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.operations.install import probe, services
 from slimjobs.deploy.cli.operations.install.crontabs import crontab_problems
+from slimjobs.deploy.cli.operations.install.imported_jobs import wrong_user_problems
 from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER
 from slimjobs.deploy.cli.operations.install.plan import Plan, find_account, find_group
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness, tree_weakness
@@ -44,9 +45,8 @@ def problems_of(plan: Plan) -> Iterator[str]:
         yield f"{weakness}, but only root may change the package and its Python; {_REINSTALL}"
     yield from _port_problems(plan)
     yield from _access_problems(plan)
-    # The caller of sudo is checked too. If they forgot --user, the lines are still in their own crontab.
-    users = dict.fromkeys(each for each in (plan.user, os.environ.get("SUDO_USER")) if each and find_account(each))
-    yield from crontab_problems(plan.configuration, users, plan.layout)
+    yield from crontab_problems(plan.configuration, plan.user, plan.layout)
+    yield from wrong_user_problems(plan)
 
 
 def missing_programs(plan: Plan) -> Iterator[str]:

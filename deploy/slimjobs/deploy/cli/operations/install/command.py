@@ -14,13 +14,15 @@ import click
 from slimjobs.core.configuration.advice.job_warnings import configuration_warnings
 from slimjobs.deploy.cli.arguments.options import FileName
 from slimjobs.deploy.cli.operations.install import services
+from slimjobs.deploy.cli.operations.install.alert_tests import send_alert_tests, webhooks_to_test
 from slimjobs.deploy.cli.operations.install.checks import missing_programs, problems_of
+from slimjobs.deploy.cli.operations.install.crontabs import crontab_warnings
+from slimjobs.deploy.cli.operations.install.imported_jobs import wrong_user_warnings
 from slimjobs.deploy.cli.operations.install.inputs import STDIN
 from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER, RUNNER, Layout
 from slimjobs.deploy.cli.operations.install.package import Package
 from slimjobs.deploy.cli.operations.install.plan import Plan, Request, make_plan
 from slimjobs.deploy.cli.operations.install.summary import open_points, summary_lines
-from slimjobs.deploy.cli.reports.webhook_tests import send_tests
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 
@@ -45,7 +47,7 @@ def install(file: Path | None, user: str | None, alert_url_file: Path | None, dr
     node, while jobs go on.
 
     Exits with 2 if a check fails; nothing has changed then. Exits with 1 if a step, the service or the test message
-    fails.
+    for --alert-url-file fails.
     """
     layout = Layout()
     if file == alert_url_file == STDIN:
@@ -80,7 +82,8 @@ def _checked_plan(request: Request, layout: Layout) -> Plan:
     warnings = configuration_warnings(
         plan.configuration, settings.orchestrator, enforces_resources=settings.enforce_resources
     )
-    for text in (*(each.text for each in warnings), *missing_programs(plan)):
+    from_cron = (*wrong_user_warnings(plan), *crontab_warnings(plan.configuration, plan.user, layout))
+    for text in (*(each.text for each in warnings), *missing_programs(plan), *map(printable, from_cron)):
         print_stderr(f"slimjobs: warning: {text}")
     if problems := list(problems_of(plan)):
         raise CommandError(ExitCode.USAGE, *map(printable, problems), "nothing was changed")
@@ -91,7 +94,7 @@ def _print_steps(plan: Plan) -> None:
     click.echo("The checks have passed. Without --dry-run, this would:")
     for step in plan.steps:
         click.echo(step.describe())
-    for name in plan.new_alerts:
+    for name in webhooks_to_test(plan):
         click.echo(f"send a test message to the webhook {name}")
     _print_open_points(plan)
 
@@ -117,13 +120,7 @@ def _report(plan: Plan, *, is_runner_outdated: bool) -> None:
     if is_runner_outdated:
         click.echo("\nThe runner is outdated: the package, its unit or the settings have changed since it started.")
         click.echo(f"Its restart ends running jobs, so when no run is active: sudo systemctl restart {RUNNER}")
-    has_failed = False
-    for test in send_tests(plan.new_alerts, plan.settings.public_url):
-        click.echo(f"\n{test}")
-        has_failed |= bool(test.error)
-    if has_failed:
-        advice = "Correct the URL or its server, and run: sudo slimjobs install --alert-url-file FILE"
-        raise CommandError(ExitCode.FAILED, f"the jobs are running, but alerts do not arrive. {advice}")
+    send_alert_tests(plan)
 
 
 def _print_open_points(plan: Plan) -> None:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Final
 
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.deploy.cli.operations.install.layout import Layout
+from slimjobs.deploy.cli.operations.install.plan import find_account
 from slimjobs.deploy.cli.operations.install.steps import call
 from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.projections.runs.effective import effective
@@ -24,33 +27,70 @@ _DISCARDED_OUTPUT: Final = rf"(?:{_SILENCER}\s*)*(?:(?<!\\);)?\s*$"
 
 They are ignored when commands are compared, since `import crontab --adapt` removes them.
 """
+_READ_BY_EVERY_CRON: Final = r"[\w-]+"
+_IGNORED_BY_CRONIE: Final = r"[.#].*|.*(?:~|\.rpmsave|\.rpmorig|\.rpmnew)"
+"""Names in /etc/cron.d. Debian's cron ignores `dump.cron` and `dump.disabled`, but cronie runs both."""
 
 
-def crontab_problems(configuration: Configuration, users: Collection[str], layout: Layout) -> Iterator[str]:
-    """A problem for each such line of these users, in their own crontabs and in the system's."""
+def crontab_problems(configuration: Configuration, jobs_user: str, layout: Layout) -> Iterator[str]:
+    """A problem for each such line of the jobs' user or the caller, in their own crontabs and in the system's."""
+    users = _own_users(jobs_user)
     for user in users:
-        advice = f"comment it out with `sudo crontab -u {user} -e`"
         for line, job in duplicates(configuration, _crontab_of(user)):
-            yield f"{job} would run twice: line {line} of the crontab of {user} has its command; {advice}"
-        # cron ignores the files whose names have other characters, such as `backup.disabled`.
-        files = (each for each in sorted(layout.system_crontabs.glob("*")) if re.fullmatch(r"[\w-]+", each.name))
-        for file in (each for each in (layout.system_crontab, *files) if each.is_file()):
-            for line, job in duplicates(configuration, file.read_text(errors="replace"), user):
-                yield f"{job} would run twice: line {line} of {file} has its command; comment it out"
+            yield f"{job} would run twice: line {line} of the crontab of {user} has its command; {_edit_advice(user)}"
+    for file, line, user, job in _system_duplicates(configuration, layout):
+        if user in users and re.fullmatch(_READ_BY_EVERY_CRON, file.name):
+            yield f"{job} would run twice: line {line} of {file} has its command; comment it out"
 
 
-def duplicates(configuration: Configuration, crontab: str, user: str | None = None) -> Iterator[tuple[int, str]]:
-    """The number of each line that runs the command of a scheduled job, and that job.
+def crontab_warnings(configuration: Configuration, jobs_user: str, layout: Layout) -> Iterator[str]:
+    """A warning for each other such line. Its file may be ignored, or its command may do other work for its user."""
+    users = _own_users(jobs_user)
+    for file in (each for folder in layout.user_crontabs for each in sorted(folder.glob("*"))):
+        if (user := file.name) not in users and find_account(user):
+            for line, job in duplicates(configuration, _text(file)):
+                yield f"{job} may run twice: line {line} of {file} has its command; {_edit_advice(user)}"
+    for file, line, user, job in _system_duplicates(configuration, layout):
+        found = f"{job} may run twice: line {line} of {file} has its command"
+        if not re.fullmatch(_READ_BY_EVERY_CRON, file.name):
+            yield f"{found}, and some versions of cron read that file; comment it out"
+        elif user not in users:
+            yield f"{found}, for the user {user}; comment it out"
 
-    Give `user` for a system crontab, whose lines name a user. Only that user's lines count then.
-    """
+
+def duplicates(configuration: Configuration, crontab: str) -> Iterator[tuple[int, str]]:
+    """The number of each line in a user's crontab that runs the command of a scheduled job, and that job."""
+    return ((number, job) for number, _, job in _matches(configuration, crontab, _TIMES + _COMMAND))
+
+
+def _system_duplicates(configuration: Configuration, layout: Layout) -> Iterator[tuple[Path, int, str, str]]:
+    """The file, the number, the user and the job of each such line in the system's crontabs."""
+    for file in (layout.system_crontab, *sorted(layout.system_crontabs.glob("*"))):
+        if not re.fullmatch(_IGNORED_BY_CRONIE, file.name):
+            for number, entry, job in _matches(configuration, _text(file), rf"{_TIMES}(?P<user>\S+)\s+{_COMMAND}"):
+                yield file, number, entry["user"], job
+
+
+def _matches(configuration: Configuration, crontab: str, pattern: str) -> Iterator[tuple[int, re.Match[str], str]]:
     jobs = {form: job for job, command in _scheduled_commands(configuration) for form in _forms_of_job(command)}
-    pattern = _TIMES + ("" if user is None else rf"{re.escape(user)}\s+") + _COMMAND
     for number, line in enumerate(crontab.split("\n"), 1):
         if entry := re.match(pattern, line):
             script = re.sub(r"\\([\\%])", r"\1", entry["command"])
             if job := jobs.get(_words(script)):
-                yield number, job
+                yield number, entry, job
+
+
+def _own_users(jobs_user: str) -> list[str]:
+    """The caller of sudo counts too. If they forgot --user, the lines are still in their own crontab."""
+    return [each for each in dict.fromkeys((jobs_user, os.environ.get("SUDO_USER"))) if each and find_account(each)]
+
+
+def _edit_advice(user: str) -> str:
+    return f"comment it out with `sudo crontab -u {user} -e`"
+
+
+def _text(file: Path) -> str:
+    return file.read_text(errors="replace") if file.is_file() else ""
 
 
 def _scheduled_commands(configuration: Configuration) -> Iterator[tuple[str, Sequence[str]]]:
@@ -63,9 +103,11 @@ def _scheduled_commands(configuration: Configuration) -> Iterator[tuple[str, Seq
 
 
 def _forms_of_job(command: Sequence[str]) -> Iterator[tuple[str, ...]]:
-    """The words of the command, and those of the script if it ends with `-c SCRIPT`."""
+    """The words of the command, those after `runuser -u USER --`, and those of a final `-c SCRIPT`."""
     if command:
         yield tuple(command)
+    if "--" in command[:-1] and any(each.endswith("runuser") for each in command[: command.index("--")]):
+        yield tuple(command[command.index("--") + 1 :])
     if len(command) > 2 and re.fullmatch(r"-[a-z]*c", command[-2]):
         yield _words(command[-1])
 

@@ -52,6 +52,8 @@ class Plan(NamedTuple):
     new_alerts: Mapping[str, Webhook]
     """The webhooks that get a new URL."""
     steps: tuple[Step, ...]
+    is_first: bool
+    """Whether the machine has no units yet."""
 
 
 def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
@@ -92,7 +94,9 @@ def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
         configuration = msgspec.structs.replace(configuration, webhooks={**configuration.webhooks, **new_alerts})
         steps += alert_steps
     steps += _service_steps(layout, units.unit_texts(layout, package.program, user, settings.grace_seconds))
-    return Plan(layout, package, user, settings, configuration, tuple(_own(files, layout)), new_alerts, tuple(steps))
+    return Plan(
+        layout, package, user, settings, configuration, tuple(_own(files, layout)), new_alerts, tuple(steps), is_first
+    )
 
 
 def find_account(user: str) -> pwd.struct_passwd | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import socket
 from collections.abc import Mapping
 from typing import Final
@@ -10,6 +9,7 @@ from typing import Final
 from slimjobs.core.configuration.settings.host import Environment
 from slimjobs.core.configuration.settings.settings import Settings, read_settings
 from slimjobs.core.orchestrators.process.guard.cgroups import CONTROLLERS, read
+from slimjobs.deploy.cli.installed.environment_file import assignments, ignored_lines
 from slimjobs.deploy.cli.operations.install.layout import Layout
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -18,29 +18,15 @@ _HEADER: Final = """\
 # Settings of slimjobs and its runner; `slimjobs serve --help` lists all. To apply a change: sudo slimjobs install
 """
 
-_ENTRY: Final = re.compile(
-    r"""\s*(?:[#;].*|(?P<name>\w+)[ \t]*=[ \t]*(?:'(?P<single>[^']*)'|"(?P<double>(?:\\[\s\S]|[^"\\])*)"|"""
-    r"""(?P<plain>(?:\\[\s\S]|[^\n\\])*))[ \t\r]*$|\Z)""",
-    re.MULTILINE,
-)
-"""A comment or an assignment, see systemd.exec(5)."""
-
 
 def variables_in(text: str, layout: Layout) -> dict[str, str]:
     """The variables that the text sets.
 
     Raises `CommandError` for a line that systemd would ignore, such as one with `export`.
     """
-    variables, at = {}, 0
-    while at < len(text):
-        if (entry := _ENTRY.match(text, at)) is None:
-            line = text.count("\n", 0, len(text) - len(text[at:].lstrip())) + 1
-            raise CommandError(ExitCode.USAGE, f"{layout.settings}:{line}: expected NAME=VALUE or a comment")
-        if entry["name"]:
-            escaped = entry["double"] or (entry["plain"] or "").rstrip()
-            variables[entry["name"]] = entry["single"] or re.sub(r"\\(?:\n|(.))", r"\1", escaped)
-        at = entry.end()
-    return variables
+    if line := next(ignored_lines(text), None):
+        raise CommandError(ExitCode.USAGE, f"{layout.settings}:{line}: expected NAME=VALUE or a comment")
+    return assignments(text)
 
 
 def missing_defaults(variables: Mapping[str, str], layout: Layout) -> str:

@@ -26,7 +26,7 @@ def summary_lines(plan: Plan) -> Iterator[str]:
         yield f"  Directory:  {layout.state}, for jobs without a WorkingDirectory"
     if plan.settings.access_token_file == layout.tokens:
         yield ""
-        yield "Commands and the dashboard need the administrator's token, which jobs can read too:"
+        yield "Run commands with sudo, such as `sudo slimjobs status`. The dashboard and other users need a token:"
         yield f"  export SLIMJOBS_TOKEN=$(sudo sed -n 's/^{ADMINISTRATOR}://p' {layout.tokens})"
     if url != "http://127.0.0.1:5000":
         yield f"  export SLIMJOBS_URL={url}"

@@ -15,6 +15,7 @@ from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.deploy.cli.arguments.configuration import load_argument
 from slimjobs.deploy.cli.arguments.options import FileName, parameters_option
 from slimjobs.deploy.cli.client import trigger_error
+from slimjobs.deploy.cli.operations.try_job.jobs_user import switch_user_if_installed
 from slimjobs.deploy.cli.operations.try_job.stop_signals import Abandoned, StopSignals
 from slimjobs.deploy.cli.operations.try_job.temporary_node import temporary_node
 from slimjobs.deploy.cli.operations.try_job.trial import plan_trial, trial_notes
@@ -51,7 +52,8 @@ def try_job(file: Path, job: str, arguments: Sequence[str], parameters: dict[str
     """Run JOB of the configuration FILE once, and print its output. Exit with 1 if it fails.
 
     This needs no service. The job does its real work, as you and outside the service's limits. No schedule fires, no
-    dependency starts, and there is no retry, follow-up or notification.
+    dependency starts, and there is no retry, follow-up or notification. With sudo, a job that is installed on this
+    machine runs as the jobs' user.
 
     FILE may be a folder, or - for stdin. ARGS, if given, replace the job's default arguments.
 
@@ -61,6 +63,7 @@ def try_job(file: Path, job: str, arguments: Sequence[str], parameters: dict[str
     """
     configuration = load_argument(file)
     trial = plan_trial(configuration, job, OrchestratorKind(orchestrator))
+    switch_user_if_installed(file, job)
     signals = StopSignals()
     try:
         with suppress(Abandoned), signals.handled(), temporary_node(trial) as client:

@@ -6,6 +6,12 @@ Each way to stop is tried on these programs, side by side:
     exits-0-at-once      does not wait until the controller has counted the stop
     ignores              has no handler, and is killed after its grace period
     finishes             works on after SIGTERM, and finishes within its grace period
+
+With gates, slimjobs must get the work done wherever the plain Job does, and never with two pods at a time. Forced
+deletions and the jobs that keep `podReplacementPolicy: Failed` are exempt.
+
+Where Kubernetes decides by a race whether to retry, two Jobs cannot be compared. That holds for a program that exits at
+once, and for a full `emptyDir`. There, a success with its work undone must have a warning.
 """
 
 import time

@@ -2,6 +2,11 @@
 
 python -m tests.e2e.memory_search.run --minutes 30
 python -m tests.e2e.memory_search.run --first 17 --seeds 1 --on kubernetes --for load
+
+--for      sends                                                 also fails if
+load       costly bodies, whose runs go through every stage      a modest caller is not served afterwards
+crowd      up to 300 followers of a run that then writes 3 MB    no follower is served
+ordinary   one large request that users really send              the idle nodes refuse it
 """
 
 import argparse

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 
 import pytest
 
@@ -41,6 +42,7 @@ def verdicts(plan):
         (SCRIPT, "nobody", ["warned"]),
         (SCRIPT, "daemon", []),
         ([*RUNUSER, *SCRIPT], "root", []),
+        ([*RUNUSER, *SCRIPT], "nobody", ["warned"]),
         (["sudo", "--user=daemon", *SCRIPT], "nobody", []),
         (["runuser", "-u", "root", "--", *SCRIPT], "root", ["refused"]),
         (["/bin/sh", "-c", "runuser -u daemon -- dump > file"], "root", ["refused"]),
@@ -67,7 +69,10 @@ def test_output_of_the_import_names_its_user(machine, options):
     assert re.match("(tidy, dump|dump, tidy) were imported for the user root, but would run as nobody", warning)
 
 
-@pytest.mark.parametrize("command", [SCRIPT, [*RUNUSER, *SCRIPT], [*RUNUSER, "tidy-shop", "--all"]])
+@pytest.mark.parametrize(
+    "command",
+    [SCRIPT, [*RUNUSER, *SCRIPT], [*RUNUSER, "tidy-shop", "--all"], ["sh", "-c", shlex.join([*RUNUSER, *SCRIPT])]],
+)
 def test_lines_of_other_users_and_in_files_with_dots_are_warnings(machine, command):
     for name in ("tidy.cron", ".tidy", "#tidy#", "tidy~", "tidy.rpmsave", "tidy.rpmorig", "tidy.rpmnew"):
         machine.write(f"etc/cron.d/{name}", "@daily nobody tidy-shop --all\n")

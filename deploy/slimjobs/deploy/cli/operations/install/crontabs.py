@@ -103,13 +103,15 @@ def _scheduled_commands(configuration: Configuration) -> Iterator[tuple[str, Seq
 
 
 def _forms_of_job(command: Sequence[str]) -> Iterator[tuple[str, ...]]:
-    """The words of the command, those after `runuser -u USER --`, and those of a final `-c SCRIPT`."""
-    if command:
+    """The words of the command, and of each that it wraps with `runuser -u USER --` or a final `-c SCRIPT`."""
+    while command:
         yield tuple(command)
-    if "--" in command[:-1] and any(each.endswith("runuser") for each in command[: command.index("--")]):
-        yield tuple(command[command.index("--") + 1 :])
-    if len(command) > 2 and re.fullmatch(r"-[a-z]*c", command[-2]):
-        yield _words(command[-1])
+        if "--" in command and any(each.endswith("runuser") for each in command[: command.index("--")]):
+            command = command[command.index("--") + 1 :]
+        elif len(command) > 2 and re.fullmatch(r"-[a-z]*c", command[-2]):
+            command = _words(command[-1])
+        else:
+            return
 
 
 def _words(script: str) -> tuple[str, ...]:

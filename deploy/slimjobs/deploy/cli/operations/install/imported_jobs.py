@@ -35,7 +35,7 @@ def _findings(plan: Plan) -> Iterator[str]:
         return
     jobs: dict[str, list[str]] = {}
     for name, job in plan.configuration.definitions.items():
-        if (owner := _imported_for(job)) and owner != plan.user and not _switches_to(owner, job):
+        if (owner := _imported_for(job)) and owner != plan.user and not _switches_to(owner, job, plan.user):
             jobs.setdefault(owner, []).append(name)
     for owner, names in jobs.items():
         yield (
@@ -50,9 +50,11 @@ def _imported_for(job: Definition) -> str | None:
     return variables["LOGNAME"] if job.command and variables.keys() >= _CRON_VARIABLES else None
 
 
-def _switches_to(user: str, job: Definition) -> bool:
+def _switches_to(user: str, job: Definition, jobs_user: str) -> bool:
     """Whether the whole command runs as this user. A switch inside a script would leave its pipes and files out."""
     program, *arguments = (*job.command, *job.args)
     name = program.rpartition("/")[2]
     is_named = any(re.fullmatch(rf"(-u|--user=|--reuid=)?{re.escape(user)}", each) for each in arguments)
-    return (name in ("runuser", "setpriv", "su", "sudo") and is_named) or (name, user) == ("sudo", "root")
+    if name == "sudo":
+        return is_named or user == "root"
+    return name in ("runuser", "setpriv", "su") and is_named and jobs_user == "root"

@@ -63,6 +63,12 @@ async def test_ending_a_group_needs_the_jobs_of_its_unfinished_items(clients, or
     assert (await clients.operate.post(f"/runs/cancel?schedule={schedule}")).json == {"Count": 1}
 
 
+async def test_pausing_the_schedule_of_a_group_needs_only_the_groups_job(clients):
+    schedule = (await clients.admin.post("/job-schedules/deploy-mixed", {"Schedule": "0 0 29 2 *"})).json["Id"]
+    for action, status in (("pause", 200), ("resume", 200), ("run", 403)):
+        assert (await clients.operate.post(f"/job-schedules/deploy-mixed/{schedule}/{action}")).status == status
+
+
 @pytest.mark.parametrize(("headers", "is_named"), [({}, True), ({"x-forwarded-for": "203.0.113.1"}, False)])
 async def test_full_queue_of_a_private_item_is_not_named(clients, headers, is_named):
     body = json.dumps({"Items": [{}] * 3}).encode()

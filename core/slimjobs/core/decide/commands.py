@@ -171,6 +171,7 @@ class StartRun(CarriesRights, Command, frozen=True, tag="StartRun"):
 
 
 MAX_RUNS_TO_END: Final = 250
+"""A bulk action cancels or deletes this many runs in one record. Other requests are served between its records."""
 
 
 @added(2, name="cancelling or deleting many runs")

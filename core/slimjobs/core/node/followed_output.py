@@ -1,6 +1,7 @@
 """Follows the output of attempts whose pods are being deleted, and keeps its last bytes until the machine reads them.
 
 A kubelet removes a container's log about a second after the exit, but a stream that is already open gets all of it.
+Nothing announces an eviction by the kubelet itself, so that output is read after the pod's end, and may be gone.
 
 Each attempt takes one connection and its kept bytes. Connections are opened only into free memory, and closed when it
 runs short. All streams share one rate limit, so that a job which prints without a pause cannot occupy the node.

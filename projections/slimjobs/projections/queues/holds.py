@@ -2,7 +2,7 @@
 
 So each slot allows one start per `MinHoldSeconds`, and an idle pool collects no credit for a later burst. A hold is
 stored as the time at which it ends, without its run or job. A start counts from the record that reports it, so a late
-report lengthens the hold.
+report lengthens the hold. A new leader whose clock is ahead shortens it.
 """
 
 from __future__ import annotations

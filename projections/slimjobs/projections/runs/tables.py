@@ -37,6 +37,7 @@ from slimjobs.projections.state import (
 )
 
 TOMBSTONES_KEPT = 10_000
+"""How many expired or deleted runs are remembered. The events of earlier ones cannot be filtered by job."""
 
 MIN_LISTED_SECONDS = 10
 """The minimum time that an ended run stays in the lists, so that clients see how it ended even with a TTL of 0."""

@@ -7,6 +7,7 @@ cannot tell, because the index lies before its election or before the retries th
 needs to be stored.
 
 A trigger with a `ReplaceQueued` key is remembered too, since it may supersede the selected runs of that key.
+A schedule's firing is not remembered.
 """
 
 from __future__ import annotations

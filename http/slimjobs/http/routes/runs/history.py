@@ -404,6 +404,7 @@ def _forbid_filter(name: str, right: Right, context: RequestContext) -> HttpResp
 
 
 def _with_position(api: ApiContext, shown: _Run) -> _Run:
+    """Add the position from the node's state. That can be newer than the history, so a `Queued` run may get -1."""
     if shown.status is views.HistoryStatus.QUEUED and (run := parse_run_id(shown.id)):
         return msgspec.structs.replace(shown, position_in_queue=api.service.queue_position(run))
     return shown

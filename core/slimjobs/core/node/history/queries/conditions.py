@@ -143,6 +143,7 @@ def of_runs(tables: Tables, scope: Scope, selected: RunFilter, before: int | Non
     if ended_from is not None:
         where.add("(ended_at IS NULL OR ended_at >= ?)", ended_from)
         period = bindable(ended_from // PERIOD_MS)
+        # The scan begins at the oldest run that had not ended by then, so a run that waited for weeks slows it.
         low = min(
             tables.number("SELECT min(first_ended) FROM periods WHERE period >= ?", (period,), LAST_SEQ),
             tables.number("SELECT min(seq) FROM runs WHERE ended_at IS NULL", (), LAST_SEQ),

@@ -129,6 +129,7 @@ def result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:
 
 
 def _may_have_secrets(tables: Tables, row: StoredRun) -> bool:
+    """Whether `***` in a result may be a masked secret. Asterisks that the job wrote itself look the same."""
     declared = tables.definition(row.definition)
     return declared is None or any(each.file for each in declared.definition.environments)
 

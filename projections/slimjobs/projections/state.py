@@ -28,6 +28,7 @@ from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HealthTable
 from slimjobs.projections.notifications.tables import Notifications
+from slimjobs.projections.notifications.undone import UndoneTable
 from slimjobs.projections.queues.keys import DIGEST_BYTES, KeyIndex
 from slimjobs.projections.queues.offers import Offers
 from slimjobs.projections.queues.order import PlaceSet, QueueOrder
@@ -636,6 +637,7 @@ class State:
         self.notifications = Notifications()
         self.health = HealthTable()
         self.faults = ReportedFaults()
+        self.undone = UndoneTable()
         self.work = WorkTable()
         self.owed = OwedTable()
         self.counters = Counters()

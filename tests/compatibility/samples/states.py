@@ -25,6 +25,7 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides, Source
 from slimjobs.eventlog.events.faults import (
+    AffectedWork,
     FailedRun,
     Fault,
     FaultList,
@@ -362,6 +363,13 @@ FAULTS = [
 
 SMALL_LOGS = {
     "faults": FAULTS,
+    "undone-work": [
+        *FAULTS,
+        [LevelRaised(7)],
+        *started(2),
+        [RunFailed(run(2), "Error"), RunEnqueued(run(3), "fib", 2, retry_of=run(2))],
+        [FaultsChanged(("ops",), noticed=("key",), affected=(AffectedWork(SKIP.key, "fib", "", schedule(2), AT),))],
+    ],
     "woken": [
         *FOUNDING,
         [LevelRaised(5), DependencyWoken("before")],

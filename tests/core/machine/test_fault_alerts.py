@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.faults import FaultsChanged
 from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
-from tests.core.machine.support.alert_scene import AlertScene
+from tests.core.machine.support.alert_scene import AlertScene, counts, failures, many_jobs, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
 from tests.simulation.fault_receiver import FaultReceiver, time_of
 
@@ -25,24 +25,6 @@ FAILED, PROBLEM, LATE = ("RunFailed", "dump"), ("Problem", None), ("WorkLate", "
 LOOK = 11
 """The leader looks every 10 s, and its timers may be 10 ms late."""
 REQUEUING = replace(JOB, requeue=Requeue(1, 600))
-
-
-def summaries(received):
-    return [each.summary for each in received]
-
-
-def counts(received):
-    return [tuple(each.data[f"{name}Count"] for name in ("Began", "Ended", "Ongoing")) for each in received]
-
-
-def failures(received):
-    return [
-        entry["Failures"] for each in received for name in ("Began", "Ended", "Ongoing") for entry in each.data[name]
-    ]
-
-
-def many_jobs(count):
-    return {f"job-{number}": JOB for number in range(count)}
 
 
 # Failures -----------------------------------------------------------------------------------------------------------
@@ -56,6 +38,8 @@ def test_failure_and_its_end_are_each_sent_within_ten_seconds(wakes_when_idle):
     assert (began.summary, began.message.subject) == ({"Began": [FAILED]}, "dump failed")
     assert began.message.text.splitlines()[2:] == [
         f"What to do: slimjobs show {run}",
+        f"To run it again: slimjobs retry dump/{run}",
+        "If you do not need this work: slimjobs dismiss dump",
         f"https://jobs.test/#/dump/{run}",
     ]
     assert scene.wait(2 * MINUTE) == []
@@ -87,34 +71,6 @@ def test_reminder_comes_every_day_and_counts_the_failures():
     assert reminders[0].message.subject == "Reminder: dump failed"
 
 
-@pytest.mark.parametrize("seconds", [2, 45, 10 * MINUTE, 50 * MINUTE])
-def test_job_that_flaps_causes_a_pair_of_messages_an_hour_and_loses_no_failure(seconds):
-    scene, received, times = AlertScene(), [], min(4 * HOUR // seconds, 60)
-    for _ in range(times):
-        scene.fail_once()
-        received += scene.wait(seconds)
-        scene.succeed_once()
-        received += scene.wait(max(seconds, 90))
-    received += scene.wait(2 * HOUR)
-    assert all(third.second - first.second >= HOUR for first, third in zip(received, received[2:], strict=False))
-    assert sum(failures(received)) == times
-    assert received[-1].summary == {"Ended": [FAILED]}
-
-
-def test_failure_that_returns_is_sent_an_hour_after_the_end():
-    scene = AlertScene(jobs={"dump": JOB, "other": JOB})
-    for step in (scene.fail_once, scene.succeed_once):
-        step()
-        [ended] = scene.wait(2 * MINUTE)
-    scene.fail_once()
-    scene.fail_once("other")
-    scene.succeed_once("other")
-    other, again = scene.wait(HOUR)
-    assert (other.summary, counts([other])) == ({"Ended": [("RunFailed", "other")]}, [(0, 1, 1)])
-    assert "No reported fault remains" not in other.message.text
-    assert (again.summary, again.second - ended.second) == ({"Began": [FAILED]}, HOUR)
-
-
 def test_try_that_is_requeued_neither_begins_nor_ends_a_fault():
     scene = AlertScene(jobs={"dump": REQUEUING})
     scene.fail_once()
@@ -135,15 +91,6 @@ def test_try_is_the_last_one_if_the_next_is_cancelled():
     scene.send(commands.CancelRun(next(iter(scene.state.queued)), True))
     assert scene.faults() == [FAILED]
     assert summaries(scene.wait(MINUTE)) == [{"Began": [FAILED]}]
-
-
-def test_dismissal_ends_a_failure():
-    scene = AlertScene()
-    scene.fail_once()
-    scene.wait(2 * MINUTE)
-    scene.send(commands.DismissJob("dump", True))
-    [ended] = scene.wait(MINUTE)
-    assert (ended.summary, "no run has succeeded since" in ended.message.text) == ({"Ended": [FAILED]}, True)
 
 
 def test_names_under_default_are_one_fault():
@@ -197,7 +144,7 @@ def test_outage_that_skips_a_thousand_schedules_is_one_short_message():
     scene.fail_once("other")
     [began] = scene.wait(3 * HOUR)
     assert (counts([began]), len(began.message.text) < 3000) == ([(1001, 0, 0)], True)
-    assert began.summary == {"Began": [("ScheduleSkipped", "dump")] * 9 + [("RunFailed", "other")]}
+    assert began.summary == {"Began": [("RunFailed", "other")] + [("ScheduleSkipped", "dump")] * 9}
     assert "991 more faults began" in began.message.text
     assert (len(scene.state.faults.by_key), scene.state.faults.others) == (101, (("ScheduleSkipped", 900),))
     scene.outage(5)
@@ -227,7 +174,7 @@ def test_new_failure_takes_the_place_of_one_that_has_ended():
     for job in many_jobs(100):
         scene.fail_once(job)
         scene.succeed_once(job)
-    assert counts(scene.wait(2 * MINUTE)) == [(0, 100, 0)]
+    assert counts(scene.wait(2 * MINUTE)) == [(100, 0, 0), (0, 100, 0)]
     scene.fail_once()
     assert summaries(scene.wait(LOOK)) == [{"Began": [FAILED]}]
 
@@ -245,14 +192,14 @@ def test_failure_that_cancels_out_an_end_in_the_count_is_named_within_an_hour():
     assert scene.wait(20 * HOUR) == []
 
 
-def test_more_flapping_jobs_than_are_remembered_add_one_message_an_hour():
+def test_more_flapping_jobs_than_are_remembered_add_a_pair_of_messages_an_hour():
     scene, received = AlertScene(jobs=many_jobs(110)), []
     for job in [*scene.jobs, *list(scene.jobs)[100:] * 3]:
         scene.fail_once(job)
         scene.succeed_once(job)
         received += scene.wait(0 if len(scene.state.faults.failures) < 110 else 10)
-    assert counts(received) == [(0, 110, 0)]
-    assert [count[1] for count in counts(scene.wait(3 * HOUR))] == [10]
+    assert counts(received) == [(110, 0, 0), (0, 110, 0)]
+    assert counts(scene.wait(3 * HOUR)) == [(10, 0, 0), (0, 10, 0)]
 
 
 # Skips and late work ------------------------------------------------------------------------------------------------
@@ -463,7 +410,7 @@ def test_only_the_other_webhook_is_told_that_one_fails():
     scene.fail_once()
     assert summaries(scene.wait(HOUR)) == [{"Began": [FAILED]}, {"Began": [PROBLEM]}]
     scene.errors.clear()
-    late = [(each.webhook, each.summary) for each in scene.wait(HOUR)]
+    late = [(each.webhook, each.summary) for each in scene.wait(2 * HOUR)]
     assert late == [("ops", {"Began": [FAILED]}), ("chat", {"Ended": [PROBLEM]})]
 
 

@@ -7,6 +7,7 @@ arguments or variables.
 
 from __future__ import annotations
 
+import enum
 from typing import Final
 
 import msgspec
@@ -17,6 +18,20 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 
 FAULTS_LEVEL: Final = 6
+OUTCOMES_LEVEL: Final = 7
+"""From this event level on, messages have notices and local times, and tell whether a fault's work was done."""
+
+
+def failure_key(job: str) -> str:
+    """The key of the fault that a job's failures cause."""
+    return f"RunFailed/{job}"
+
+
+class FaultOutcome(enum.StrEnum):
+    """How a fault has ended. It is resolved if its work was done, or if its pause or condition is gone."""
+
+    RESOLVED = "Resolved"
+    CLOSED = "Closed"
 
 
 @event_part(archive="job id started_at ended_at reason attempts attempt_reason exit_code requeues")
@@ -48,8 +63,11 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return run
 
 
-@event_part(archive="key kind job text remedy page nodes failures failed_run")
+@event_part(
+    archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command"
+)
 @added(FAULTS_LEVEL)
+@added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -65,6 +83,14 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     failures: int = 0
     """The job's failures that no earlier message has counted."""
     failed_run: FailedRun | None = None
+    outcome: FaultOutcome | None = None
+    """None while the fault is open."""
+    time_zone: str = "UTC"
+    """The zone in which people get the times in `text`."""
+    retry_command: str = ""
+    """Does the work of the failed runs again. Empty if `remedy` does that, or if it is not needed."""
+    list_command: str = ""
+    """Lists the `failures`."""
 
 
 @event_part(archive="count listed")
@@ -79,7 +105,7 @@ class FaultList(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @event_part(archive="key kind job text nodes schedule ended_at has_returned")
 @added(FAULTS_LEVEL)
 class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What is remembered of a `Fault` until an hour after its end."""
+    """What is remembered of a `Fault` until a day after its end, or an hour if it has no job."""
 
     key: str
     kind: str
@@ -92,11 +118,35 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The schedule that was skipped. An edit changes the schedule's id, but not the fault's `key`."""
     ended_at: int | None = None
     has_returned: bool = False
-    """Whether the fault began again within an hour after it had ended."""
+    """Whether the fault came back while its end was remembered."""
+
+    @property
+    def is_held_back(self) -> bool:
+        """Whether it has come back, and no message has reported that yet."""
+        return self.ended_at is not None and self.has_returned and bool(self.job)
+
+    @property
+    def awaits_end(self) -> bool:
+        """Whether a later message has to report its end."""
+        return self.ended_at is None or self.is_held_back
 
 
-@event("FaultsChanged", archive="webhooks changed forgotten others counted reminded_at")
+@event_part(archive="key job run schedule scheduled_at")
+@added(OUTCOMES_LEVEL)
+class AffectedWork(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The run or the scheduled time that a fault is about. An overdue job has neither."""
+
+    key: str
+    job: str
+    run: str = ""
+    """The run's id, as text for the same reason as `FailedRun.id`."""
+    schedule: ScheduleId | None = None
+    scheduled_at: int | None = None
+
+
+@event("FaultsChanged", archive="webhooks changed forgotten others counted reminded_at noticed affected")
 @added(FAULTS_LEVEL)
+@added(OUTCOMES_LEVEL, "noticed", "affected")
 class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=False):
     """Updates the list of reported faults. The messages about the change are in the same record."""
 
@@ -109,11 +159,16 @@ class FaultsChanged(msgspec.Struct, frozen=True, array_like=True, tag=125, gc=Fa
     counted: tuple[str, ...] = ()
     """The jobs whose count of unreported failures is reset to zero."""
     reminded_at: int = 0
-    """When the last message with all faults was recorded."""
+    """When the last message was recorded that left nothing out. The daily message is due 24 hours later."""
+    noticed: tuple[str, ...] = ()
+    """The keys of the notices in that message."""
+    affected: tuple[AffectedWork, ...] = ()
+    """Further work that must be done before its fault is resolved."""
 
 
-@event("FaultMessageQueued", archive="webhooks written_at began ended ongoing output_lines follows_loss")
+@event("FaultMessageQueued", archive="webhooks written_at began ended ongoing output_lines follows_loss notices")
 @added(FAULTS_LEVEL)
+@added(OUTCOMES_LEVEL, "notices")
 class FaultMessageQueued(msgspec.Struct, frozen=True, array_like=True, tag=126, gc=False):
     """Each of these webhooks gets a notification with this content."""
 
@@ -133,6 +188,8 @@ class FaultMessageQueued(msgspec.Struct, frozen=True, array_like=True, tag=126, 
     output_lines: int = 0
     follows_loss: bool = False
     """An earlier message was given up."""
+    notices: FaultList = FaultList()
+    """What has lasted a day, and may be intended. Only the daily message has them."""
 
 
 FaultEvent = FaultsChanged | FaultMessageQueued

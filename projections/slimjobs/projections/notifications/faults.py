@@ -7,7 +7,14 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FailedRun, FaultsChanged, ReportedFault
+from slimjobs.eventlog.events.faults import (
+    FAULTS_LEVEL,
+    OUTCOMES_LEVEL,
+    FailedRun,
+    FaultsChanged,
+    ReportedFault,
+    failure_key,
+)
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.notifications.tables import SentValue
@@ -20,7 +27,7 @@ There may be 10,000 names with a schedule, so the oldest failure is forgotten fi
 
 
 @added(FAULTS_LEVEL)
-@added(7, "parameters")
+@added(7, "parameters", "unreported_since")
 class JobFailures(msgspec.Struct, array_like=True, gc=False):
     """The last final failure under one job name, and how many failures no message has counted yet."""
 
@@ -28,9 +35,12 @@ class JobFailures(msgspec.Struct, array_like=True, gc=False):
     unreported: int = 0
     parameters: tuple[SentValue, ...] = ()
     """The shown values of `last`."""
+    unreported_since: int | None = None
+    """When the first of the unreported failures happened; None if that is unknown."""
 
 
 @added(FAULTS_LEVEL)
+@added(OUTCOMES_LEVEL, "noticed")
 class ReportedFaults(msgspec.Struct, array_like=True):
     """`FaultsChanged` explains the fields that it sets. Times are Unix ms."""
 
@@ -48,15 +58,23 @@ class ReportedFaults(msgspec.Struct, array_like=True):
     written_at: int = 0
     """When the last message was written."""
     reminded_at: int = 0
+    noticed: tuple[str, ...] = ()
 
-    def add_failure(self, job: str, run: FailedRun, parameters: tuple[SentValue, ...]) -> None:
+    def awaits_end(self, job: str, key: str) -> bool:
+        """Whether a later message has to report the end of this fault."""
+        row, failures = self.by_key.get(key), self.failures.get(job) if key == failure_key(job) else None
+        return (row is not None and row.awaits_end) or (failures is not None and failures.unreported > 0)
+
+    def add_failure(self, job: str, run: FailedRun, parameters: tuple[SentValue, ...], level: int) -> None:
         row = self.failures.pop(job, None) or JobFailures(run)
-        self.failures[job] = JobFailures(run, row.unreported + bool(self.webhooks), parameters)
+        since = row.unreported_since if row.unreported or level < OUTCOMES_LEVEL else run.ended_at
+        self.failures[job] = JobFailures(run, row.unreported + bool(self.webhooks), parameters, since)
         if len(self.failures) > FAILING_JOBS_KEPT:
             del self.failures[next(iter(self.failures))]
 
     def change(self, event: FaultsChanged) -> None:
         self.webhooks, self.others, self.reminded_at = event.webhooks, event.others, event.reminded_at
+        self.noticed = event.noticed
         self.uninformed = tuple(each for each in self.uninformed if each in event.webhooks)
         for key in event.forgotten:
             del self.by_key[key]
@@ -83,3 +101,5 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         self.written_at, self.reminded_at = min(self.written_at, at), min(self.reminded_at, at)
         for key, fault in self.by_key.items():
             self.by_key[key] = replace(fault, ended_at=fault.ended_at and min(fault.ended_at, at))
+        for each in self.failures.values():
+            each.unreported_since = each.unreported_since and min(each.unreported_since, at)

@@ -17,19 +17,23 @@ from slimjobs.eventlog.events.notifications import (
     WebhookFailing,
 )
 from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded, run_id_text
-from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
-from slimjobs.projections.notifications import tables
+from slimjobs.eventlog.events.schedules import ScheduleId, ScheduleSkipped, SkipReason
+from slimjobs.projections.notifications import tables, undone_folds
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
 from slimjobs.projections.notifications.parameters import parameters_of_faults, values_to_send
+from slimjobs.projections.notifications.undone import FaultWork
 from slimjobs.projections.state import Run, State
-from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
+from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table, one_per_block
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work.folds import failed_schedules
 
 
-def notify_of_end(state: State, run: Run) -> None:
-    """Note a run's final outcome, and notify the webhooks of the definition that accepted it."""
+def notify_of_end(state: State, run: Run, schedule: ScheduleId | None) -> None:
+    """Note a run's final outcome, and notify the webhooks of the definition that accepted it.
+
+    `schedule` is the one for which the run was pending.
+    """
     if run.reason == CANCELLED:
         _notify_of_cancellation(state, run, CANCELLED)
         return
@@ -42,12 +46,13 @@ def notify_of_end(state: State, run: Run) -> None:
             state.health.succeed(version.name, run.job, state.at)
         if run.status is not RunStatus.SUCCEEDED or stays_failing:
             state.health.fail(version.name, run.job)
-    if state.level >= FAULTS_LEVEL and run.status is not RunStatus.SUCCEEDED:
+    if run.status is RunStatus.SUCCEEDED:
+        undone_folds.note_success(state, run, schedule)
+    elif state.level >= FAULTS_LEVEL:
         # Any caller can choose new names under `Default`, so only those with a schedule get their own row.
-        is_scheduled = any(failed_schedules(state, run.job))
-        state.faults.add_failure(
-            run.job if is_scheduled else version.name, _failed_run(run), values_to_send(state, run)
-        )
+        job = run.job if any(failed_schedules(state, run.job)) else version.name
+        state.faults.add_failure(job, _failed_run(run), values_to_send(state, run), state.level)
+        undone_folds.note_failure(state, job, run, schedule)
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:
             _notify(state, subscription, run, outcome, run.reason)
@@ -149,6 +154,11 @@ def _recovered(state: State, event: JobRecovered) -> None:
     state.health.put(event.job, replace(state.health.by_name[event.job], recovering_from=-1))
 
 
+def _faults_changed(state: State, event: FaultsChanged) -> None:
+    state.faults.change(event)
+    undone_folds.note_report(state, event)
+
+
 def _message_queued(state: State, event: FaultMessageQueued) -> None:
     state.faults.note_message(event.webhooks, event.written_at, event.follows_loss)
     content, parameters = replace(event, webhooks=()), parameters_of_faults(state, event)
@@ -167,6 +177,7 @@ def _given_up(state: State, event: NotificationGivenUp) -> None:
 
 def _reset_clock(state: State, at: int) -> None:
     state.faults.rebase(at)
+    state.undone.rebase(at)
     state.notifications.rebase(at)
     state.health.rebase(at)
 
@@ -179,7 +190,7 @@ TOPIC: Final = Topic(
         WebhookFailing: lambda state, event: state.notifications.fail(event, state.at),
         JobOverdue: _overdue,
         JobRecovered: _recovered,
-        FaultsChanged: lambda state, event: state.faults.change(event),
+        FaultsChanged: _faults_changed,
         FaultMessageQueued: _message_queued,
     },
     tables=(
@@ -208,6 +219,7 @@ TOPIC: Final = Topic(
             save=lambda state: [state.faults] if state.faults.webhooks or state.faults.failures else [],
             restore=lambda state, row: setattr(state, "faults", row),
         ),
+        mapping_table(69, tuple[str, dict[str, FaultWork]], lambda state: state.undone),
     ),
     reset_clock=_reset_clock,
 )

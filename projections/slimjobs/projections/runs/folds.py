@@ -15,6 +15,7 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections import state as projection_state
 from slimjobs.projections import topic
 from slimjobs.projections.metrics.counters import DELETED, INTERRUPTED_LEVEL, OTHER, REASONS, SUCCEEDED
+from slimjobs.projections.notifications import undone_folds
 from slimjobs.projections.notifications.folds import notify_of_deletion, notify_of_end
 from slimjobs.projections.queues.holds import HOLDS_LEVEL, start_time
 from slimjobs.projections.queues.order import band_of
@@ -67,6 +68,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
     mark_active_runs(state, event)
     state.schedules.record_trigger(event, version.definition, state.level)
     work.note_enqueued(state, event, version.definition)
+    undone_folds.note_enqueued(state, event)
     if event.retry_of is not None and state.level >= RETRIED_LEVEL and event.retry_of in state.finished:
         original = projection_state.unpack_finished(state.finished[event.retry_of])
         original.retried = True
@@ -246,9 +248,10 @@ def _count(counts: dict[str, int], key: str) -> None:
 def _end(state: projection_state.State, run: projection_state.Run, status: RunStatus, reason: str, detail: str) -> None:
     run.status, run.reason, run.detail, run.ended_at = status, reason, detail, state.at
     run.chosen_pod = None
+    schedule = state.owed.schedule_of(run.run)
     work.note_end(state, run)
     if (next_try := run.requeued_as) is None:
-        notify_of_end(state, run)
+        notify_of_end(state, run, schedule)
     queue = state.queue_of(run.definition)
     if run.run in state.active:
         packed_input = tables.leave_active(state, run)

@@ -41,6 +41,7 @@ def _removed(state: State, event: schedules.ScheduleRemoved) -> None:
     work.note_removal(state, event)
     if event.successor is not None:
         state.faults.follow_edit(event.schedule, event.successor)
+        state.undone.follow_edit(state.schedules.by_id[event.schedule].job, event.schedule, event.successor)
     state.schedules.leave(event.schedule)
     state.schedules.removed_at = state.at
 

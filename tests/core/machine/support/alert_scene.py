@@ -7,7 +7,7 @@ import msgspec
 from slimjobs.core.machine.inputs import DeliveryEnded, ProblemsReported, WebhooksLoaded
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message, render
-from tests.core.machine.support.work_scene import MIDNIGHT_MS, Scene
+from tests.core.machine.support.work_scene import JOB, MIDNIGHT_MS, Scene
 
 
 class Received(NamedTuple):
@@ -23,8 +23,26 @@ class Received(NamedTuple):
     @property
     def summary(self):
         """The kind and job of each entry, by its list."""
-        lists = {name: self.data[name] for name in ("Began", "Ended", "Ongoing") if self.data[name]}
+        lists = {name: self.data[name] for name in ("Began", "Ended", "Ongoing", "Notices") if self.data[name]}
         return {name: [(each["Kind"], each["Job"]) for each in entries] for name, entries in lists.items()}
+
+
+def summaries(received):
+    return [each.summary for each in received]
+
+
+def counts(received):
+    return [tuple(each.data[f"{name}Count"] for name in ("Began", "Ended", "Ongoing")) for each in received]
+
+
+def failures(received):
+    return [
+        entry["Failures"] for each in received for name in ("Began", "Ended", "Ongoing") for entry in each.data[name]
+    ]
+
+
+def many_jobs(count):
+    return {f"job-{number}": JOB for number in range(count)}
 
 
 class AlertScene(Scene):
@@ -64,12 +82,12 @@ class AlertScene(Scene):
         received, self._received = self._received, []
         return received
 
-    def fail_once(self, job="dump"):
-        self.trigger(job=job)
+    def fail_once(self, job="dump", *args):
+        self.trigger(*args, job=job)
         return self.fail(job=job)
 
-    def succeed_once(self, job="dump"):
-        self.trigger(job=job)
+    def succeed_once(self, job="dump", *args):
+        self.trigger(*args, job=job)
         return self.succeed(job=job)
 
     def _flush(self):

@@ -32,6 +32,7 @@ def test_failure_has_its_cause_remedy_links_and_output():
         "Fault: dump: last run failed",
         "Cause: exit code 3",
         f"What to do: slimjobs show {ID}",
+        "If you do not need this work: slimjobs dismiss dump",
         f"https://jobs.test/#/dump/{ID}",
         f"Logs: https://logs.test/?q={ID}",
         "Its last output:",
@@ -65,6 +66,21 @@ def test_only_the_first_runs_have_their_output_read():
     faults = [replace(FAILURE, failed_run=replace(RUN, id=run_id_text(bytes([each]) * 10))) for each in range(10)]
     assert list(notification(*faults, output_lines=1).attempts_with_output) == [bytes([each]) * 10 for each in range(3)]
     assert notification(*faults).attempts_with_output == {}
+
+
+@pytest.mark.parametrize(
+    ("zone", "time", "shown"),
+    [
+        ("Australia/Sydney", "2030-01-02T15:30:00+00:00", "2030-01-03T02:30:00+11:00"),
+        ("Australia/Sydney", "2030-13-45T15:30:00+00:00", "2030-13-45T15:30:00+00:00"),
+        ("Australia/Sydney", "9999-12-31T23:30:00+00:00", "9999-12-31T23:30:00+00:00"),
+        ("Unknown/Here", "2030-01-02T15:30:00+00:00", "2030-01-02T15:30:00+00:00"),
+    ],
+)
+def test_people_get_local_times_and_programs_get_utc(zone, time, shown):
+    message = render(notification(replace(FAILURE, text=f"at {time}", time_zone=zone)), NO_LINKS, {})
+    assert message.text.splitlines()[0] == f"Fault: dump: at {shown}"
+    assert json.loads(message.body(WebhookFormat.STANDARD))["data"]["Began"][0]["Text"] == f"at {time}"
 
 
 def test_operators_note_stays_on_its_line():

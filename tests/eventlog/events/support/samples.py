@@ -298,5 +298,16 @@ EVENTS: tuple[Event, ...] = (
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, WITH_SHOWN_PARAMETER),
     notifications.NotificationDelivered(RUN, "fib", notifications.NotificationId(RUN), "ops", NotifyOutcome.CANCELLED),
     runs.RunEnqueued(RUN, "fib", 14, WITHHELD_VALUE),
+    faults.FaultsChanged(("ops",), noticed=("key",), affected=(faults.AffectedWork("key", "fib", "id", SCHEDULE, AT),)),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        began=faults.FaultList(
+            1, (faults.Fault("a", "RunFailed", "fib", "", time_zone="CET", retry_command="a", list_command="b"),)
+        ),
+        ended=faults.FaultList(2, tuple(faults.Fault("b", "", "", "", outcome=each) for each in faults.FaultOutcome)),
+        ongoing=faults.FaultList(),
+        notices=faults.FaultList(1),
+    ),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -1,9 +1,13 @@
-"""Compares the faults that there are now with those that were reported.
+"""Compares the faults that there are now with those that were reported, and decides whether that is worth a message.
 
-    unknown --due--> open --gone--> ended --an hour--> unknown
+    unknown --due--> open --gone--> ended --a day--> unknown
+                      ^             |   ^
+                      |     returns |   | gone at the daily message
+                      |             v   |
+                      +--an hour--- held back
 
-A job's fault does not begin again while it is `ended`, so a job that flaps causes one pair of messages an hour. Its
-failures are counted meanwhile. A fault of the service does begin again at once, and `reporter` then delays its end.
+A fault stays open until its end is sent. The daily message has the open faults, the notices and all that was held back.
+A fault of the service is never held back: if it returns within an hour, `reporter` delays its next end instead.
 
 The state has a row for at most `REMEMBERED` faults of each kind, and an open fault takes the row of an ended one.
 Further faults are only counted: a higher count means that some began, and a lower one that some ended. A beginning and
@@ -14,211 +18,256 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
-from functools import partial
-from heapq import heappush, heappushpop
 from typing import Final
 
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
-from slimjobs.core.machine.attention.failures import failure_entry
-from slimjobs.eventlog.events.faults import FaultsChanged, ReportedFault
+from slimjobs.core.machine.alerts.outcomes import Outcomes
+from slimjobs.core.machine.alerts.parts import REMEMBERED, Foremost, Part
+from slimjobs.core.machine.alerts.sightings import RESTRICTIONS, Sighting, passed_failure
+from slimjobs.core.machine.alerts.timers import Timers
+from slimjobs.eventlog.events.faults import FaultsChanged, ReportedFault, failure_key
 from slimjobs.projections.notifications.faults import ReportedFaults
 
-REMEMBERED: Final = 100
 HOUR_MS: Final = 3_600_000
 REMINDER_MS: Final = 24 * HOUR_MS
+RETURN_MS: Final = 24 * HOUR_MS
+"""A job's fault is held back if it returns so soon after its end."""
+
+NEW_NOTICE_MS: Final = HOUR_MS // 2
+"""A new notice brings the daily message forward, but no closer to the last one than this."""
+
 REMEMBERED_TEXT_LENGTH: Final = 150
-
-
-class Part:
-    """The faults that have begun, have ended or go on."""
-
-    def __init__(self) -> None:
-        self.named: list[Sighting | ReportedFault] = []
-        self.others = 0
-
-    def __len__(self) -> int:
-        return len(self.named) + self.others
-
-
-class _Unknown:
-    """The faults of one kind that have no row."""
-
-    def __init__(self) -> None:
-        self.present = self.due = 0
-        self._latest: list[tuple[int, int, Sighting]] = []
-
-    def add(self, sighting: Sighting, is_due: bool) -> None:
-        self.present += 1
-        if is_due:
-            self.due += 1
-            add = heappush if len(self._latest) < REMEMBERED else heappushpop
-            add(self._latest, (sighting.at, -self.due, sighting))
-
-    def latest(self) -> list[Sighting]:
-        return [each[2] for each in sorted(self._latest, reverse=True)]
 
 
 class Changes:
     """The difference between the present faults and the reported ones.
 
     `may_end` tells whether a fault that is gone may be reported as ended. It gets None for faults without a row.
-    Elapsed times are absolute differences, since another leader's clock may have been far ahead.
     """
 
     def __init__(
         self,
         reported: ReportedFaults,
         sightings: Iterable[Sighting],
+        outcomes: Outcomes,
         may_end: Callable[[ReportedFault | None], bool],
-        now_ms: int,
+        timers: Timers,
     ) -> None:
-        self.began, self.ended, self.ongoing = Part(), Part(), Part()
-        self.held_back = 0
-        """The number of faults of jobs that have returned within an hour of their end. Messages only count them."""
-        self.next_ms: int | None = None
-        """When the result may next change by time alone."""
+        self.began, self.ended, self.ongoing, self.notices = Part(), Part(), Part(), Part()
         self._reported = reported
+        self._outcomes = outcomes
         self._may_end = may_end
-        self._now_ms = now_ms
+        self._timers = timers
         self._rows = {key: each for key, each in reported.by_key.items() if not self._has_expired(each)}
-        self._room = defaultdict[str, int](lambda: REMEMBERED)
-        for each in self._rows.values():
-            self._room[each.kind] -= 1
-        self._changed: list[ReportedFault] = []
         self._others = dict(reported.others)
-        self._counted: set[str] = set()
-        self._seen: set[str] = set()
+        self._noted: dict[str, ReportedFault] = {}
+        """The changes of rows that need no message."""
+        self._sent: dict[str, ReportedFault] = {}
+        """The changes of rows that are recorded only together with a message."""
+        self._present: dict[str, Sighting] = {}
+        """The faults that have a row, or have just got one."""
         self._failing: set[str] = set()
-        self._unnamed: list[Sighting] = []
-        unknown = defaultdict[str, _Unknown](_Unknown)
-        for sighting in sightings:
-            self._sort(sighting, unknown[sighting.kind])
-        self._end_missing()
-        ends = Counter({kind: self._count_unknown(kind, unknown[kind]) for kind in sorted({*unknown, *self._others})})
-        # A job that has recovered is named if it has unreported failures. It must not be counted again.
-        ends[AttentionKind.RUN_FAILED] -= self._add_passed_failures()
-        self.ended.others += (+ends).total()
-        has_news = any(each.at > reported.written_at for each in self._unnamed)
-        self.is_reminder = bool(self.ongoing) and (
-            self._has_passed(reported.reminded_at, REMINDER_MS)
-            or (has_news and self._has_passed(reported.written_at, HOUR_MS))
-        )
-
-    def _has_passed(self, since: int, length_ms: int) -> bool:
-        if abs(self._now_ms - since) >= length_ms:
-            return True
-        self._wake_at(since + length_ms)
-        return False
-
-    def _wake_at(self, at: int) -> None:
-        self.next_ms = at if self.next_ms is None else min(self.next_ms, at)
+        self._held: list[Sighting | ReportedFault] = []
+        self._notices = Foremost()
+        self._is_urgent = self._has_unnamed_news = self._has_new_notice = False
+        self._compare(sightings)
+        self.is_daily = self._is_daily_due()
+        if self.is_daily:
+            self._release()
+        self.held_back = sum(each.key in self._present for each in self._held)
+        """The number of faults that have returned and are not named yet. Messages only count them."""
 
     def _has_expired(self, row: ReportedFault) -> bool:
-        return row.ended_at is not None and self._has_passed(row.ended_at, HOUR_MS)
+        if row.ended_at is None or row.is_held_back:
+            return False
+        return self._timers.has_passed(row.ended_at, RETURN_MS if row.job else HOUR_MS)
 
-    def _sort(self, sighting: Sighting, unknown: _Unknown) -> None:
-        row, is_due = self._rows.get(sighting.key), sighting.is_due(self._now_ms)
-        if sighting.key in self._seen:
+    def _compare(self, sightings: Iterable[Sighting]) -> None:
+        without_row, due = Counter[str](), defaultdict[str, Foremost](Foremost)
+        for each in sightings:
+            is_due = self._timers.is_due(each.due_at)
+            if each.is_notice:
+                self._add_notice(each, is_due)
+            elif each.key in self._rows:
+                self._present.setdefault(each.key, each)
+            else:
+                without_row[each.kind] += 1
+                if is_due:
+                    due[each.kind].add(each, each.at > self._reported.written_at)
+                if each.kind == AttentionKind.RUN_FAILED and each.job in self._reported.failures:
+                    self._failing.add(each.job)
+        for row in self._rows.values():
+            compare = self._compare_open if row.ended_at is None else self._compare_ended
+            compare(row, self._present.get(row.key))
+        for kind in sorted({*without_row, *self._others}):
+            self._compare_counts(kind, without_row[kind], due[kind])
+        self._add_passed_failures()
+
+    def _add_notice(self, notice: Sighting, is_due: bool) -> None:
+        row, noticed = self._rows.get(notice.key), self._reported.noticed
+        if is_due and not (row is not None and row.awaits_end):
+            is_unsent = len(noticed) < REMEMBERED and notice.key not in noticed
+            is_new = is_unsent or (notice.due_at or 0) > self._reported.reminded_at
+            self._has_new_notice |= is_new
+            self._notices.add(notice, is_new)
+
+    # Faults with a row ----------------------------------------------------------------------------------------------
+
+    def _compare_open(self, row: ReportedFault, sighting: Sighting | None) -> None:
+        if sighting is not None and self._timers.is_due(sighting.due_at):
+            self.ongoing.named.append(sighting)
+            if row.nodes and (nodes := sighting.describe().nodes) != row.nodes:
+                self._noted[row.key] = replace(row, nodes=nodes)
+        elif self._goes_on(row) or not self._may_end(row):
+            self.ongoing.named.append(row)
+        else:
+            self._end(row)
+            self._is_urgent |= self._timers.has_lasted(f"gone {row.key}", HOUR_MS)
+
+    def _compare_ended(self, row: ReportedFault, sighting: Sighting | None) -> None:
+        due = sighting if sighting is not None and self._timers.is_due(sighting.due_at) else None
+        if due is not None and (not row.job or row.kind in RESTRICTIONS):  # a pause is due when it has lasted an hour
+            self._begin(due, has_returned=not row.job)
             return
-        if not is_due and sighting.due_at is not None:
-            self._wake_at(sighting.due_at)
-        has_failures = sighting.kind == AttentionKind.RUN_FAILED and sighting.job in self._reported.failures
-        if has_failures:
-            self._failing.add(sighting.job)
-        if row is None:
-            unknown.add(sighting, is_due)
-            if has_failures and is_due:
-                self._counted.add(sighting.job)
-            return
-        self._seen.add(sighting.key)
-        if row.ended_at is None:
-            self.ongoing.named.append(sighting if is_due else row)
-            if row.nodes and is_due and (nodes := sighting.describe().nodes) != row.nodes:
-                self._changed.append(replace(row, nodes=nodes))
-        elif is_due and row.job:
-            self.held_back += 1
-        elif is_due:
-            self.began.named.append(sighting)
-            self._changed.append(replace(_row(sighting), has_returned=True))
+        fault = due or self._passed_failure(row.job, row.key) or row
+        if not row.is_held_back:
+            if fault is row:
+                return
+            self._noted[row.key] = replace(_row(fault), ended_at=row.ended_at, has_returned=True)
+        if self._goes_on(row) and self._timers.has_lasted(f"back {row.key}", HOUR_MS) and due is not None:
+            self._begin(due)
+        else:
+            self._held.append(fault)
 
-    def _end_missing(self) -> None:
-        for key, row in self._rows.items():
-            if row.ended_at is None and key not in self._seen:
-                if self._may_end(row):
-                    self.ended.named.append(row)
-                    self._changed.append(replace(row, ended_at=self._now_ms))
-                else:
-                    self.ongoing.named.append(row)
+    def _goes_on(self, row: ReportedFault) -> bool:
+        return row.key in self._present or self._outcomes.goes_on(row, self._present)
 
-    def _count_unknown(self, kind: str, unknown: _Unknown) -> int:
-        """Sort the faults of a kind that have no row into new and ongoing ones. Returns how many have ended."""
+    def _begin(self, fault: Sighting | ReportedFault, has_returned: bool = False) -> None:
+        self.began.named.append(fault)
+        self._sent[fault.key] = replace(_row(fault), ended_at=None, has_returned=has_returned)
+        self._is_urgent = True
+
+    def _end(self, fault: Sighting | ReportedFault) -> None:
+        self.ended.named.append(fault)
+        self._sent[fault.key] = replace(_row(fault), ended_at=self._timers.now_ms, has_returned=False)
+
+    # Faults without a row -------------------------------------------------------------------------------------------
+
+    def _compare_counts(self, kind: str, present: int, due: Foremost) -> None:
+        """Sort the faults of a kind into new, ongoing and ended ones, and give rows to as many as fit."""
         before = self._others.pop(kind, 0)
-        going_on = min(before, unknown.present) if self._may_end(None) else before
-        new, latest = max(unknown.due - before, 0), unknown.latest()
-        for part, count, named in ((self.began, new, latest[:new]), (self.ongoing, going_on, latest[new:])):
-            part.named += named[:count]
-            part.others += count - len(named[:count])
-        self._unnamed += latest[new:]
-        self._make_room(kind, len(latest))
-        remembered = latest[: self._room[kind]]
-        self._room[kind] -= len(remembered)
-        self._changed += map(_row, remembered)
+        going_on = min(before, present) if self._may_end(None) else before
+        new, named = max(due.count - before, 0), due.kept()
+        self.began.add(named, new)
+        self.ongoing.add(named[new:], going_on)
+        self.ended.others += before - going_on
+        self._has_unnamed_news |= any(each.at > self._reported.written_at for each in named[new:])
+        self._make_room(kind, len(named))
+        remembered = {each.key: each for each in named[: self._room(kind)]}
+        self._present |= remembered
+        self._sent |= {key: _row(each) for key, each in remembered.items()}
+        self._is_urgent |= bool(new and remembered)
         if others := going_on + new - len(remembered):
             self._others[kind] = others
-        return before - going_on
+
+    def _room(self, kind: str) -> int:
+        return REMEMBERED - sum(each.kind == kind for each in (self._rows | self._sent).values())
 
     def _make_room(self, kind: str, count: int) -> None:
         """Forget the faults that ended first, until this many rows are free."""
-        changed = {each.key for each in self._changed}
-        ended = (
-            each for each in self._rows.values() if each.kind == kind and each.ended_at and each.key not in changed
-        )
-        for row in sorted(ended, key=lambda each: each.ended_at or 0)[: max(count - self._room[kind], 0)]:
+        rows = (self._rows | self._noted).values()
+        ended = (each for each in rows if each.kind == kind and not each.awaits_end and each.key not in self._sent)
+        for row in sorted(ended, key=lambda each: each.ended_at or 0)[: max(count - self._room(kind), 0)]:
             del self._rows[row.key]
-            self._room[kind] += 1
 
-    def _add_passed_failures(self) -> int:
-        """Report the jobs that have failed and recovered since they were last named. Returns their number."""
-        kind, count = AttentionKind.RUN_FAILED, 0
-        for job, failures in reversed(self._reported.failures.items()):
-            if failures.unreported and job not in self._failing and (key := fault_key(kind, job)) not in self._rows:
-                run = failures.last
-                describe = partial(failure_entry, job, run.id, run.ended_at)
-                self.ended.named.append(sighting := Sighting(key, kind, job, run.ended_at, describe))
-                count += 1
-                if self._room[kind] > 0:
-                    self._room[kind] -= 1
-                    self._changed.append(replace(_row(sighting), ended_at=self._now_ms))
-        return count
+    def _add_passed_failures(self) -> None:
+        """A first failure begins a fault even if the job has recovered. The next comparison finds it gone."""
+        kind = AttentionKind.RUN_FAILED
+        room = self._room(kind)
+        for job in reversed(self._reported.failures):
+            key = failure_key(job)
+            if job in self._failing or key in self._rows or (sighting := self._passed_failure(job, key)) is None:
+                continue
+            if (room := room - 1) >= 0:
+                self._begin(sighting)
+            else:
+                self.began.named.append(sighting)
+                self._others[kind] = self._others.get(kind, 0) + 1
 
-    def is_worth_a_record(self) -> bool:
-        """Whether the changes should be recorded and sent now.
+    def _passed_failure(self, job: str, key: str) -> Sighting | None:
+        failures = self._reported.failures.get(job) if key == failure_key(job) else None
+        return passed_failure(job, failures.last) if failures is not None and failures.unreported else None
+
+    # Messages -------------------------------------------------------------------------------------------------------
+
+    @property
+    def _awaits_daily(self) -> bool:
+        return bool(self.ongoing or self._held or self._notices.count)
+
+    def _is_daily_due(self) -> bool:
+        reported, has_passed = self._reported, self._timers.has_passed
+        return self._awaits_daily and (
+            has_passed(reported.reminded_at, NEW_NOTICE_MS if self._has_new_notice else REMINDER_MS)
+            or (self._has_unnamed_news and has_passed(reported.written_at, HOUR_MS))
+        )
+
+    def _release(self) -> None:
+        for fault in self._held:
+            if self._goes_on(self._rows[fault.key]):
+                self._begin(fault)
+            else:
+                self._end(fault)
+        self._held = []
+        self.notices.add(self._notices.kept(), self._notices.count)
+
+    def is_worth_a_message(self) -> bool:
+        """Whether the changes should be sent now.
 
         Faults without a row cannot be held back one by one, so together they cause at most one message an hour.
         """
-        if self._changed or self.is_reminder or (self._reported.others and not self._others):
+        if self._is_urgent or self.is_daily or (self.ended and not (self.ongoing or self.began)):
             return True
-        return bool(self.began or self.ended) and self._has_passed(self._reported.written_at, HOUR_MS)
+        return bool(self.began or self.ended.others) and self._timers.has_passed(self._reported.written_at, HOUR_MS)
 
     def event(self, webhooks: tuple[str, ...]) -> FaultsChanged:
         """The event that makes the state agree with the messages."""
-        reported = self._reported
-        named = (*self.ended.named, *(self.ongoing.named if self.is_reminder else ()))
-        counted = self._counted | {each.job for each in named if each.kind == AttentionKind.RUN_FAILED}
-        return FaultsChanged(
+        reported, event = self._reported, self._event(self._noted | self._sent)
+        named = (*self.began.named, *self.ended.named, *(self.ongoing.named if self.is_daily else ()))
+        counted = self._failing | {each.job for each in named if each.kind == AttentionKind.RUN_FAILED}
+        if self.is_daily or not self._awaits_daily:
+            noticed = tuple(each.key for each in self.notices.named)
+            event = replace(event, reminded_at=self._timers.now_ms, noticed=noticed)
+        return replace(
+            event,
             webhooks=webhooks,
-            changed=tuple(self._changed),
             forgotten=tuple(key for key in reported.by_key if key not in self._rows),
             others=tuple(sorted(self._others.items())),
             counted=tuple(job for job, each in reported.failures.items() if each.unreported and job in counted),
-            reminded_at=self._now_ms if self.is_reminder or not self.ongoing else reported.reminded_at,
+        )
+
+    def silent_event(self) -> FaultsChanged | None:
+        """What must be recorded even if no message is sent; None if there is nothing."""
+        event = self._event(self._noted)
+        return event if event.changed or event.affected else None
+
+    def _event(self, changed: dict[str, ReportedFault]) -> FaultsChanged:
+        reported, rows = self._reported, self._rows | changed
+        due = (each for key, each in self._present.items() if key in rows and self._timers.is_due(each.due_at))
+        return FaultsChanged(
+            webhooks=reported.webhooks,
+            changed=tuple(changed.values()),
+            others=reported.others,
+            reminded_at=reported.reminded_at,
+            noticed=reported.noticed,
+            affected=tuple(filter(None, map(self._outcomes.unnoted_work, due))),
         )
 
 
-def _row(sighting: Sighting) -> ReportedFault:
-    entry = sighting.describe()
+def _row(fault: Sighting | ReportedFault) -> ReportedFault:
+    if isinstance(fault, ReportedFault):
+        return fault
+    entry = fault.describe()
     text = entry.text if len(entry.text) <= REMEMBERED_TEXT_LENGTH else f"{entry.text[:REMEMBERED_TEXT_LENGTH]}..."
-    return ReportedFault(sighting.key, sighting.kind, sighting.job, text, entry.nodes, sighting.schedule)
+    return ReportedFault(fault.key, fault.kind, fault.job, text, entry.nodes, fault.schedule)

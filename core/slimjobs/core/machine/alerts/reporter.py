@@ -29,7 +29,7 @@ LOOK_MS: Final = 10_000
 IDLE_LOOK_MS: Final = 900_000
 """The interval between full comparisons while nothing changes and nothing is due, since each reads all work.
 
-Only late work can appear in such a period. In virtual time, the leader does not even wake up in between.
+Only late work and notices can appear in such a period. In virtual time, the leader does not wake up in between.
 """
 
 MESSAGE_INTERVAL_MS: Final = 60_000
@@ -73,11 +73,13 @@ class FaultReporter:
         """When to compare all faults again, even if the inputs in `_compared` stay the same."""
         self._present_since: dict[str, int] = {}
         self._absent_since: dict[str, int] = {}
+        self._timers_started: dict[str, int] = {}
+        """See `Timers`. Only this field holds Unix ms."""
 
     def on_elected(self, now: Now) -> None:
         self._elected_ms = _monotonic_ms(now)
         self._next_ms = self._compare_ms = self._elected_ms + LOOK_MS
-        self._present_since, self._absent_since, self._compared = {}, {}, ()
+        self._present_since, self._absent_since, self._timers_started, self._compared = {}, {}, {}, ()
 
     @property
     def _webhooks(self) -> WebhooksLoaded | None:
@@ -122,7 +124,7 @@ class FaultReporter:
 
     def _look(self, loaded: WebhooksLoaded, now: Now) -> None:
         """Time the conditions. If a message may be due, compare all faults and record what has changed."""
-        from slimjobs.core.machine.alerts import changes, messages, sightings  # most nodes never need them
+        from slimjobs.core.machine.alerts import sightings  # most nodes never need it
 
         state, wall_ms, now_ms = self._journal.state, now.wall_ms, _monotonic_ms(now)
         work = sightings.WorkFaults(state, wall_ms, self._settings.kept_since(wall_ms))
@@ -130,22 +132,39 @@ class FaultReporter:
         entries = (*findings, *work.conditions())
         conditions = self._time_conditions(map(sightings.sighting_of, entries), now)
         inputs = state.index, loaded, entries
-        if inputs == self._compared and now_ms < self._compare_ms and not self._absent_since:
+        awaits_end = not all(self._may_end(state.faults.by_key[key], now) for key in self._absent_since)
+        if inputs == self._compared and now_ms < self._compare_ms and not awaits_end:
             return
         self._compared, self._compare_ms = inputs, now_ms
         if abs(wall_ms - state.faults.written_at) < MESSAGE_INTERVAL_MS:
             return
         of_work = work.find(self._holdups.holdups(wall_ms) or Holdups(), findings, loaded.earlier_failures)
-        found = changes.Changes(state.faults, chain(conditions, of_work), lambda row: self._may_end(row, now), wall_ms)
+        quiet_ms = self._compare(chain(conditions, of_work), loaded, now)
+        if not awaits_end and self._may_end(None, now):
+            self._compare_ms += quiet_ms
+
+    def _compare(self, present: Iterable[Sighting], loaded: WebhooksLoaded, now: Now) -> int:
+        """Record what has changed. Returns for how long time alone will change nothing."""
+        from slimjobs.core.machine.alerts import changes, messages, outcomes, timers
+
+        state, wall_ms = self._journal.state, now.wall_ms
+        waits = timers.Timers(wall_ms, self._timers_started)
+        work = outcomes.Outcomes(state, self._settings.kept_since(wall_ms))
+        found = changes.Changes(state.faults, present, work, lambda row: self._may_end(row, now), waits)
+        self._timers_started = waits.started
         names = tuple(sorted(loaded.faults))
         needs_summary = any(messages.awaits_summary(state, name) for name in names)
-        if found.is_worth_a_record() or needs_summary or names != state.faults.webhooks:
-            queued = messages.messages(state, found, loaded.faults, self._settings.name, wall_ms)
-            events: list[FaultEvent] = [*queued, found.event(names)]
-            # The message may be about a full disk, so it may use the space that is reserved for existing runs.
-            self._journal.record(events, causes.NOTIFICATIONS, wall_ms)
-        elif not self._absent_since and now_ms - self._elected_ms >= CONDITION_MS:
-            self._compare_ms += IDLE_LOOK_MS if found.next_ms is None else min(found.next_ms - wall_ms, IDLE_LOOK_MS)
+        events: list[FaultEvent]
+        if found.is_worth_a_message() or needs_summary or names != state.faults.webhooks:
+            writer = messages.MessageWriter(state, work, self._settings)
+            events = [*writer.messages(found, loaded.faults, wall_ms), found.event(names)]
+        elif (event := found.silent_event()) is not None:
+            events = [event]
+        else:
+            return IDLE_LOOK_MS if waits.next_ms is None else min(waits.next_ms - wall_ms, IDLE_LOOK_MS)
+        # The message may be about a full disk, so it may use the space that is reserved for existing runs.
+        self._journal.record(events, causes.NOTIFICATIONS, wall_ms)
+        return 0
 
     def _time_conditions(self, found: Iterable[Sighting], now: Now) -> list[Sighting]:
         """Returns these conditions with their due times. Also notes which of the reported ones are gone."""

@@ -2,30 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import chain
+from math import inf
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
-from slimjobs.core.machine.attention.lateness import Lateness
+from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.schedules import possibly_missed
 from slimjobs.core.machine.attention.work_list import WorkList
 from slimjobs.core.machine.requests.queries import Holdups
-from slimjobs.eventlog.events.faults import ReportedFault
+from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, FailedRun
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
-from slimjobs.projections.queues.restrictions import is_halted
+from slimjobs.eventlog.utc import utc_offset_seconds
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Restriction
-from slimjobs.projections.work.folds import failed_schedules, owing
+from slimjobs.projections.work.folds import failed_schedules
 from slimjobs.projections.work.outcomes import Outcome
-from slimjobs.projections.work.owed import MISSED, Cause
 
 RESTRICTION_MS: Final = 3_600_000
-"""An operator's pause or limit is sent when it has lasted this long."""
+"""An operator's pause or limit is sent when it has lasted this long. One with a declared end is only a notice."""
+
+RESTRICTIONS: Final = AttentionKind.QUEUE_PAUSED, AttentionKind.QUEUE_LIMITED, AttentionKind.POOL_PAUSED
 
 _HELD_UP: Final = "the orchestrator holds it up"
 """The text in place of the orchestrator's own message, which may quote a variable."""
@@ -46,9 +50,10 @@ class Sighting(NamedTuple):
     Until then, the sighting only keeps an already reported fault from ending.
     """
     schedule: ScheduleId | None = None
-
-    def is_due(self, now_ms: int) -> bool:
-        return self.due_at is not None and self.due_at <= now_ms
+    mended_at: float = inf
+    """When the next scheduled run may end the fault."""
+    is_notice: bool = False
+    """It is no fault, and only the daily message lists it."""
 
 
 def fault_key(kind: str, job: str = "", subject: str = "") -> str:
@@ -67,16 +72,24 @@ def _of_job(item: AttentionItem, due_at: int | None = 0) -> Sighting:
 
 
 def _of_restriction(entry: AttentionEntry, by_name: Mapping[str, Restriction]) -> Sighting:
-    return sighting_of(entry, by_name[entry.job or entry.subject].since + RESTRICTION_MS)
+    restriction = by_name[entry.job or entry.subject]
+    return sighting_of(entry, restriction.since + RESTRICTION_MS if restriction.until is None else None)
 
 
-def _not_ended(row: ReportedFault) -> Sighting:
-    """A sighting that only keeps a reported fault from ending.
+def _notice(item: AttentionItem, since: int) -> Sighting:
+    subject = "" if item.schedule is None else schedule_id_text(item.schedule)
+    key = fault_key(item.kind, item.job, subject if item.job else item.describe().subject)
+    return Sighting(key, item.kind, item.job, since, item.describe, since + LASTING_MS, item.schedule, is_notice=True)
 
-    It is ignored if a real sighting has the same key, so it must be yielded after that one.
-    """
-    entry = AttentionEntry(row.kind, AttentionSeverity.NOTICE, row.text, "", row.job)
-    return Sighting(row.key, row.kind, row.job, 0, lambda: entry, None)
+
+def _next_run_at(schedule: Schedule) -> float:
+    return inf if schedule.next_due == NEVER else schedule.next_due
+
+
+def passed_failure(job: str, run: FailedRun) -> Sighting:
+    """A failure that is no longer listed, for example because another run has succeeded since."""
+    entry = failure_entry(job, run.id, run.ended_at)
+    return sighting_of(replace(entry, text=f"a run failed at {utc_offset_seconds(run.ended_at)}"))
 
 
 class WorkFaults:
@@ -98,24 +111,24 @@ class WorkFaults:
     def find(
         self, holdups: Holdups, findings: Iterable[AttentionEntry], from_history: Iterable[AttentionEntry] | None
     ) -> Iterator[Sighting]:
-        """The faults of jobs, schedules and pools, except `conditions`.
+        """The faults and the lasting notices of jobs, schedules and pools, except `conditions`.
 
         `from_history` has the failures from before event level 6, and is None while they are unknown.
         """
+        state = self._state
         holdups = replace(holdups, reasons=tuple((run, _HELD_UP) for run, _ in holdups.reasons))
         kept = (each for each in from_history or () if (each.at or 0) >= self._kept_since)
-        keys = {each.schedule: key for key, each in self._state.faults.by_key.items() if each.schedule is not None}
-        late = set[str]()
-        for item in self._work.items(possibly_missed(self._state), holdups, findings, kept):
+        keys = {each.schedule: key for key, each in state.faults.by_key.items() if each.schedule is not None}
+        unpaused = (each for each in possibly_missed(state) if not each.is_paused)
+        paused = (each for each in state.schedules.by_id.values() if each.is_paused)
+        for item in self._work.items(chain(unpaused, paused), holdups, findings, kept):
             if item.is_fault and (sighting := self._sighting(item, keys)) is not None:
                 yield sighting
-                if item.kind == AttentionKind.WORK_LATE:
-                    late.add(item.job)
+            if state.level >= OUTCOMES_LEVEL and (since := lasting_since(state, item)) is not None:
+                yield _notice(item, since)
         if from_history is None:
             for job in sorted(self._work.failures.unknown_jobs()):
                 yield sighting_of(failure_entry(job, "", 0), None)
-        yield from self._hidden_skips()
-        yield from self._hidden_late_work(holdups, late)
 
     def _sighting(self, item: AttentionItem, keys: Mapping[ScheduleId, str]) -> Sighting | None:
         """None if another sighting stands for this fault. `keys` has those of reported skips, which outlast edits."""
@@ -129,10 +142,12 @@ class WorkFaults:
             case AttentionKind.POOL_PAUSED:
                 return _of_restriction(item.describe(), self._state.pools.pauses)
             case AttentionKind.RUN_FAILED:
-                return self._of_failure(item)
+                sighting, failed = self._of_failure(item), (each for each, _ in failed_schedules(self._state, item.job))
+                return sighting and sighting._replace(mended_at=max(map(_next_run_at, failed), default=inf))
             case AttentionKind.SCHEDULE_SKIPPED if item.schedule is not None:
                 key = keys.get(item.schedule) or fault_key(item.kind, item.job, schedule_id_text(item.schedule))
-                return Sighting(key, item.kind, item.job, item.at, item.describe, schedule=item.schedule)
+                mended_at = _next_run_at(self._state.schedules.by_id[item.schedule])
+                return Sighting(key, item.kind, item.job, item.at, item.describe, 0, item.schedule, mended_at)
         return _of_job(item)
 
     def _of_failure(self, item: AttentionItem) -> Sighting | None:
@@ -159,33 +174,3 @@ class WorkFaults:
             return 0
         has_own_name = outcome.job != job and any(failed_schedules(self._state, outcome.job))
         return 0 if self._is_final(outcome) and not has_own_name else None
-
-    def _hidden_skips(self) -> Iterator[Sighting]:
-        state = self._state
-        # `GET /attention` hides a skip while a run that would settle it is under way. The alert must not end yet, since
-        # that run may still fail or hang.
-        for row in (each for each in state.faults.by_key.values() if each.ended_at is None):
-            owed = None if row.schedule is None else state.owed.by_id.get(row.schedule)
-            if row.schedule and owed and owed.has(*MISSED) and not state.schedules.by_id[row.schedule].is_paused:
-                yield _not_ended(row)
-
-    def _hidden_late_work(self, holdups: Holdups, late: Collection[str]) -> Iterator[Sighting]:
-        state, kind = self._state, AttentionKind.WORK_LATE
-        reported = (each for each in state.faults.by_key.values() if each.kind == kind and each.ended_at is None)
-        if hidden := [each for each in reported if each.job not in late]:
-            # `GET /attention` hides late work that a restart, a pause or another fault explains. The alert must not end
-            # while that work is still not done.
-            without_outages = Lateness(state, Holdups(holdups.reasons), self._now_ms)
-            still_late = {each.job for each in without_outages.find() if each.is_fault}
-            for row in hidden:
-                if row.job in still_late or self._is_restricted(row.job) or self._has_unmet_time(row.job):
-                    yield _not_ended(row)
-
-    def _has_unmet_time(self, job: str) -> bool:
-        return any(owed.has(Cause.FAILED, *MISSED) for each, owed in owing(self._state, job) if not each.is_paused)
-
-    def _is_restricted(self, job: str) -> bool:
-        if (version := self._state.definition_for(job)) is None:
-            return False
-        queues = filter(None, map(self._state.queues.get, (version.name, *version.definition.group_of)))
-        return any(each.operator_limit is not None or is_halted(self._state, each) for each in queues)

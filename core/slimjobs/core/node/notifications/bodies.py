@@ -68,6 +68,8 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     nodes: tuple[str, ...]
     failures: int
     """The job's failures that no earlier message has counted."""
+    outcome: Literal["Resolved", "Closed"] | UnsetType = UNSET
+    """Only in `Ended`. The work of a closed fault was not done: `Text` has the reason, and `Remedy` the command."""
     id: str | UnsetType = UNSET
     reason: str | UnsetType = UNSET
     attempt_reason: str | UnsetType = UNSET
@@ -79,7 +81,7 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
 
 
 class FaultsData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
-    """Three shortened lists of faults, each with its full length."""
+    """Shortened lists of faults and notices, each with its full length."""
 
     began: list[FaultData]
     began_count: int
@@ -87,6 +89,9 @@ class FaultsData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     ended_count: int
     ongoing: list[FaultData]
     ongoing_count: int
+    notices: list[FaultData]
+    """What has lasted a day and may be intended, such as a paused schedule."""
+    notices_count: int
     follows_loss: bool
     """An earlier message was given up."""
 

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 import signal
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from datetime import datetime
 from typing import Final
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -15,7 +18,7 @@ from slimjobs.core.node.notifications.bodies import FaultData, FaultsData
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.parameter_text import parameters_line
 from slimjobs.core.terminal_text import plain_text
-from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued
+from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued, FaultOutcome
 from slimjobs.eventlog.events.runs import INTERRUPTED, RunId
 
 MAX_SUBJECT_LENGTH: Final = 100
@@ -47,14 +50,21 @@ _SUBJECTS: Final[Mapping[str, str]] = {
     AttentionKind.WORK_LATE: "is late",
     AttentionKind.JOB_OVERDUE: "is overdue",
     AttentionKind.SCHEDULE_SKIPPED: "missed a scheduled time",
+    AttentionKind.SCHEDULE_PAUSED: "has a paused schedule",
     AttentionKind.QUEUE_PAUSED: "is paused",
     AttentionKind.QUEUE_LIMITED: "is limited",
     AttentionKind.RUN_STUCK: "has a stuck run",
     AttentionKind.IMAGE_NOT_PULLED: "cannot pull its image",
 }
 
+_DISMISSIBLE: Final = AttentionKind.RUN_FAILED, AttentionKind.SCHEDULE_SKIPPED
+_UTC_TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\+00:00")
+
 _BEGAN: Final = "Fault"
-_RESOLVED: Final = "Resolved"
+_NOTICE: Final = "Notice"
+_ENDED: Final = "Ended"
+"""A fault keeps this label only if the cluster's event level is too low to tell its outcome."""
+
 _LOSS: Final = "An earlier message could not be delivered, so this one has all faults that remain."
 
 
@@ -74,30 +84,36 @@ class FaultMessage:
         self._parameters_of = parameters_of
 
     def subject(self) -> str:
-        """The subject line. It names the first new fault, or else the first resolved one, or else an ongoing one."""
+        """The subject line. It names the first new fault, or else an ongoing one, a notice or one that has ended."""
         queued = self._queued
-        parts = ("", queued.began), ("Resolved: ", queued.ended), ("Reminder: ", queued.ongoing)
+        parts = (
+            ("", queued.began),
+            ("Reminder: ", queued.ongoing if queued.ongoing.listed else FaultList()),
+            (f"{_NOTICE}: ", queued.notices),
+            (f"{next((each.outcome for each in queued.ended.listed), None) or _ENDED}: ", queued.ended),
+            ("Reminder: ", queued.ongoing),
+        )
         prefix, faults = next((each for each in parts if each[1].count), ("", FaultList()))
         if not faults.listed:
             return f"{prefix}{_count(faults.count, 'fault')}" if faults.count else "No reported fault remains"
         first = faults.listed[0]
         what = f"{first.job} {_SUBJECTS[first.kind]}" if first.job and first.kind in _SUBJECTS else _headline(first)
-        more = f", and {_count(faults.count - 1, 'more fault')}" if faults.count > 1 else ""
+        noun = "more notice" if faults is queued.notices else "more fault"
+        more = f", and {_count(faults.count - 1, noun)}" if faults.count > 1 else ""
         return f"{prefix}{what[:MAX_SUBJECT_LENGTH]}{more}"
 
     def text(self) -> str:
         """Paragraphs for people."""
         queued = self._queued
-        paragraphs = [
-            *([_LOSS] if queued.follows_loss else ()),
-            *self._paragraphs(_BEGAN, queued.began, "began"),
-            *self._paragraphs(_RESOLVED, queued.ended, "ended"),
-        ]
+        paragraphs = [*([_LOSS] if queued.follows_loss else ()), *self._paragraphs(_BEGAN, queued.began, "began")]
         if queued.ongoing.listed:
             paragraphs += self._paragraphs("Not resolved", queued.ongoing, "went on")
-        elif queued.ongoing.count:
+        paragraphs += self._paragraphs(_NOTICE, queued.notices, "lasted over a day")
+        paragraphs += self._paragraphs(_ENDED, queued.ended, "ended")
+        is_any_closed = any(each.outcome is FaultOutcome.CLOSED for each in queued.ended.listed)
+        if queued.ongoing.count and not queued.ongoing.listed:
             paragraphs.append(f"Earlier faults that are not resolved: {queued.ongoing.count}. See 'slimjobs status'.")
-        elif not queued.began.count:
+        elif not (queued.began.count or queued.ongoing.count or queued.notices.count or is_any_closed):
             paragraphs.append("No reported fault remains.")
         return "\n\n".join(paragraphs)
 
@@ -105,22 +121,24 @@ class FaultMessage:
         for fault in faults.listed:
             yield "\n".join(filter(None, self._lines(label, fault)))
         if more := faults.count - len(faults.listed):
-            count = _count(more, "more fault" if faults.listed else "fault")
-            yield " ".join(filter(None, (f"{count} {verb}. See 'slimjobs status'.", self._links.page(""))))
+            noun = "notice" if label == _NOTICE else "fault"
+            count = _count(more, f"more {noun}" if faults.listed else noun)
+            command = "history --failed --since 1d" if label == _ENDED else "status"
+            yield " ".join(filter(None, (f"{count} {verb}. See 'slimjobs {command}'.", self._links.page(""))))
 
     def _lines(self, label: str, fault: Fault) -> Iterator[str | None]:
         run, nodes = fault.failed_run, f" (on {', '.join(fault.nodes)})" if fault.nodes else ""
-        text = " ".join(plain_text(fault.text).split())
-        if label == _RESOLVED:
-            yield f"{label}: {fault.job or 'the service'} (was: {text}){nodes}"
+        if label == _ENDED and fault.outcome is not FaultOutcome.CLOSED:
+            yield f"{fault.outcome or label}: {fault.job or 'the service'} (was: {_local_text(fault)}){nodes}"
         else:
-            yield f"{label}: {f'{fault.job}: ' if fault.job else ''}{text}{nodes}"
+            yield f"{fault.outcome or label}: {f'{fault.job}: ' if fault.job else ''}{_local_text(fault)}{nodes}"
         if run is not None:
             yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"
             yield parameters_line(self._parameters_of(run.run))
         if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
-        yield fault.remedy and f"What to do: {fault.remedy}"
+            yield fault.list_command and f"To list them: {fault.list_command}"
+        yield from _advice(label, fault)
         yield self._links.page(fault.page)
         if run is not None:
             yield (logs := self._logs(fault)) and f"Logs: {logs}"
@@ -142,6 +160,8 @@ class FaultMessage:
             ended_count=queued.ended.count,
             ongoing=list(map(self._entry, queued.ongoing.listed)),
             ongoing_count=queued.ongoing.count,
+            notices=list(map(self._entry, queued.notices.listed)),
+            notices_count=queued.notices.count,
             follows_loss=queued.follows_loss,
         )
 
@@ -151,9 +171,10 @@ class FaultMessage:
             kind=fault.kind,
             job=fault.job or None,
             text=fault.text,
-            remedy=fault.remedy,
+            remedy=fault.remedy or fault.list_command,
             nodes=fault.nodes,
             failures=fault.failures,
+            outcome=UNSET if fault.outcome is None else fault.outcome.value,
             url=self._links.page(fault.page) or UNSET,
             logs_url=self._logs(fault) or UNSET,
         )
@@ -170,8 +191,32 @@ class FaultMessage:
         )
 
 
+def _advice(label: str, fault: Fault) -> Iterator[str]:
+    lead = {_ENDED: "If you need this work", _NOTICE: "If this is not intended"}.get(label, "What to do")
+    if fault.remedy:
+        yield f"{'What to do' if fault.remedy.startswith('if ') else lead}: {fault.remedy}"
+    if fault.retry_command:
+        yield f"To run it again: {fault.retry_command}"
+    if label == _NOTICE and fault.job:
+        yield f"If it is intended: slimjobs dismiss {fault.job}"
+    elif label != _ENDED and fault.kind in _DISMISSIBLE:
+        yield f"If you do not need this work: slimjobs dismiss {fault.job}"
+
+
+def _local_text(fault: Fault) -> str:
+    """The fault's text on one line, with its times in the fault's zone."""
+
+    def convert(time: re.Match[str]) -> str:
+        try:
+            return datetime.fromisoformat(time[0]).astimezone(ZoneInfo(fault.time_zone)).isoformat()
+        except (ValueError, OverflowError, ZoneInfoNotFoundError):  # an operator's note, or a zone that this node lacks
+            return time[0]
+
+    return _UTC_TIME.sub(convert, " ".join(plain_text(fault.text).split()))
+
+
 def _headline(fault: Fault) -> str:
-    sentence = " ".join(plain_text(fault.text).split()).partition(": ")[0].partition(". ")[0].partition(", so ")[0]
+    sentence = _local_text(fault).partition(": ")[0].partition(". ")[0].partition(", so ")[0]
     return f"{fault.job}: {sentence}" if fault.job else sentence
 
 

@@ -46,6 +46,7 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     66: "clock",
     67: "webhook",
     68: "webhook id entry:notification",
+    69: None,
     75: "cluster",
     76: "job slots",
     87: "dependency",
@@ -66,8 +67,8 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
 }
 """The archive form of each snapshot table, by its number.
 
-A form has one word for the row, or one for each member if the row is a tuple. The tables of idempotency keys have None,
-and are left out.
+A form has one word for the row, or one for each member if the row is a tuple. The tables of idempotency keys and of
+undone work have None, and are left out.
 """
 
 STRUCT_FORMS: Final[Mapping[str, str]] = {
@@ -84,7 +85,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Dependency": "ready reason since",
     "DroppedFollowUps": "count at parent detail",
     "Histogram": "bounds counts total",
-    "JobFailures": "last unreported parameters",
+    "JobFailures": "last unreported parameters unreported_since",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
     "failures_in_a_row",
@@ -96,7 +97,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
     "place_index place_due_at scheduled_date first_try",
-    "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at",
+    "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at noticed",
     "Restriction": "slots since until note",
     "Restrictions": "pauses limits changed_at",
     "Run": "run job definition overrides path enqueued_at ordinal admission admitted_at status uid attempt "

@@ -36,9 +36,10 @@ class ArchivedSnapshot(msgspec.Struct, frozen=True):
 def encode_state(state: State) -> bytes:
     """Encode a snapshot for the index.
 
-    This clears the state's hash chain and idempotency keys: no replay needs them.
+    This clears the state's hash chain, idempotency keys and undone work: no replay needs them.
     """
     state.chain, state.keys = CHAIN_START, Keys()
+    state.undone.clear()
     return b"".join(snapshot_frames(state))
 
 

@@ -1,0 +1,198 @@
+"""Whether the work of a fault was done, is still under way or was given up, and which commands would do it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final, NamedTuple
+
+from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.alerts.problems import alert_subject
+from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
+from slimjobs.core.machine.attention.remedies import make_up
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, AffectedWork, ReportedFault
+from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.utc import utc_seconds
+from slimjobs.projections.notifications.undone import FaultWork, Undone
+from slimjobs.projections.notifications.undone_folds import is_unfinished
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work.folds import failed_schedules
+
+MAX_COMMANDS: Final = 3
+
+_OF_WORK: Final = frozenset(
+    {
+        AttentionKind.RUN_FAILED,
+        AttentionKind.SCHEDULE_SKIPPED,
+        AttentionKind.WORK_LATE,
+        AttentionKind.JOB_OVERDUE,
+        AttentionKind.IMAGE_NOT_PULLED,
+        AttentionKind.RUN_STUCK,
+    }
+)
+"""The kinds that only a success resolves. A pause or a condition of the service is resolved when it is gone."""
+
+AnyFault = Sighting | ReportedFault
+
+
+class Closure(NamedTuple):
+    """Why a fault has ended although its work was not done, and what does that work."""
+
+    reason: str
+    remedy: str
+
+
+def failures_command(job: str, since: int | None) -> str:
+    """The command that lists a job's failures. The runs of `Default` have names of their own."""
+    name = "" if job == DEFAULT_DEFINITION else f" {job}"
+    return f"slimjobs history{name} --failed --since {'1d' if since is None else utc_seconds(since)}"
+
+
+class Outcomes:
+    """Reads the undone work of one state. `kept_since`: the history has the runs that ended since then (Unix ms)."""
+
+    def __init__(self, state: State, kept_since: int) -> None:
+        self._state = state
+        self._kept_since = kept_since
+        self._is_full = state.undone.is_full()
+
+    def unnoted_work(self, fault: Sighting) -> AffectedWork | None:
+        """The work that a present fault is about, if the state should note it and has not yet."""
+        if self._state.level < OUTCOMES_LEVEL or not _is_of_work(fault):
+            return None
+        if (work := self._work(fault)) is None:
+            return None if self._is_full else self._affected(fault)
+        if not work.is_complete or (work.undone and fault.kind == AttentionKind.RUN_FAILED):  # the fold notes failures
+            return None
+        affected = self._affected(fault)
+        return None if any(_includes(each, affected) for each in work.undone) else affected
+
+    def _affected(self, fault: Sighting) -> AffectedWork:
+        state, key, job, subject = self._state, fault.key, fault.job, fault.describe().subject
+        if fault.kind == AttentionKind.RUN_FAILED:
+            for each, failure in failed_schedules(state, job):
+                return AffectedWork(key, job, subject, each.schedule, failure.instant)
+        if (schedule := ScheduleId(parse_run_id(subject) or b"")) in state.schedules.by_id:
+            unmet = state.owed.latest_unmet(schedule)
+            return AffectedWork(key, job, "", schedule, fault.at if unmet is None else unmet.instant)
+        return AffectedWork(key, job, subject)
+
+    def goes_on(self, fault: ReportedFault, present: Collection[str]) -> bool:
+        """Whether a fault that is no longer listed must stay open. `present` has the keys of those that are listed.
+
+        It does while its work is under way or still owed, or while another fault is about that work.
+        """
+        if (work := self._work(fault)) is None or self._was_dismissed(fault.job, work):
+            return False
+        others = [each for key, its in self._state.undone[fault.job].items() if key in present for each in its.undone]
+        return any(
+            self._is_under_way(each) or self._is_owed(each) or any(_is_same(each, other) for other in others)
+            for each in work.undone
+        )
+
+    def _is_under_way(self, undone: Undone) -> bool:
+        state = self._state
+        owed = None if undone.schedule is None else state.owed.by_id.get(undone.schedule)
+        if owed is not None and (latest := owed.latest_pending()) and latest.instant >= (undone.scheduled_at or 0):
+            return True
+        return is_unfinished(state, undone.run) or is_unfinished(state, undone.next_run)
+
+    def _is_owed(self, undone: Undone) -> bool:
+        schedule = self._schedule(undone)
+        unmet = None if schedule is None or schedule.is_paused else self._state.owed.latest_unmet(schedule.schedule)
+        return unmet is not None and unmet.instant >= (undone.scheduled_at or 0)
+
+    def closure(self, fault: AnyFault) -> Closure | None:
+        """How a fault has ended; None if it is resolved. Below `OUTCOMES_LEVEL` that is unknown, and not sent."""
+        job, work = fault.job, self._work(fault)
+        if fault.key == fault_key(AttentionKind.PROBLEM, job, alert_subject(ProblemKind.FOLLOW_UP_DROPPED, "")):
+            return Closure("a dropped follow-up does not start by itself", f"slimjobs run {job}")
+        if self._state.level < OUTCOMES_LEVEL or not _is_of_work(fault):
+            return None
+        if work is None or not (work.undone or work.is_complete):
+            return Closure("it is unknown whether all its work was done", failures_command(job, work and work.first_at))
+        return Closure(self._reason(fault, work), self._remedy(fault, work, list(work.undone))) if work.undone else None
+
+    def _reason(self, fault: AnyFault, work: FaultWork) -> str:
+        undone = work.undone[-1]
+        schedule = self._schedule(undone)
+        if self._is_removed(fault.job):
+            cause = "the job was removed or renamed"
+        elif self._was_dismissed(fault.job, work):
+            cause = "it was dismissed"
+        elif undone.schedule is not None and (schedule is None or schedule.is_paused):
+            cause = f"its schedule was {'removed' if schedule is None else 'paused'}"
+        elif fault.kind == AttentionKind.JOB_OVERDUE:
+            cause = "its ExpectSuccessSeconds was changed"
+        elif fault.kind != AttentionKind.RUN_FAILED or schedule is not None:
+            cause = "its run has ended without success"
+        elif work.last_at < self._kept_since:
+            cause = "the run is older than the retention"
+        else:
+            cause = "another run has succeeded"
+        is_certain = undone.input or undone.schedule or undone.run is None
+        return f"{cause}, and its work {'was not' if is_certain else 'may not have been'} done"
+
+    def remedy(self, fault: AnyFault) -> str:
+        """The commands for an open fault's work. It is empty if that work is done, under way or unknown."""
+        work = self._work(fault)
+        undone = [each for each in work.undone if not self._is_under_way(each)] if work else []
+        return self._remedy(fault, work, undone) if work and undone else ""
+
+    def _remedy(self, fault: AnyFault, work: FaultWork, undone: list[Undone]) -> str:
+        if self._is_removed(fault.job):
+            at = undone[-1].scheduled_at
+            command = "run NAME" if at is None else f"schedule run NAME/ID --for {utc_seconds(at)}"
+            return f"if the job has a new name, run it under that: slimjobs {command}"
+        commands = "; ".join(dict.fromkeys(self._command(each, work) for each in undone[:MAX_COMMANDS]))
+        if len(undone) <= MAX_COMMANDS and work.is_complete:
+            return commands
+        if fault.kind == AttentionKind.RUN_FAILED and all(e.job == fault.job and not e.schedule for e in undone):
+            return f"slimjobs retry --job {fault.job} --failed --since {utc_seconds(work.first_at)}"
+        return f"{commands}; for the others, see: {failures_command(fault.job, work.first_at)}"
+
+    def _command(self, undone: Undone, work: FaultWork) -> str:
+        if undone.run is not None and work.last_at >= self._kept_since:
+            return f"slimjobs retry {undone.job}/{run_id_text(undone.run)}"
+        if (schedule := self._schedule(undone)) is not None and undone.scheduled_at is not None:
+            return make_up(schedule, undone.scheduled_at)
+        return f"slimjobs run {undone.job}"
+
+    def schedule_of(self, fault: AnyFault) -> Schedule | None:
+        """The schedule that a fault is about, if it has one."""
+        state, work = self._state, self._work(fault)
+        known = [fault.schedule, *(each.schedule for each in reversed(work.undone if work else ()))]
+        if isinstance(fault, Sighting) and (subject := parse_run_id(fault.describe().subject)) is not None:
+            known += state.owed.schedule_of(subject), ScheduleId(subject)
+        return next((state.schedules.by_id[each] for each in known if each in state.schedules.by_id), None)
+
+    def _work(self, fault: AnyFault) -> FaultWork | None:
+        return self._state.undone.of(fault.job, fault.key)
+
+    def _schedule(self, undone: Undone) -> Schedule | None:
+        return None if undone.schedule is None else self._state.schedules.by_id.get(undone.schedule)
+
+    def _is_removed(self, job: str) -> bool:
+        return job not in self._state.current and job not in self._state.schedules.by_job
+
+    def _was_dismissed(self, job: str, work: FaultWork) -> bool:
+        at = self._state.work.of(job if job in self._state.queues else DEFAULT_DEFINITION).dismissed_at
+        return at is not None and at >= work.last_at
+
+
+def _is_of_work(fault: AnyFault) -> bool:
+    return fault.kind in _OF_WORK and bool(fault.job)
+
+
+def _includes(undone: Undone, affected: AffectedWork) -> bool:
+    if (run := parse_run_id(affected.run)) is not None:
+        return run in (undone.run, undone.next_run)
+    return undone.schedule == affected.schedule and (undone.scheduled_at or 0) >= (affected.scheduled_at or 0)
+
+
+def _is_same(undone: Undone, other: Undone) -> bool:
+    return (other.run is not None and other.run in (undone.run, undone.next_run)) or (
+        bool(other.input) and other.input == undone.input
+    )

@@ -1,0 +1,139 @@
+"""What runs and reports mean for `undone` work. A failure adds its own work, and the leader that of other faults."""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+
+from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, AffectedWork, FaultsChanged, failure_key
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.runs import RunEnqueued, RunId, parse_run_id
+from slimjobs.eventlog.events.schedules import Author, ScheduleId
+from slimjobs.projections.notifications.undone import MAX_PER_FAULT, FaultWork, Undone
+from slimjobs.projections.schedules.inputs import effective_input, input_matcher
+from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
+
+
+class _Candidate:
+    """A run that may do some undone work. `schedule` is the one for which it is pending."""
+
+    def __init__(self, state: State, event: RunEnqueued, enqueued_at: int, schedule: ScheduleId | None) -> None:
+        definition = state.versions[event.definition].definition
+        encoded = encode((event.path, effective_input(event.overrides, definition)))
+        digest = b"" if definition.group_of else blake2b(encoded, digest_size=12).digest()
+        self.work = Undone(event.job, event.run, schedule, event.scheduled_at, digest)
+        self._state = state
+        self._runs = {event.run, event.retry_of or event.run}
+        self._covers_until = enqueued_at if event.scheduled_at is None else event.scheduled_at
+        self._has_input = input_matcher(event, definition, state.level)
+
+    def does(self, undone: Undone) -> bool:
+        """Whether the run's success does this work."""
+        if undone.run in self._runs or undone.next_run in self._runs or (undone.run or undone.schedule) is None:
+            return True
+        if undone.job != self.work.job or self._covers_until < (undone.scheduled_at or 0):
+            return False
+        schedule = None if undone.schedule is None else self._state.schedules.by_id.get(undone.schedule)
+        if schedule is None:
+            return bool(undone.input) and undone.input == self.work.input
+        if self.work.schedule is not None:
+            return self.work.schedule == undone.schedule
+        return self._has_input(schedule.plan.overrides)
+
+
+def _of_run(state: State, run: Run, schedule: ScheduleId | None) -> _Candidate:
+    event = state.with_input(run).events[0].event
+    assert isinstance(event, RunEnqueued)
+    return _Candidate(state, event, run.enqueued_at, schedule)
+
+
+def _find(state: State, run_id: RunId, schedule: ScheduleId | None) -> _Candidate | None:
+    """None if the run has left the state."""
+    if (packed := state.queued.get(run_id)) is not None:
+        numbers = queued_numbers(packed)
+        return _Candidate(state, unpack_queued(packed).enqueued(run_id, numbers.definition), numbers.at, schedule)
+    run = state.active_or_finished(run_id)
+    return None if run is None else _of_run(state, run, schedule)
+
+
+def _unresolved(state: State, job: str, definition: int) -> list[FaultWork]:
+    """The faults with undone work that a run may do. An undeclared name shares those of `Default`."""
+    names = {job, state.versions[definition].name}
+    return [work for name in names for work in state.undone.get(name, {}).values() if work.undone]
+
+
+def note_enqueued(state: State, event: RunEnqueued) -> None:
+    """Link a new run to the work that it is to do, unless another run for that work is under way."""
+    if state.undone and (faults := _unresolved(state, event.job, event.definition)):
+        candidate = _Candidate(state, event, state.at, None)
+        for each in (each for work in faults for each in work.undone):
+            # The schedule of a run that has just fired is not known yet. The owed times follow such runs.
+            may_link = event.scheduled_at is None or event.retry_of is not None
+            if may_link and not is_unfinished(state, each.next_run) and candidate.does(each):
+                each.next_run = event.run
+
+
+def is_unfinished(state: State, run: RunId | None) -> bool:
+    return run is not None and (run in state.active or run in state.queued)
+
+
+def note_success(state: State, run: Run, schedule: ScheduleId | None) -> None:
+    if state.undone and (faults := _unresolved(state, run.job, run.definition)):
+        candidate = _of_run(state, run, schedule)
+        for work in faults:
+            work.undone = tuple(each for each in work.undone if not candidate.does(each))
+
+
+def note_failure(state: State, job: str, run: Run, schedule: ScheduleId | None) -> None:
+    """Add the work of a run that has failed for good. Call it after the failure was counted, and its time is owed."""
+    if state.level < OUTCOMES_LEVEL or not state.faults.webhooks:
+        return
+    if (work := _work_of(state, job, failure_key(job))) is None:
+        return
+    is_owed = schedule is None or state.schedules.by_id[schedule].author is Author.EXTERNAL
+    if schedule is not None and (unmet := state.owed.latest_unmet(schedule)) is not None:
+        is_owed = unmet.instant >= (run.scheduled_at or 0)  # otherwise a later time has succeeded meanwhile
+    if is_owed:
+        _add_run(state, work, _of_run(state, run, schedule))
+
+
+def note_report(state: State, event: FaultsChanged) -> None:
+    """Forget the work of the faults whose end was sent, and add what the leader has found."""
+    state.undone.keep(state.faults.awaits_end)
+    for each in event.affected:
+        if (work := _work_of(state, each.job, each.key)) is not None:
+            _add_affected(state, work, each)
+
+
+def _add_affected(state: State, work: FaultWork, affected: AffectedWork) -> None:
+    run = parse_run_id(affected.run)
+    if run is not None and (candidate := _find(state, run, state.owed.schedule_of(run) or affected.schedule)):
+        _add_run(state, work, candidate)
+    else:
+        earlier = [each for each in work.undone if each.schedule is not None and each.schedule == affected.schedule]
+        _add(state, work, Undone(affected.job, run, affected.schedule, affected.scheduled_at), earlier)
+
+
+def _work_of(state: State, job: str, key: str) -> FaultWork | None:
+    """The row of a fault, which is added if there is room."""
+    if (work := state.undone.of(job, key)) is None and not state.undone.is_full():
+        failures = state.faults.failures.get(job) if key == failure_key(job) else None
+        work = FaultWork(state.at, state.at, is_complete=failures is None or failures.unreported <= 1)
+        state.undone.setdefault(job, {})[key] = work
+    return work
+
+
+def _add_run(state: State, work: FaultWork, candidate: _Candidate) -> None:
+    """Add a run's work, in place of what its success would have done too."""
+    new, same = candidate.work, list(filter(candidate.does, work.undone))
+    if new.schedule is None and (scheduled := next((each for each in same if each.schedule), None)):
+        new.schedule, new.scheduled_at = scheduled.schedule, scheduled.scheduled_at
+    new.next_run = next((each.next_run for each in same if each.next_run != new.run), None)
+    _add(state, work, new, same)
+
+
+def _add(state: State, work: FaultWork, new: Undone, replaced: list[Undone]) -> None:
+    work.last_at = state.at
+    if replaced or not work.undone or (len(work.undone) < MAX_PER_FAULT and not state.undone.is_full()):
+        work.undone = (*(each for each in work.undone if each not in replaced), new)
+    else:
+        work.is_complete = False

@@ -1,0 +1,226 @@
+"""Only work that was done is resolved. Any other end is closed, with the reason and the command for that work."""
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.decide import commands
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.projections.notifications.undone import MAX_PER_FAULT, MAX_ROWS
+from tests.core.machine.support.alert_scene import AlertScene, many_jobs, summaries
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
+
+MONTHLY, AT = plan("0 1 15 * *"), 1_700_010_000_000
+RESOLVED = [("Resolved", "", "")]
+
+
+def ends(scene, seconds=5 * MINUTE):
+    """The outcome, reason and remedy of each fault that ends."""
+    scene.entries()  # checks the snapshot
+    ended = (entry for each in scene.wait(seconds) for entry in each.data["Ended"])
+    return [(each["Outcome"], each["Text"].partition("; ")[2], each["Remedy"]) for each in ended]
+
+
+def closed(cause, remedy):
+    return [("Closed", f"{cause}, and its work was not done", remedy)]
+
+
+def retry(*runs, job="dump"):
+    return "; ".join(f"slimjobs retry {job}/{run_id_text(each)}" for each in runs)
+
+
+def failed_schedule(schedule=MONTHLY):
+    scene = AlertScene([schedule])
+    scene.wait(HOUR)
+    run = scene.fail()
+    assert ends(scene) == []
+    return scene, run
+
+
+def hung_schedule():
+    scene = AlertScene([MONTHLY])
+    scene.succeed_once()
+    assert summaries(scene.wait(DAY + 2 * HOUR)) == [{"Began": [("WorkLate", "dump")]}]
+    return scene, scene.active()[0]
+
+
+# Triggered runs -----------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("times", [1, 3])
+def test_success_with_the_same_input_resolves_a_failure(times):
+    scene = AlertScene()
+    for _ in range(times):
+        scene.fail_once("dump", "acme")
+    scene.succeed_once("dump", "acme")
+    assert (ends(scene), scene.state.undone) == (RESOLVED, {})
+
+
+def test_success_of_one_customer_does_not_resolve_the_failures_of_others():
+    scene = AlertScene()
+    runs = [scene.fail_once("dump", customer) for customer in "abc"]
+    scene.succeed_once("dump", "c")
+    began, ended = scene.wait(5 * MINUTE)
+    assert f"To run it again: {retry(*runs[:2])}\n" in began.message.text
+    assert ended.message.subject == "Closed: dump failed"
+    assert ended.message.text.splitlines() == [
+        "Closed: dump: a run failed at 2023-11-15T00:02:00+00:00; another run has succeeded, and its work was not done",
+        f"If you need this work: {retry(*runs[:2])}",
+        "https://jobs.test/#/dump",
+    ]
+
+
+def test_failure_stays_open_while_its_input_runs_again():
+    scene = AlertScene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+    scene.fail_once("dump", "a")
+    again = scene.trigger("a")
+    scene.succeed(scene.trigger("b"))
+    assert (ends(scene, 2 * HOUR), scene.faults()) == ([], [])
+    scene.succeed(again)
+    assert ends(scene) == RESOLVED
+
+
+def test_many_failures_get_one_command():
+    scene = AlertScene()
+    for customer in "abcd":
+        scene.fail_once("dump", customer)
+    scene.succeed_once()
+    command = "slimjobs retry --job dump --failed --since 2023-11-15T00:02:00Z"
+    assert ends(scene) == closed("another run has succeeded", command)
+
+
+def test_more_failures_than_are_followed_are_never_resolved():
+    scene = AlertScene()
+    for number in range(MAX_PER_FAULT + 1):
+        scene.fail_once("dump", str(number))
+    for number in range(MAX_PER_FAULT):
+        scene.succeed_once("dump", str(number))
+    command = "slimjobs history dump --failed --since 2023-11-15T00:02:00Z"
+    assert ends(scene) == [("Closed", "it is unknown whether all its work was done", command)]
+
+
+def test_undone_work_is_bounded_and_a_full_table_causes_no_records(monkeypatch):
+    monkeypatch.setattr("slimjobs.projections.notifications.undone.MAX_ROWS", MAX_ROWS // 100)
+    scene = AlertScene(jobs=many_jobs(5))
+    for job in scene.jobs:
+        scene.fail_once(job)
+    scene.wait(HOUR)
+    index = scene.state.index
+    assert (scene.wait(HOUR), scene.state.index, len(scene.state.undone)) == ([], index, 3)
+    for job in scene.jobs:
+        scene.succeed_once(job, "other input")
+    assert [each[0] for each in ends(scene)] == ["Closed"] * 5
+
+
+def test_success_under_another_undeclared_name_resolves_nothing():
+    scene = AlertScene(jobs={"default": JOB})
+    run = scene.fail_once("first")
+    scene.succeed_once("second")
+    assert ends(scene) == closed("another run has succeeded", retry(run, job="first"))
+
+
+def test_older_event_level_calls_no_end_resolved():
+    scene = AlertScene(event_level=6)
+    scene.fail_once("dump", "a")
+    scene.succeed_once("dump", "b")
+    _, ended = scene.wait(5 * MINUTE)
+    assert (ended.message.subject, "Outcome" in ended.data["Ended"][0]) == ("Ended: dump failed", False)
+
+
+# Schedules ----------------------------------------------------------------------------------------------------------
+
+
+def test_later_time_resolves_a_failure_also_after_an_edit_of_the_input():
+    scene, _ = failed_schedule(plan("0 * * * *", "wrong"))
+    scene.declare([plan("0 * * * *", "right")])
+    assert ends(scene, HOUR) == []
+    scene.succeed()
+    assert ends(scene) == RESOLVED
+
+
+def test_run_by_hand_resolves_a_scheduled_failure():
+    scene, _ = failed_schedule()
+    scene.succeed_once()
+    assert ends(scene) == RESOLVED
+
+
+def test_dismissal_closes_a_failure():
+    scene, run = failed_schedule()
+    scene.send(commands.DismissJob("dump", True))
+    assert ends(scene) == closed("it was dismissed", retry(run))
+
+
+def test_rename_closes_a_failure():
+    scene, _ = failed_schedule()
+    scene.jobs = {"backup": JOB}
+    scene.declare({"backup": [MONTHLY]})
+    command = "if the job has a new name, run it under that: slimjobs schedule run NAME/ID --for 2023-11-15T01:00:00Z"
+    assert ends(scene) == closed("the job was removed or renamed", command)
+
+
+def test_closed_skip_names_the_latest_time():
+    scene = AlertScene([plan("0 1,3 15 * *")])
+    for _ in range(2):
+        scene.outage(2 * HOUR)
+        assert ends(scene) == []
+    scene.send(commands.DismissJob("dump", True))
+    command = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-15T03:00:00Z"
+    assert ends(scene) == closed("it was dismissed", command)
+
+
+def test_cancellation_closes_late_work():
+    scene, run = hung_schedule()
+    scene.send(commands.CancelRun(run, True))
+    assert ends(scene) == closed("its run has ended without success", retry(run))
+
+
+def test_retry_of_a_cancelled_run_keeps_the_fault_open_and_resolves_it():
+    scene, run = hung_schedule()
+    scene.send(commands.CancelRun(run, True))
+    scene.trigger(retry_of=run, scheduled_at=AT)
+    assert ends(scene, 30 * MINUTE) == []
+    scene.succeed()
+    assert ends(scene) == RESOLVED
+
+
+def test_late_work_stays_open_while_its_failure_replaces_it():
+    scene, _ = hung_schedule()
+    scene.fail()
+    assert ends(scene, 3 * HOUR) == []
+    scene.succeed_once()
+    assert ends(scene) == RESOLVED * 2
+
+
+# Other faults -------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("succeeds", [True, False])
+def test_only_a_success_resolves_an_overdue_job(succeeds):
+    scene = AlertScene(jobs={"dump": replace(JOB, expect_success_seconds=HOUR)})
+    scene.wait(2 * HOUR)
+    if succeeds:
+        scene.succeed_once("dump", "any input")
+    scene.jobs = {"dump": JOB}
+    scene.declare(())
+    assert ends(scene) == (
+        RESOLVED if succeeds else closed("its ExpectSuccessSeconds was changed", "slimjobs run dump")
+    )
+
+
+def test_dropped_follow_up_is_closed():
+    scene = AlertScene(jobs={"dump": replace(JOB, on_success=("upload",)), "upload": JOB})
+    scene.trigger()
+    scene.jobs = {"dump": JOB}
+    scene.declare(())
+    scene.succeed()
+    assert ends(scene, 2 * DAY) == [("Closed", "a dropped follow-up does not start by itself", "slimjobs run upload")]
+
+
+def test_times_are_in_the_zone_of_the_schedule_or_else_of_the_service():
+    schedules = [plan("0 0 1 1 *"), replace(plan("0 12 * * *"), time_zone="Australia/Sydney")]
+    scene = AlertScene(schedules, {"dump": JOB, "other": JOB}, default_time_zone="Europe/Paris")
+    scene.outage(2 * HOUR)
+    scene.fail_once("other")
+    [began] = scene.wait(MINUTE)
+    assert "dump: its run for 2023-11-15T12:00:00+11:00 was skipped" in began.message.text
+    assert "other: last run failed at 2023-11-15T03:02:00+01:00" in began.message.text

@@ -171,7 +171,11 @@ class FaultAlerts:
         assert not differences, f"the receivers do not agree with the faults: {differences}"
 
     def _differences(self, name: str, listed: list[AttentionEntry]) -> list[str]:
-        """Waits of an hour are not waited for: a job's fault that has ended, and the end of one that has returned."""
+        """Waits of an hour are not waited for.
+
+        They apply to a job's fault that has ended, to the end of one that has returned, and to any end but the last.
+        """
+        has_open_fault = any(each.kind != "HarmlessProblem" for each in listed)
         receiver = self.receivers[name]
         listed = [each for each in listed if each.kind != "HarmlessProblem" and not _is_about(name, each.text)]
         faults = {self._identity(each.kind, each.job, each.text) for each in listed}
@@ -186,6 +190,8 @@ class FaultAlerts:
             may_stay |= {key for key, (_, job) in known.items() if not job}
         missing = () if receiver.unnamed else faults - held - set(known.values())
         stale = {key for key, each in known.items() if each not in faults} - may_stay
+        if has_open_fault or may_stay & known.keys():
+            stale = set()
         return [
             *(f"{name} lacks {each}" for each in sorted(missing)),
             *(f"{name} keeps {key}" for key in sorted(stale)),

@@ -8,9 +8,11 @@ from collections import Counter
 from datetime import datetime
 from math import inf
 
-MINUTE, HOUR = 60, 3600
+MINUTE, HOUR, DAY = 60, 3600, 86_400
+HELD_BACK = 2 * DAY
+"""A job's fault is held back if it returns within a day of its end, and then for at most a day."""
 MAX_LISTED = 10
-LISTS = ("Began", "Ended", "Ongoing")
+LISTS = ("Began", "Ended", "Ongoing", "Notices")
 
 
 def time_of(payload):
@@ -79,7 +81,8 @@ class FaultReceiver:
     def _end(self, data, at):
         for entry in data["Ended"]:
             key = entry["Key"]
-            if self.open.pop(key, None) is None and not (entry["Failures"] or self.unnamed):
+            was_held_back = entry["Job"] and (key in self.ended_at or at - self._unknown_ends_at < HELD_BACK)
+            if self.open.pop(key, None) is None and not (was_held_back or self.unnamed):
                 yield f"{key} ends, but is not open"
             self.doubtful.discard(key)
             self.ended_at[key] = at
@@ -103,12 +106,17 @@ class FaultReceiver:
             self.unnamed = max(0, min(self.unnamed, count - len(self.open) + len(self.doubtful)))
 
     def _most_held_back(self, at):
-        """`OngoingCount` includes the faults that are back within an hour of their end, and have not begun again."""
+        """`OngoingCount` includes the faults that are held back."""
         if self._has_unknown_ends:
             self._has_unknown_ends, self._unknown_ends_at = False, at
-        if at - self._unknown_ends_at < HOUR:
+        if at - self._unknown_ends_at < HELD_BACK:
             return inf
-        return sum(at - each < HOUR for key, each in self.ended_at.items() if key not in self.open)
+        return sum(at - each < HELD_BACK for key, each in self.ended_at.items() if key not in self.open)
+
+    def _may_be_daily(self, data, at):
+        """Whether this may be the daily message, which holds nothing back."""
+        follows_by_a_day = any(0 <= at - time_of(each) - DAY < HOUR for each in self.payloads)
+        return bool(data["Ongoing"] or data["Notices"]) or follows_by_a_day
 
     def _begin(self, data, at):
         for entry in data["Began"]:
@@ -118,7 +126,7 @@ class FaultReceiver:
             self.returned.discard(key)
             if at - self.ended_at.get(key, -inf) < HOUR:
                 self.returned.add(key)
-                if entry["Job"]:
+                if entry["Job"] and not self._may_be_daily(data, at):
                     yield f"{key} begins {at - self.ended_at[key]} s after its end"
             self.open[key] = entry
             self.doubtful.discard(key)

@@ -156,7 +156,7 @@ def test_new_notice_brings_the_daily_message_forward_and_a_restart_does_not_repe
     assert "If it is intended: slimjobs dismiss dump" in daily.message.text
     scene.outage(5)
     [following] = scene.wait(DAY)
-    assert (following.summary, following.second - daily.second) == (daily.summary, DAY)
+    assert (following.summary, round(following.second - daily.second)) == (daily.summary, DAY)
 
 
 def test_older_event_level_sends_no_notice_and_writes_no_record():

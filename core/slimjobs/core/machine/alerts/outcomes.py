@@ -112,7 +112,8 @@ class Outcomes:
         if self._state.level < OUTCOMES_LEVEL or not _is_of_work(fault):
             return None
         if work is None or not (work.undone or work.is_complete):
-            return Closure("it is unknown whether all its work was done", failures_command(job, work and work.first_at))
+            since = None if work is None else work.first_at
+            return Closure("it is unknown whether all its work was done", failures_command(job, since))
         return Closure(self._reason(fault, work), self._remedy(fault, work, list(work.undone))) if work.undone else None
 
     def _reason(self, fault: AnyFault, work: FaultWork) -> str:

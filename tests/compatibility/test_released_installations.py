@@ -3,6 +3,7 @@
 The files are moved below a temporary root, and the tests start the units' commands without systemd.
 """
 
+import os
 import re
 import shlex
 import shutil
@@ -11,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.deploy.cli.operations.install import plan, steps
 from tests.compatibility.public_surface import PRODUCT_DEFAULTS, assert_responses, run_to_success
 from tests.compatibility.releases import differences, expectations
 from tests.core.node.notifications.support.mail_server import mail_server
@@ -38,6 +38,11 @@ def machine(release, name, mailbox):
             text = re.sub(r"/(etc|var/lib)/slimjobs", rf"{made.root}\g<0>", file.read_text())
             text = re.sub(r"(?<=SlimFaas__HttpPort=)\d+", lambda _: str(free_port()), text)
             file.write_text(text.replace("smtp://localhost", f"smtp://localhost:{mailbox.port}"))
+        if os.geteuid() == 0:  # existing accounts stand for those that the release created
+            for path in made.root.glob("etc/slimjobs/**/*"):
+                shutil.chown(path, group=made.layout.group)
+            for path in made.root.glob("var/lib/**/*"):
+                shutil.chown(path, "nobody")
         yield made
 
 
@@ -82,11 +87,7 @@ def test_released_units_work_unchanged(machine, mailbox, expected):
 
 
 @as_root
-def test_install_keeps_the_released_settings_tokens_jobs_and_data(machine, mailbox, expected, monkeypatch):
-    monkeypatch.setattr(plan, "GROUP", steps.GROUP)  # an existing group stands for the one that the release created
-    for path in machine.root.glob("etc/slimjobs/**/*"):
-        shutil.chown(path, group=steps.GROUP)
-
+def test_install_keeps_the_released_settings_tokens_jobs_and_data(machine, mailbox, expected):
     def kept_files():
         folders = (machine.root / "etc/slimjobs", machine.root / "var")
         return {path: content for path, content in machine.files().items() if any(map(path.is_relative_to, folders))}
@@ -96,4 +97,14 @@ def test_install_keeps_the_released_settings_tokens_jobs_and_data(machine, mailb
     assert checked.returncode == 0, checked.stderr
     machine.install()
     assert kept_files() == before
+    assert_units_work(machine.root, mailbox, expected)
+
+
+@as_root
+def test_conversion_keeps_the_released_data(machine, mailbox, expected):
+    checked = slimjobs_in_process("install", "--dry-run", "--separate-users")
+    assert checked.returncode == 0, checked.stderr
+    machine.install(None, None, None, True)
+    assert not (machine.root / "var/lib/slimjobs/data").exists()
+    machine.layout.socket.parent.mkdir()
     assert_units_work(machine.root, mailbox, expected)

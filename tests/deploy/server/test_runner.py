@@ -5,7 +5,9 @@ Every node here is killed or stopped as `kill` does it.
 
 from __future__ import annotations
 
+import grp
 import inspect
+import os
 import re
 import signal
 import subprocess
@@ -286,3 +288,14 @@ def test_runner_requires_an_address(tmp_path: Path) -> None:
     result = refused_runner(tmp_path)
     assert result.returncode == 2
     assert result.stderr.startswith("slimjobs: SlimFaas__Runner is not set; it must be unix:PATH")
+
+
+@pytest.mark.slow
+def test_socket_can_be_opened_to_a_group(tmp_path: Path) -> None:
+    group = "daemon" if os.geteuid() == 0 else grp.getgrgid(os.getgid()).gr_name
+    with Node({}, "runner", "--runner", "unix:socket", "--socket-group", group, cwd=tmp_path) as started:
+        started.ready()
+        assert ((tmp_path / "socket").group(), (tmp_path / "socket").stat().st_mode & 0o777) == (group, 0o660)
+    for name, message in ((group, "needs a unix: address"), ("no-such-group", "there is no group")):
+        done = slimjobs("runner", "--runner", f"127.0.0.1:{free_port()}", "--socket-group", name)
+        assert (done.returncode, message in done.stderr) == (2, True)

@@ -6,7 +6,16 @@ import re
 import pytest
 
 from tests.e2e.host.support.host import HELD, NODE, RUNNER, job, until
-from tests.e2e.host.support.installed import ALERT_URL, Login, await_mail, manual_blocks, manual_yaml, prepare
+from tests.e2e.host.support.installed import (
+    ALERT_URL,
+    Login,
+    assert_finishes_undisturbed,
+    await_mail,
+    manual_blocks,
+    manual_yaml,
+    prepare,
+    start_held,
+)
 
 CRONTAB = """\
 MAILTO=ops@example.com
@@ -20,7 +29,7 @@ echo "dump of $1 by $(id -un)"
 # crontab notices an edit by the file's time, in whole seconds.
 EDITOR = """sed -i 's/^[0-9*]/#&/' "$1"; touch -d '1 minute' "$1" """
 JOBS = json.dumps({"Configurations": {"held": job(HELD), "where": job("id -un; pwd")}})
-FILES = "/etc/slimjobs /etc/systemd/system/slimjobs* /etc/needrestart/conf.d/slimjobs* /var/lib/slimjobs"
+FILES = "/etc/slimjobs /etc/systemd/system/slimjobs* /etc/needrestart/conf.d/slimjobs* /var/lib/slimjobs*"
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -42,21 +51,7 @@ def alice(host):
 
 def traces(host):
     """What an installation leaves on the machine."""
-    return host.sh(f"ls -d {FILES} 2> /dev/null || true; getent passwd slimjobs || true; getent group slimjobs || true")
-
-
-def start_held(host, login):
-    login.sh("slimjobs run held")
-    until(host.ledger, "held starts")
-    (run,) = host.ledger()
-    return run
-
-
-def assert_finishes_undisturbed(host, login, run):
-    host.release()
-    login.sh(f"slimjobs wait {run}")
-    assert host.ledger()[run] == ["finished", "started"]
-    assert login.sh(f"slimjobs logs {run}") == "before\nafter"
+    return host.sh(f"ls -d {FILES} 2> /dev/null || true; grep ^slimjobs /etc/passwd /etc/group || true")
 
 
 @pytest.mark.parametrize("user", ["alice", "root"])
@@ -94,7 +89,7 @@ def test_from_a_crontab_to_production(host, alice, user):
         "/etc/slimjobs/tokens",
         "/etc/slimjobs/jobs/jobs.yaml",
         "/etc/slimjobs/alert-url",
-        "/var/lib/slimjobs/data",
+        "/var/lib/slimjobs-node/data",
     ):
         assert "Permission denied" in bob.refusal(f"cat {path}", 1)
 

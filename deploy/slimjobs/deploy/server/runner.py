@@ -20,7 +20,7 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.settings.setting_types import RUNNER, RunnerAddress
+from slimjobs.core.configuration.settings.setting_types import RUNNER, RunnerAddress, UnixAddress
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.orchestrators.errors import CgroupUnusable, EngineAddressInvalid
 from slimjobs.core.orchestrators.process import DamagedObject, ProcessRunner, RunnerSettings, open_runner
@@ -48,13 +48,15 @@ EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
-def run_until_stopped(settings: Settings) -> None:
+def run_until_stopped(settings: Settings, socket_group: int | None) -> None:
     """Run a shared runner until SIGTERM or SIGINT. Raises `CommandError` if it cannot start."""
     configure_logging(settings.log_level, settings.log_format)
     if settings.runner is None:
         raise CommandError(ExitCode.USAGE, f"SlimFaas__Runner is not set; it must be {RUNNER.description}")
+    if socket_group is not None and not isinstance(settings.runner, UnixAddress):
+        raise CommandError(ExitCode.USAGE, "--socket-group needs a unix: address; a port is open to every local user")
     with failures_as_exit_codes(EXIT_CODES), waiting_for_threads():
-        trio.run(_run, settings, settings.runner)
+        trio.run(_run, settings, settings.runner, socket_group)
 
 
 def runner_settings(settings: Settings) -> RunnerSettings:
@@ -93,11 +95,11 @@ def open_own_runner(
     return open_container_runner(directory, options, os.environ, own_container=own, volume=volume, closing=closing)
 
 
-async def _run(settings: Settings, address: RunnerAddress) -> None:
+async def _run(settings: Settings, address: RunnerAddress, socket_group: int | None) -> None:
     stop, started = trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
         await nursery.start(stop_on_signal, stop, started)
-        with listening(address) as listener:
+        with listening(address, socket_group) as listener:
             async with (
                 lock_directory(settings.directory) as lock_fd,
                 open_own_runner(settings.directory, settings, lock_fd=lock_fd, closing=stop) as runner,

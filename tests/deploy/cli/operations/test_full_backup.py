@@ -7,7 +7,9 @@ import os
 import shutil
 import socket
 import subprocess
+import tempfile
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -17,6 +19,7 @@ from slimjobs.core.node.backups.blocks import BackupBegin, BackupEnd, BlockKind,
 from slimjobs.core.node.backups.folder import NAME
 from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.projections.history.views import HistoryGap, HistoryStart
+from tests.deploy.cli.support.machine import as_root
 from tests.deploy.cli.support.schedules import NOT_DUE
 from tests.support.jobs import ENDLESS
 from tests.support.mock_server import MockHandler, MockServer
@@ -282,3 +285,37 @@ def test_no_node_starts_after_a_killed_recovery(original, backup, tmp_path):
     assert recover(backup, directory).returncode == 0
     with node(directory, JOBS) as restored:
         assert {each["Id"] for each in restored.get("/runs")} == set(original.runs.values())
+
+
+@pytest.fixture
+def home():
+    """A folder of the user nobody, in one of root's."""
+    with tempfile.TemporaryDirectory() as parent:
+        os.chmod(parent, 0o755)
+        (folder := Path(parent, "home")).mkdir(0o700)
+        shutil.chown(folder, "nobody")
+        yield folder
+
+
+@as_root
+@pytest.mark.slow
+@pytest.mark.parametrize(("mode", "owner"), [(0o755, "nobody"), (0o700, "root")], ids=["reachable", "unreachable"])
+def test_root_recovers_as_the_owner_of_the_folder(backup, home, mode, owner):
+    home.parent.chmod(mode)
+    for arguments in (["--from", str(backup)], ["--yes"]):
+        done = slimjobs("cluster", "recover", *arguments, "--directory", str(home / "data"))
+        assert done.returncode == 0, done.stderr
+        assert {each.owner() for each in home.rglob("*")} == {owner}
+
+
+@as_root
+@pytest.mark.slow
+@pytest.mark.parametrize(("link", "target"), [("data", "empty"), ("data/lock", "file")])
+def test_root_writes_through_no_link_of_the_owner(backup, home, link, target):
+    (home.parent / "empty").mkdir()
+    (home.parent / "file").write_text("kept")
+    script = f"mkdir -p $(dirname {link}); ln -s {home.parent / target} {link}"
+    subprocess.run(["sh", "-ec", script], cwd=home, user="nobody", check=True)
+    done = slimjobs("cluster", "recover", "--from", str(backup), "--directory", str(home / "data"))
+    assert (done.returncode, "Permission denied" in done.stderr) == (2, True)
+    assert (os.listdir(home.parent / "empty"), (home.parent / "file").read_text()) == ([], "kept")

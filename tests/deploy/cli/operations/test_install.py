@@ -15,7 +15,7 @@ from slimjobs.deploy.cli.operations.install import units
 from slimjobs.deploy.cli.operations.install.crontabs import duplicates
 from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
 from slimjobs.deploy.cli.operations.install.root_files import tree_weakness
-from slimjobs.deploy.cli.operations.install.settings_file import variables_in
+from slimjobs.deploy.cli.operations.install.settings_file import node_settings, variables_in
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.deploy.cli.support.machine import JOBS, URL, as_root, temporary_machine
 from tests.support.ports import free_port
@@ -47,13 +47,14 @@ def directives(text):
 
 @pytest.mark.parametrize("name", [NODE, RUNNER])
 def test_units_agree_with_those_for_manual_installation(name):
-    installed = directives(units.unit_texts(Layout(), Path("/opt/slimjobs/bin/slimjobs"), "slimjobs", 30)[name])
+    program, settings = Path("/opt/slimjobs/bin/slimjobs"), node_settings({}, Layout())
+    installed = directives(units.single_user_unit_texts(Layout(), program, "slimjobs", settings)[name])
     shipped = directives((UNITS / name).read_text())
     assert {line.split("=")[0] for line in shipped - installed} == {"ExecStart", "Environment"}
     assert {line for line in shipped - installed if "Exec" not in line} == {"Environment=SlimFaas__GraceSeconds=30"}
     added = {line.split("=")[0] for line in installed - shipped if line != f"Wants={RUNNER}"}
     assert added == {"ExecStart", "EnvironmentFile", "SupplementaryGroups", "StateDirectoryMode"}
-    assert {"Wants=network-online.target", "RestartSec=5"} <= shipped
+    assert {"Wants=network-online.target", "Restart=always", "RestartSec=5"} <= shipped
 
 
 @as_root
@@ -103,12 +104,12 @@ def test_all_failed_checks_are_listed_together(machine, listener):
         "warning: dump may run twice: line 1 of .*/cron.d/shop.disabled has",
         "opt/lib/module.py is writable by its group",
         f"the port {listener.getsockname()[1]} is in use",
+        "dump would run twice: line 2 of .*/cron.d/shop has",
         "cannot execute .*/var/lib/slimjobs/dump .*give it a WorkingDirectory",
         f"cannot enter {closed} .Permission denied., which is the WorkingDirectory of other",
         f"cannot read {secret} .Permission denied., which is a secret file of other",
-        "cannot read .*/var/lib/slimjobs/url .No such file",
         "give that user access",
-        "dump would run twice: line 2 of .*/cron.d/shop has",
+        "the user bin cannot read .*/var/lib/slimjobs-node/url .No such file",
         "nothing was changed",
     ]
     assert done.returncode == 2
@@ -206,9 +207,11 @@ def test_repeat_renews_the_units_and_keeps_everything_else(machine):
     machine.write("etc/slimjobs/jobs/jobs.yaml", f"{JOBS}# edited\n")
     machine.write("var/lib/slimjobs/data/log", "")
     before = machine.files()
-    machine.write(f"etc/systemd/system/{NODE}", f"{units.MARK}\n[Service]\nUser=nobody\n")
+    machine.write(f"etc/systemd/system/{RUNNER}", f"{units.MARK}\n[Service]\nUser=nobody\n")
     machine.install()
-    assert machine.files() == before
+    derived = machine.layout.runner_settings
+    assert directives(derived.read_text()) == {"SlimFaas__HttpPort=5050"}
+    assert machine.files() == before | {derived: derived.read_bytes()}
     assert "differs from the configuration" in machine.refusal(machine.jobs)
     assert "installed for the user nobody" in machine.refusal(None, "root")
 

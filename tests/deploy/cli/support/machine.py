@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from slimjobs.deploy.cli.operations.install import command, steps
+from slimjobs.deploy.cli.operations.install.conversion import StopIdleServices
 from slimjobs.deploy.cli.operations.install.layout import Layout
 from slimjobs.deploy.cli.operations.install.package import Package
 from slimjobs.deploy.cli.operations.install.plan import Request, make_plan
@@ -24,6 +25,8 @@ class Machine:
 
     def __init__(self, root):
         self.root, self.layout = root, Layout(root)
+        self.layout.group, self.layout.node_user = "daemon", "bin"  # accounts that every machine has
+        (root / "etc").mkdir()
         self.layout.systemd_marker.mkdir(parents=True)
         program = self.write("opt/bin/slimjobs", "#!/bin/sh\n")
         program.chmod(0o755)
@@ -36,11 +39,13 @@ class Machine:
         path.write_text(text)
         return path
 
-    def plan(self, file=None, user=None, alert_url=None):
-        return make_plan(Request(file, user, alert_url), self.layout, self.package)
+    def plan(self, file=None, user=None, alert_url=None, separate_users=False):
+        return make_plan(Request(file, user, alert_url, separate_users), self.layout, self.package)
 
     def install(self, *arguments, count=None):
-        for step in [each for each in self.plan(*arguments).steps if not isinstance(each, steps.Run)][:count]:
+        for step in [
+            each for each in self.plan(*arguments).steps if not isinstance(each, steps.Run | StopIdleServices)
+        ][:count]:
             step.apply()
 
     def refusal(self, *arguments):
@@ -62,7 +67,6 @@ def temporary_machine():
         made = Machine(Path(folder).resolve())
         monkeypatch.setattr(command, "Layout", lambda: made.layout)
         monkeypatch.setattr(Package, "running", lambda: made.package)
-        monkeypatch.setattr(steps, "GROUP", "daemon")
         try:
             yield made
         finally:

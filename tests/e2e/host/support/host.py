@@ -86,17 +86,23 @@ class Host:
 
     def uninstall(self) -> None:
         self.release()
+        self.remove_installation()
+        shutil.rmtree(self._ledger)
+
+    def remove_installation(self) -> None:
+        """Remove the services, with their files and accounts."""
         self.sh("""
             systemctl stop 'slimjobs*'
             systemctl reset-failed
-            rm -rf /etc/systemd/system/{,*.wants/}slimjobs* /etc/slimjobs /var/lib/slimjobs
-            rm -f /etc/needrestart/conf.d/slimjobs.conf
+            rm -rf /etc/systemd/system/{,*.wants/}slimjobs* /etc/slimjobs /var/lib/slimjobs{,-node}
+            rm -f /etc/needrestart/conf.d/slimjobs.conf /var/tmp/changes-of-install
             systemctl daemon-reload
-            ! id slimjobs || userdel --force slimjobs
-            ! getent group slimjobs || groupdel slimjobs
+            for name in slimjobs slimjobs-node; do
+                ! id $name || userdel --force $name
+                ! getent group $name || groupdel $name
+            done
             journalctl --rotate --vacuum-size=1
         """)
-        shutil.rmtree(self._ledger)
 
     def is_ready(self) -> bool:
         return self.guest.request("GET", "/ready").status == 200

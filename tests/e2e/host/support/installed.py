@@ -6,6 +6,10 @@ import re
 import shlex
 import subprocess
 import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 
 from tests.e2e.host.support.guest import Guest
 from tests.e2e.host.support.host import Host, until
@@ -27,9 +31,29 @@ systemctl start postfix cron
 
 def prepare(guest: Guest) -> None:
     """All three users share their primary group. Only alice may use sudo."""
-    build = [sys.executable, "-m", "hatchling", "build", "--target=wheel", f"--directory={guest.shared}"]
-    subprocess.run(build, cwd=REPOSITORY, check=True, capture_output=True)
+    _build_wheel(REPOSITORY, guest.shared)
     guest.sh(_PREPARE)
+
+
+@contextmanager
+def released_package(guest: Guest) -> Iterator[None]:
+    """During the block, the package is that of 0.6.0. Then pip upgrades it to the working tree's wheel."""
+    if not (guest.shared / "released").exists():
+        with tempfile.TemporaryDirectory() as source:
+            archive = subprocess.check_output(["git", "archive", "93083be", ":!tests"], cwd=REPOSITORY)
+            subprocess.run(["tar", "-xC", source], input=archive, check=True)
+            _build_wheel(Path(source), guest.shared / "released")
+    pip = "/opt/slimjobs/bin/pip install --force-reinstall --no-deps"
+    try:
+        assert "0.6.0" in guest.sh(f"{pip} /shared/released/*.whl; slimjobs --version")
+        yield
+    finally:
+        guest.sh(f"{pip} /shared/slimjobs-*.whl; sync")
+
+
+def _build_wheel(source: Path, folder: Path) -> None:
+    build = [sys.executable, "-m", "hatchling", "build", "--target=wheel", f"--directory={folder}"]
+    subprocess.run(build, cwd=source, check=True, capture_output=True)
 
 
 def manual_blocks(heading: str, page: str = "docs/operations/install.md") -> list[str]:
@@ -90,3 +114,17 @@ def await_mail(host: Host, subject: str) -> str:
         return text if re.search(rf"(?m)^Subject: .*{subject}", text) else ""
 
     return until(mailbox, f"a mail with '{subject}' arrives")
+
+
+def start_held(host: Host, login: Login) -> str:
+    login.sh("slimjobs run held")
+    until(host.ledger, "held starts")
+    (run,) = host.ledger()
+    return run
+
+
+def assert_finishes_undisturbed(host: Host, login: Login, run: str) -> None:
+    host.release()
+    login.sh(f"slimjobs wait {run}")
+    assert host.ledger()[run] == ["finished", "started"]
+    assert login.sh(f"slimjobs logs {run}") == "before\nafter"

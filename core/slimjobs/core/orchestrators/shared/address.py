@@ -24,7 +24,6 @@ from slimjobs.core.configuration.settings.setting_types import LoopbackAddress, 
 from slimjobs.core.orchestrators.errors import AddressTaken
 
 BACKLOG: Final = 128
-_SOCKET_MODE: Final = 0o600
 _LOCK_TIMEOUT_SECONDS: Final = 1.0
 
 
@@ -44,14 +43,17 @@ def shown(address: RunnerAddress) -> str:
 
 
 @contextmanager
-def listening(address: RunnerAddress) -> Iterator[Listening]:
-    """Listen on the address. At the end, a Unix socket's file is removed. Raises `AddressTaken`."""
+def listening(address: RunnerAddress, group: int | None = None) -> Iterator[Listening]:
+    """Listen on the address. At the end, a Unix socket's file is removed. Raises `AddressTaken`.
+
+    Only this user can open that file, and the members of `group`.
+    """
     try:
         if isinstance(address, LoopbackAddress):
             with _listening_on_port(address) as listener:
                 yield listener
         else:
-            with _listening_on_file(address.path) as listener:
+            with _listening_on_file(address.path, group) as listener:
                 yield listener
     except _Unusable as error:
         raise AddressTaken(f"SlimFaas__Runner: cannot listen on {shown(address)}: {error}") from error.__cause__
@@ -74,10 +76,10 @@ def _listening_on_port(address: LoopbackAddress) -> Iterator[Listening]:
 
 
 @contextmanager
-def _listening_on_file(path: Path) -> Iterator[Listening]:
+def _listening_on_file(path: Path, group: int | None) -> Iterator[Listening]:
     with socket.socket(socket.AF_UNIX) as raw:
         try:
-            _bind_file(raw, path)
+            _bind_file(raw, path, group)
             bound = path.stat()
         except OSError as error:
             raise _Unusable(error.strerror or str(error)) from error
@@ -89,11 +91,13 @@ def _listening_on_file(path: Path) -> Iterator[Listening]:
                     path.unlink()
 
 
-def _bind_file(raw: socket.socket, path: Path) -> None:
+def _bind_file(raw: socket.socket, path: Path, group: int | None) -> None:
     with _directory_lock(path.parent):
         _remove_stale_socket(path)
         raw.bind(os.fspath(path))
-        path.chmod(_SOCKET_MODE)
+        if group is not None:
+            os.chown(path, -1, group)
+        path.chmod(0o600 if group is None else 0o660)
         # Connections are refused until here, so none was accepted before the mode was set.
         raw.listen(BACKLOG)
 

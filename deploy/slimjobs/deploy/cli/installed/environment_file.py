@@ -24,6 +24,11 @@ def assignments(text: str) -> dict[str, str]:
     return variables
 
 
+def entries(text: str) -> Iterator[tuple[str, str]]:
+    """Split the text before each entry's leading white space. Each part follows the name that it sets, if any."""
+    return ((entry["name"] or "", entry[0]) for entry in _ENTRY.finditer(text))
+
+
 def ignored_lines(text: str) -> Iterator[int]:
     """The numbers of the lines that are neither an assignment nor a comment, such as one with `export`."""
     return (text.count("\n", 0, entry.start("invalid")) + 1 for entry in _ENTRY.finditer(text) if entry["invalid"])

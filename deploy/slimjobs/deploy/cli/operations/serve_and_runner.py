@@ -61,6 +61,17 @@ def _last_value(context: click.Context, flag: click.Parameter, values: tuple[str
     return values[-1] if values else None
 
 
+def _group_id(context: click.Context, flag: click.Parameter, name: str | None) -> int | None:
+    if name is None:
+        return None
+    import grp  # a node does not need it
+
+    try:
+        return grp.getgrnam(name).gr_gid
+    except KeyError:
+        raise click.BadParameter(f"there is no group {name!r}.", context, flag) from None
+
+
 @click.command(cls=_SectionedCommand, params=_flags())
 @click.argument("file", required=False, type=FileName())
 def serve(file: str | None, **flags: str | None) -> None:
@@ -99,7 +110,8 @@ def serve(file: str | None, **flags: str | None) -> None:
         "log_format",
     ),
 )
-def runner(**flags: str | None) -> None:
+@click.option("--socket-group", metavar="NAME", callback=_group_id, help="A group that may open the unix: socket too.")
+def runner(socket_group: int | None, **flags: str | None) -> None:
     """Run the processes or containers of jobs for several nodes.
 
     Runs until SIGTERM or ctrl-C. The nodes connect to it at SlimFaas__Runner. Anyone who can connect can execute
@@ -108,4 +120,4 @@ def runner(**flags: str | None) -> None:
     import_structlog()
     from slimjobs.deploy.server.runner import run_until_stopped
 
-    run_until_stopped(load_settings(flags, is_node=False))
+    run_until_stopped(load_settings(flags, is_node=False), socket_group)

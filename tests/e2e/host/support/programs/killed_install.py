@@ -10,7 +10,7 @@ from pathlib import Path
 
 from slimjobs.deploy.entry import main
 
-SEEN = Path("/run/changes-of-install")
+SEEN = Path("/var/tmp/changes-of-install")
 
 
 def kill_at_new_change(event, arguments):

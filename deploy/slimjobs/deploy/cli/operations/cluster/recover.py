@@ -16,6 +16,7 @@ from slimjobs.core.node.backups.recovery import NothingToRecover, Recovered, rec
 from slimjobs.core.node.backups.restoration import DirectoryNotEmpty, restore_directory
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.deploy.cli.arguments.options import FileName, json_option, load_settings
+from slimjobs.deploy.cli.operations.cluster.ownership import as_owner_of
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import DirectoryUnusable, prepare_directory
 from slimjobs.deploy.server.process import ExitCodes
@@ -28,6 +29,7 @@ from slimjobs.projections.snapshot import UnreadableSnapshot
 _EXIT_CODES: ExitCodes = {
     NothingToRecover: ExitCode.FAILED,
     DirectoryUnusable: ExitCode.USAGE,
+    PermissionError: ExitCode.USAGE,
     DirectoryLocked: ExitCode.IN_USE,
     NewerFormat: ExitCode.USAGE,
     StorageError: ExitCode.DAMAGE,
@@ -80,6 +82,8 @@ def recover_cluster(
 
     With --from, queues that have runs or await a group's follow-up start paused, and schedules make up for no past
     time, since all of these may have run after the backup.
+
+    Root writes the files as the owner of the directory. A new directory gets the owner of the folder above it.
     """
     settings = load_settings({"directory": directory, "node_name": node_name})
     result = _from_directory(settings, yes) if backup is None else _from_backup(settings, backup)
@@ -115,14 +119,18 @@ def _from_directory(settings: Settings, is_confirmed: bool) -> Recovered:
             ExitCode.FAILED, f"{settings.directory} does not exist; set SlimData__Directory to the directory of the log"
         )
     try:
-        return recover_directory(prepare_directory(settings.directory), StorageOptions(), settings.node_name)
+        with as_owner_of(settings.directory):
+            return recover_directory(prepare_directory(settings.directory), StorageOptions(), settings.node_name)
     except tuple(_EXIT_CODES) as error:
         raise CommandError(_exit_code(error, _EXIT_CODES), str(error)) from None
 
 
 def _from_backup(settings: Settings, backup: Path) -> Recovered:
     try:
-        with nullcontext(sys.stdin.buffer) if str(backup) == "-" else backup.open("rb") as file:
+        with (
+            nullcontext(sys.stdin.buffer) if str(backup) == "-" else backup.open("rb") as file,
+            as_owner_of(settings.directory),
+        ):
             return restore_directory(BlockReader(file.read), settings.directory, settings.node_name)
     except tuple(_RESTORE_EXIT_CODES) as error:
         code = _exit_code(error, _RESTORE_EXIT_CODES)

@@ -3,50 +3,53 @@
 from __future__ import annotations
 
 import errno
-import json
-import os
 import shutil
 import socket
-import subprocess
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Final, Literal, NamedTuple
 
-from slimjobs.core.configuration.fields.webhooks import http_webhooks
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
-from slimjobs.deploy.cli.operations.install import probe, services
+from slimjobs.core.node.access.tokens import AccessTokens
+from slimjobs.deploy.cli.operations.install import services
+from slimjobs.deploy.cli.operations.install.accounts import home_of
+from slimjobs.deploy.cli.operations.install.conversion import StopIdleServices
 from slimjobs.deploy.cli.operations.install.crontabs import crontab_problems
 from slimjobs.deploy.cli.operations.install.imported_jobs import wrong_user_problems
-from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER
-from slimjobs.deploy.cli.operations.install.plan import Plan, find_account, find_group
+from slimjobs.deploy.cli.operations.install.package import REINSTALL
+from slimjobs.deploy.cli.operations.install.plan import Plan
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness, tree_weakness
 from slimjobs.deploy.cli.operations.install.units import search_path
 
-_NOBODY: Final = 65534
-"""Stands in for the user that is yet to be created, who owns nothing either."""
-_PROBE_SECONDS: Final = 300
-
-_REINSTALL: Final = "as root and with umask 022, install it into a virtual environment such as /opt/slimjobs"
-
-
-class _Need(NamedTuple):
-    """A path that the user must be able to enter, read or execute."""
-
-    kind: Literal["folder", "file", "program"]
-    path: Path
-    purpose: str
-
 
 def problems_of(plan: Plan) -> Iterator[str]:
-    """All problems, each with its remedy."""
+    """The problems besides those that the `probes` find, each with its remedy."""
     package = plan.package
     weakness = path_weakness(package.program) or path_weakness(package.interpreter) or tree_weakness(package.folders)
     if weakness:
-        yield f"{weakness}, but only root may change the package and its Python; {_REINSTALL}"
+        yield f"{weakness}, but only root may change the package and its Python; {REINSTALL}"
     yield from _port_problems(plan)
-    yield from _access_problems(plan)
+    for step in plan.steps:
+        if isinstance(step, StopIdleServices):
+            yield from step.problems()
     yield from crontab_problems(plan.configuration, plan.user, plan.layout)
     yield from wrong_user_problems(plan)
+
+
+def content_problems(plan: Plan) -> Iterator[str]:
+    """Mistakes in the tokens and in the files for HTTPS. A running node tolerates them, but would not start again.
+
+    Root reads these files, so the probes must have shown that the node may read them too.
+    """
+    home, settings = home_of(plan.node_user, plan.layout), plan.settings
+    if settings.access_token_file and (tokens := home / settings.access_token_file).is_file():
+        yield from AccessTokens(tokens).problems
+    pair = [home / each for each in (settings.http_tls_certificate, settings.http_tls_key) if each]
+    if pair and all(each.is_file() for each in pair):
+        from slimjobs.http.server import CertificateUnusable, ServerCertificate  # it takes long to import
+
+        try:
+            ServerCertificate(*pair)
+        except CertificateUnusable as error:
+            yield str(error)
 
 
 def missing_programs(plan: Plan) -> Iterator[str]:
@@ -75,70 +78,3 @@ def _port_problems(plan: Plan) -> Iterator[str]:
         elif not services.node_listens_on(port):
             advice = f"stop the program that has it, or write a line such as SlimFaas__HttpPort=5050 into {file}"
             yield f"the port {port} is in use; {advice}"
-
-
-def _access_problems(plan: Plan) -> Iterator[str]:
-    needs = list(dict.fromkeys(_needs(plan)))
-    account, group = find_account(plan.user), find_group()
-    uid, gid = (_NOBODY, _NOBODY) if account is None else (account.pw_uid, account.pw_gid)
-    groups = ([] if account is None else os.getgrouplist(plan.user, gid)) + ([] if group is None else [group])
-    try:
-        done = subprocess.run(
-            [plan.package.interpreter, "-I", "-B", "-m", probe.__name__],
-            input=json.dumps([(each.kind, str(each.path)) for each in needs]),
-            capture_output=True,
-            errors="replace",
-            user=uid,
-            group=gid,
-            extra_groups=groups,
-            cwd="/",
-            env={},
-            start_new_session=True,  # without root's terminal
-            timeout=_PROBE_SECONDS,
-            check=False,
-        )
-        failure = (done.stderr.strip().rpartition("\n")[2] or f"exit code {done.returncode}") if done.returncode else ""
-    except subprocess.TimeoutExpired:
-        yield f"the files of the jobs gave no answer within {_PROBE_SECONDS} s; check that their mounts work"
-        return
-    except OSError as error:
-        failure = f"{plan.package.interpreter}: {error.strerror}"
-    else:
-        if not failure:
-            yield from _denials(plan, needs, json.loads(done.stdout), has_account=account is not None)
-    if failure:
-        yield f"the user {plan.user} cannot run the package ({failure}); {_REINSTALL}"
-
-
-def _denials(plan: Plan, needs: list[_Need], errors: list[str], *, has_account: bool) -> Iterator[str]:
-    verbs = {"folder": "enter", "file": "read", "program": "execute"}
-    for need, error in zip(needs, errors, strict=True):
-        if error:
-            yield f"the user {plan.user} cannot {verbs[need.kind]} {need.path} ({error}), which is {need.purpose}"
-    if os.strerror(errno.EACCES) in errors:
-        create = f"`sudo useradd --system --home-dir {plan.layout.state} {DEFAULT_USER}`"
-        yield (
-            "give that user access, or choose with --user who runs the jobs"
-            if has_account
-            else f"choose with --user who runs the jobs, or create that user with {create} and give it access"
-        )
-
-
-def _needs(plan: Plan) -> Iterator[_Need]:
-    """The paths that the user of the jobs needs. Relative ones start at the services' working directory."""
-    state, configuration = plan.layout.state, plan.configuration
-    yield _Need("program", plan.package.program, "the program of the services")
-    for name, job in configuration.definitions.items():
-        if plan.settings.orchestrator is OrchestratorKind.PROCESS:
-            if job.working_directory and Path(job.working_directory) != state:
-                yield _Need("folder", Path(job.working_directory), f"the WorkingDirectory of {name}")
-            elif job.command and "/" in job.command[0] and not os.path.isabs(job.command[0]):
-                yield _Need("program", state / job.command[0], f"the Command of {name}; give it a WorkingDirectory")
-        for file in (*(each.file for each in job.environments), job.hook and job.hook.secret_file):
-            if file:
-                yield _Need("file", state / file, f"a secret file of {name}")
-    for name, webhook in http_webhooks(configuration.webhooks).items():
-        for credential in filter(None, (webhook.url, webhook.secret)):
-            is_written = bool(plan.new_alerts) and credential.text == str(plan.layout.alert_url)
-            if credential.key.endswith("File") and not is_written:
-                yield _Need("file", state / credential.text, f"the {credential.key} of the webhook {name}")

@@ -15,13 +15,14 @@ from slimjobs.core.configuration.advice.job_warnings import configuration_warnin
 from slimjobs.deploy.cli.arguments.options import FileName
 from slimjobs.deploy.cli.operations.install import services
 from slimjobs.deploy.cli.operations.install.alert_tests import send_alert_tests, webhooks_to_test
-from slimjobs.deploy.cli.operations.install.checks import missing_programs, problems_of
+from slimjobs.deploy.cli.operations.install.checks import content_problems, missing_programs, problems_of
 from slimjobs.deploy.cli.operations.install.crontabs import crontab_warnings
 from slimjobs.deploy.cli.operations.install.imported_jobs import wrong_user_warnings
 from slimjobs.deploy.cli.operations.install.inputs import STDIN
 from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER, RUNNER, Layout
 from slimjobs.deploy.cli.operations.install.package import Package
 from slimjobs.deploy.cli.operations.install.plan import Plan, Request, make_plan
+from slimjobs.deploy.cli.operations.install.probes import probe_services
 from slimjobs.deploy.cli.operations.install.summary import open_points, summary_lines
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
@@ -33,8 +34,11 @@ _FILE: Final = FileName(path_type=Path, allow_dash=True, readable=False)
 @click.argument("file", required=False, type=_FILE)
 @click.option("--user", metavar="NAME", help=f"The user of the jobs. By default a new one, '{DEFAULT_USER}'.")
 @click.option("--alert-url-file", type=_FILE, help="A file with the mail or webhook URL to which every fault is sent.")
+@click.option("--separate-users", is_flag=True, help="Convert an installation of 0.6.0: give the node its own user.")
 @click.option("--dry-run", is_flag=True, help="Make the checks, and print the files and commands.")
-def install(file: Path | None, user: str | None, alert_url_file: Path | None, dry_run: bool) -> None:
+def install(
+    file: Path | None, user: str | None, alert_url_file: Path | None, separate_users: bool, dry_run: bool
+) -> None:
     """Set up the node and its runner as systemd services, and start them.
 
     FILE is the jobs configuration, or a folder of them. It is copied to /etc/slimjobs/jobs. The service listens on
@@ -57,7 +61,7 @@ def install(file: Path | None, user: str | None, alert_url_file: Path | None, dr
     if not layout.systemd_marker.is_dir():
         raise CommandError(ExitCode.USAGE, "this machine does not run systemd; start `slimjobs serve` in another way")
     with nullcontext() if dry_run else _lock(layout):
-        plan = _checked_plan(Request(file, user, alert_url_file), layout)
+        plan = _checked_plan(Request(file, user, alert_url_file, separate_users), layout)
         if dry_run:
             _print_steps(plan)
         else:
@@ -83,9 +87,14 @@ def _checked_plan(request: Request, layout: Layout) -> Plan:
         plan.configuration, settings.orchestrator, enforces_resources=settings.enforce_resources
     )
     from_cron = (*wrong_user_warnings(plan), *crontab_warnings(plan.configuration, plan.user, layout))
-    for text in (*(each.text for each in warnings), *missing_programs(plan), *map(printable, from_cron)):
+    probed = probe_services(plan)
+    for text in (
+        *(each.text for each in warnings),
+        *missing_programs(plan),
+        *map(printable, (*from_cron, *probed.warnings)),
+    ):
         print_stderr(f"slimjobs: warning: {text}")
-    if problems := list(problems_of(plan)):
+    if problems := [*problems_of(plan), *(probed.problems or content_problems(plan))]:
         raise CommandError(ExitCode.USAGE, *map(printable, problems), "nothing was changed")
     return plan
 
@@ -106,7 +115,7 @@ def _apply(plan: Plan) -> None:
             step.apply()
     except OSError as error:
         raise CommandError(ExitCode.FAILED, str(error), "correct the cause, and repeat this command") from None
-    services.wait_until_ready(plan.settings, plan.layout)
+    services.wait_until_ready(plan.settings, plan.socket)
 
 
 def _report(plan: Plan, *, is_runner_outdated: bool) -> None:
@@ -129,5 +138,5 @@ def _print_open_points(plan: Plan) -> None:
 
 
 def _is_runner_outdated(plan: Plan) -> bool:
-    files = (plan.layout.units / RUNNER, plan.layout.settings)
+    files = (plan.layout.units / RUNNER, plan.layout.runner_settings if plan.is_separated else plan.layout.settings)
     return max(plan.package.changed_at(), *(each.stat().st_ctime for each in files)) > services.runner_started_at()

@@ -11,8 +11,8 @@ from typing import Final
 
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.names import DEFAULT
+from slimjobs.deploy.cli.operations.install.accounts import find_account
 from slimjobs.deploy.cli.operations.install.layout import Layout
-from slimjobs.deploy.cli.operations.install.plan import find_account
 from slimjobs.deploy.cli.operations.install.steps import call
 from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.projections.runs.effective import effective

@@ -22,6 +22,7 @@ def refuse_weak_places(layout: Layout) -> None:
     paths = [
         layout.etc,
         layout.settings,
+        layout.runner_settings,
         layout.units,
         *units,
         *_drop_ins(layout),
@@ -36,7 +37,7 @@ def refuse_weak_places(layout: Layout) -> None:
 
 
 def installed_user(layout: Layout) -> str | None:
-    """The user in the units that `install` wrote; None if there are none.
+    """The user of the jobs, from the units that `install` wrote; None if there are none.
 
     Raises `CommandError` if units of these names are masked or were written by somebody else, or if a drop-in overrides
     their user or command.
@@ -49,11 +50,28 @@ def installed_user(layout: Layout) -> str | None:
             text = _text(path) if path.parent == layout.units else ""
             if not text.startswith(MARK) or (line := re.search(r"(?m)^User=(.+)", text)) is None:
                 raise CommandError(ExitCode.USAGE, f"{path} was not written by this command; {_MOVE_OVER}")
-            user = line[1]
+            if line[1] != layout.node_user:
+                user = line[1]
     for path in _drop_ins(layout):
         if line := re.search(r"(?m)^\s*(User|ExecStart)\s*=", _text(path)):
             raise CommandError(ExitCode.USAGE, f"{path} overrides {line[1]}, which this command sets; remove that line")
     return user
+
+
+def has_single_user(layout: Layout) -> bool:
+    """Whether the installed node runs as the user of the jobs, as 0.6.0 set it up."""
+    return re.findall(r"(?m)^User=(.+)", _text(layout.units / NODE)) not in ([], [layout.node_user])
+
+
+def has_single_user_runner(layout: Layout) -> bool:
+    """Whether the installed runner admits only a node of its own user."""
+    return f"unix:{layout.single_user_socket}" in _text(layout.units / RUNNER)
+
+
+def added_groups(unit: str, layout: Layout) -> list[str]:
+    """The groups that drop-ins give to a unit."""
+    text = "\n".join(_text(path) for path in _drop_ins(layout) if path.parent.name == f"{unit}.d")
+    return " ".join(re.findall(r"(?m)^\s*(?:SupplementaryGroups|Group)\s*=(.*)", text)).split()
 
 
 def refuse_foreign_data(layout: Layout, variables: Mapping[str, str]) -> None:

@@ -9,15 +9,20 @@ NODE: Final = "slimjobs.service"
 RUNNER: Final = "slimjobs-runner.service"
 DEFAULT_USER: Final = "slimjobs"
 GROUP: Final = "slimjobs"
-"""May read the configuration. The units add it to the user's groups, since other people may share the primary one."""
+"""May enter /etc/slimjobs. The units add it to their users' groups, since other people may share the primary one."""
 
 
 class Layout:
-    """All paths, below the root of a file system."""
+    """All paths, below the root of a file system, and the accounts that own them."""
 
     def __init__(self, root: Path = Path("/")) -> None:
+        self.group = GROUP
+        self.node_user = "slimjobs-node"
+        """Also the name of that user's group."""
+
         self.etc = root / "etc/slimjobs"
         self.settings = self.etc / "settings"
+        self.runner_settings = self.etc / "runner-settings"
         self.tokens = self.etc / "tokens"
         self.alert_url = self.etc / "alert-url"
         self.jobs = self.etc / "jobs"
@@ -25,8 +30,12 @@ class Layout:
         """The webhook has a file of its own, so that the user's files stay exactly as they are."""
 
         self.state = root / "var/lib/slimjobs"
-        self.data = self.state / "data"
-        self.socket = self.state / "runner.sock"
+        """The folder of the jobs' user."""
+        self.runner = self.state / "runner"
+        self.node_state = root / "var/lib/slimjobs-node"
+        self.data = self.node_state / "data"
+        self.socket = root / "run/slimjobs/runner.sock"
+        self.single_user_socket = self.state / "runner.sock"
 
         self.units = root / "etc/systemd/system"
         self.unit_folders = [
@@ -38,6 +47,8 @@ class Layout:
 
         self.systemd_marker = root / "run/systemd/system"
         """It exists if the machine was booted with systemd, see sd_booted(3)."""
+        self.credentials = root / "run/credentials"
+        self.temporary_folders = [root / "tmp", root / "var/tmp"]
         self.cgroups = root / "sys/fs/cgroup"
         self.swaps = root / "proc/swaps"
         self.system_crontab = root / "etc/crontab"

@@ -6,10 +6,12 @@ import stat
 import sys
 import sysconfig
 from pathlib import Path
-from typing import NamedTuple, Self
+from typing import Final, NamedTuple, Self
 
 import slimjobs
 from slimjobs.deploy.cli.operations.install.root_files import walk
+
+REINSTALL: Final = "as root and with umask 022, install it into a virtual environment such as /opt/slimjobs"
 
 
 class Package(NamedTuple):

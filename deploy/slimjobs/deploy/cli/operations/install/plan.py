@@ -2,28 +2,31 @@
 
 from __future__ import annotations
 
-import grp
+import dataclasses
 import os
-import pwd
 import re
 import secrets
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
-from urllib.parse import urlsplit
 
 import msgspec
 
 from slimjobs.core.configuration.document.jobs import Configuration
-from slimjobs.core.configuration.fields.webhooks import MAX_WEBHOOKS, Credential, Webhook, WebhookFormat, http_webhooks
+from slimjobs.core.configuration.fields.webhooks import Webhook
 from slimjobs.core.configuration.settings.settings import Settings
-from slimjobs.deploy.cli.operations.install import existing, inputs, settings_file, units
-from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER, GROUP, NODE, RUNNER, Layout
+from slimjobs.deploy.cli.operations.install import existing, inputs, needs, permissions, settings_file, units
+from slimjobs.deploy.cli.operations.install.accounts import account_steps, find_account, find_uid, home_of
+from slimjobs.deploy.cli.operations.install.alert_webhook import plan_alerts
+from slimjobs.deploy.cli.operations.install.conversion import StopIdleServices
+from slimjobs.deploy.cli.operations.install.data_directory import data_steps
+from slimjobs.deploy.cli.operations.install.layout import DEFAULT_USER, NODE, RUNNER, Layout
+from slimjobs.deploy.cli.operations.install.needs import Need
 from slimjobs.deploy.cli.operations.install.package import Package
-from slimjobs.deploy.cli.operations.install.root_files import path_weakness
 from slimjobs.deploy.cli.operations.install.steps import CopyConfiguration, MakePrivateFolder, Run, Step, WriteFile
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
+from slimjobs.eventlog.storage.identity import IDENTITY
 
 ADMINISTRATOR: Final = "admin"
 
@@ -37,6 +40,7 @@ class Request(NamedTuple):
     file: Path | None = None
     user: str | None = None
     alert_url_file: Path | None = None
+    separate_users: bool = False
 
 
 class Plan(NamedTuple):
@@ -53,7 +57,23 @@ class Plan(NamedTuple):
     """The webhooks that get a new URL."""
     steps: tuple[Step, ...]
     is_first: bool
-    """Whether the machine has no units yet."""
+    """Whether no unit is installed yet."""
+    node_user: str
+    """The user of the node; `user` is that of the jobs."""
+    job_needs: tuple[Need, ...]
+    """The paths that the runner and the jobs open."""
+    node_needs: tuple[Need, ...]
+    """The paths that the node opens."""
+
+    @property
+    def is_separated(self) -> bool:
+        """Whether the node has a user of its own."""
+        return self.node_user != self.user
+
+    @property
+    def socket(self) -> Path:
+        """Where the runner listens."""
+        return self.layout.socket if self.is_separated else self.layout.single_user_socket
 
 
 def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
@@ -66,8 +86,9 @@ def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
     if not re.fullmatch(_PLAIN_WORD, str(package.program)):
         raise CommandError(ExitCode.USAGE, f"{package.program} has special characters; install it in /opt/slimjobs")
     user = _user(request.user, installed_user, layout)
-    account = find_account(user)
-    uid = None if account is None else account.pw_uid
+    uid = find_uid(user)
+    is_separated = request.separate_users or not existing.has_single_user(layout)
+    node_user, node_group = (layout.node_user, layout.node_user) if is_separated else (user, layout.group)
 
     old_settings = _text_of(layout.settings, uid)
     added_settings = ""
@@ -80,45 +101,103 @@ def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
     source, files = _configuration_files(request.file, layout, uid)
     configuration = inputs.parse_configuration(source, files)
 
-    steps: list[Step] = list(_account_steps(layout, is_missing=account is None))
+    writes: list[Step] = []
     if is_first:
-        steps.append(MakePrivateFolder(layout.etc))
-        steps += _extended(layout.settings, old_settings, added_settings, 0o600, added_settings)
-        steps += _token_steps(layout, _text_of(layout.tokens, uid))
+        writes.append(MakePrivateFolder(layout.etc, layout.group))
+        writes.append(_extended(layout.settings, old_settings, added_settings, added_settings))
+        writes.append(_token_step(layout, _text_of(layout.tokens, uid)))
     if source != layout.jobs:
-        steps.append(CopyConfiguration(layout.jobs, files))
+        writes.append(CopyConfiguration(layout.jobs, files, node_group))
     new_alerts: Mapping[str, Webhook] = {}
+    of_jobs = tuple(needs.job_needs(configuration, settings, layout))
     if request.alert_url_file is not None:
         url = inputs.read_alert_url(request.alert_url_file, uid)
-        new_alerts, alert_steps = _alerts(url, configuration, files.get(layout.alerts.name), layout)
+        group = layout.group if any(each.path == layout.alert_url for each in of_jobs) else node_group
+        writes.append(WriteFile(layout.alert_url, f"{url}\n".encode(), 0o640, "(the alert URL)", group))
+        new_alerts, alert_steps = plan_alerts(url, configuration, files.get(layout.alerts.name), layout)
         configuration = msgspec.structs.replace(configuration, webhooks={**configuration.webhooks, **new_alerts})
-        steps += alert_steps
-    steps += _service_steps(layout, units.unit_texts(layout, package.program, user, settings.grace_seconds))
-    return Plan(
-        layout, package, user, settings, configuration, tuple(_own(files, layout)), new_alerts, tuple(steps), is_first
+        writes += alert_steps
+    of_node = (
+        *(needs.configuration_needs(configuration, files, layout) if source == layout.jobs else ()),
+        *needs.node_needs(configuration, settings, home_of(node_user, layout)),
     )
+    if not is_first and layout.runner.exists():
+        of_jobs += (Need("write in", layout.runner, "the runner's directory"),)
+    plan = Plan(
+        layout=layout,
+        package=package,
+        user=user,
+        settings=settings,
+        configuration=configuration,
+        file_names=tuple(_own(files, layout)),
+        new_alerts=new_alerts,
+        steps=tuple(writes),
+        is_first=is_first,
+        node_user=node_user,
+        job_needs=of_jobs,
+        node_needs=of_node,
+    )
+    return _with_separate_users(plan, old_settings + added_settings) if is_separated else _with_single_user(plan)
 
 
-def find_account(user: str) -> pwd.struct_passwd | None:
-    """None if there is no such user."""
-    try:
-        return pwd.getpwnam(user)
-    except KeyError:
-        return None
+def _with_single_user(plan: Plan) -> Plan:
+    """Add the account and the services of an installation of 0.6.0 to a plan that only writes files so far."""
+    layout, settings = plan.layout, plan.settings
+    texts = units.single_user_unit_texts(layout, plan.package.program, plan.user, settings)
+    steps = (*account_steps(plan.user, layout.group, layout), *plan.steps, *_service_steps(layout, texts))
+    data = layout.state / settings.directory
+    folders = [Need("write in", data, "the data directory")] if data.exists() else []
+    return plan._replace(steps=steps, node_needs=(*plan.node_needs, *folders))
 
 
-def find_group() -> int | None:
-    """The id of the services' group; None before the first installation."""
-    try:
-        return grp.getgrnam(GROUP).gr_gid
-    except KeyError:
-        return None
+def _with_separate_users(plan: Plan, settings_text: str) -> Plan:
+    """Add the accounts, the permissions and the services to such a plan. `conversion` explains the order."""
+    layout, uid = plan.layout, find_uid(plan.user)
+    is_conversion = existing.has_single_user(layout) or existing.has_single_user_runner(layout)
+    start = layout.state if is_conversion or plan.is_first else layout.node_state
+    named = Path(os.path.normpath(start / plan.settings.directory))
+    directory, moves = data_steps(named, layout)
+    has_log = any((each / IDENTITY).exists() for each in (named, directory))
+    if is_conversion and not has_log and (layout.units / NODE).exists():
+        advice = f"put it back, or correct SlimData__Directory in {layout.settings}"
+        raise CommandError(ExitCode.USAGE, f"{named} has no event log, so the node would begin an empty one; {advice}")
+    settings = dataclasses.replace(plan.settings, directory=directory)
+    texts = units.unit_texts(layout, plan.package.program, plan.user, settings)
+
+    steps: list[Step] = [
+        *account_steps(plan.user, layout.group, layout),
+        *account_steps(layout.node_user, layout.node_user, layout),
+    ]
+    if is_conversion:
+        steps.append(StopIdleServices(layout, uid))
+        if not plan.settings.directory.is_absolute():  # the new unit starts in another folder
+            steps.append(_directory_step(settings_text, named, layout))
+        steps += _changed(layout.units / NODE, texts.pop(NODE))
+        steps.append(Run(("systemctl", "daemon-reload")))
+    adopted = permissions.adoption_steps((*plan.job_needs, *plan.node_needs), layout, uid) if plan.is_first else ()
+    steps += permissions.effective((*adopted, *permissions.privacy_steps(plan.node_needs, plan.job_needs, layout, uid)))
+    steps += (*plan.steps, *moves)
+    if directory != layout.node_state / plan.settings.directory or directory != named:
+        steps.append(_directory_step(settings_text, directory, layout))
+        settings_text = settings_file.with_directory(settings_text, directory)
+    if (part := settings_file.runner_part(settings_text)) != _text_of(layout.runner_settings, None):
+        steps.append(_extended(layout.runner_settings, "", part, "(the runner's part of the settings)"))
+    steps += _service_steps(layout, texts)
+    of_node = (*plan.node_needs, *needs.folders_outside(layout.node_state, settings))
+    return plan._replace(settings=settings, steps=tuple(steps), node_needs=of_node)
+
+
+def _directory_step(settings_text: str, directory: Path, layout: Layout) -> WriteFile:
+    shown = f"(its other lines)\nSlimData__Directory={directory}"
+    return _extended(layout.settings, "", settings_file.with_directory(settings_text, directory), shown)
 
 
 def _user(given: str | None, installed: str | None, layout: Layout) -> str:
     user = (installed or DEFAULT_USER) if given is None else given
     if not re.fullmatch(_PLAIN_WORD, user):
         raise CommandError(ExitCode.USAGE, f"--user: expected the name of a user, not '{printable(user)}'")
+    if user == layout.node_user:
+        raise CommandError(ExitCode.USAGE, f"--user: {user} is the user of the node; jobs need another one")
     if user != DEFAULT_USER and find_account(user) is None:
         raise CommandError(ExitCode.USAGE, f"there is no user {user}; create it, or name another with --user")
     if installed not in (None, user):
@@ -152,56 +231,19 @@ def _own(files: Mapping[str, bytes], layout: Layout) -> dict[str, bytes]:
     return {name: content for name, content in files.items() if name != layout.alerts.name}
 
 
-def _account_steps(layout: Layout, *, is_missing: bool) -> Iterator[Step]:
-    if find_group() is None:
-        yield Run(("groupadd", "--system", GROUP))
-    if is_missing:
-        home = ("--no-create-home", "--home-dir", str(layout.state))
-        yield Run(("useradd", "--system", "--gid", GROUP, *home, "--shell", "/usr/sbin/nologin", DEFAULT_USER))
-
-
-def _token_steps(layout: Layout, old: str) -> Iterator[Step]:
-    """The steps that write the file of tokens, with a new token for the administrator if it has none.
+def _token_step(layout: Layout, old: str) -> WriteFile:
+    """The step that writes the file of tokens, with a new token for the administrator if it has none.
 
     An existing file is written again, since a former user of the services may still own it.
     """
     line = "" if re.search(rf"(?m)^{ADMINISTRATOR}:", old) else f"{ADMINISTRATOR}:{{}}\n"
-    return _extended(layout.tokens, old, line.format(secrets.token_hex(32)), 0o640, line.format("(a random token)"))
+    step = _extended(layout.tokens, old, line.format(secrets.token_hex(32)), line.format("(a random token)"))
+    return step._replace(mode=0o640, group=layout.node_user)
 
 
-def _extended(path: Path, old: str, added: str, mode: int, shown: str) -> Iterator[Step]:
+def _extended(path: Path, old: str, added: str, shown: str) -> WriteFile:
     content = (old + added).encode(errors="surrogateescape")
-    yield WriteFile(path, content, mode, f"(its present lines)\n{shown}" if old else shown)
-
-
-def _alerts(
-    url: str, configuration: Configuration, alerts_file: bytes | None, layout: Layout
-) -> tuple[dict[str, Webhook], list[Step]]:
-    """The webhooks that will send faults to this URL, and the steps for that. A user's own webhook is not changed."""
-    steps: list[Step] = [WriteFile(layout.alert_url, f"{url}\n".encode(), 0o640, "(the alert URL)")]
-    credential = Credential("UrlFile", str(layout.alert_url))
-    webhooks = http_webhooks(configuration.webhooks)
-    present = {name: each for name, each in webhooks.items() if each.url == credential and each.faults}
-    names = ("alerts", *(f"alerts-{number}" for number in range(2, MAX_WEBHOOKS + 1)))
-    name = next(iter(present), None) or next((each for each in names if each not in configuration.webhooks), "")
-    is_unedited = any(alerts_file == _alerts_text(name, each, layout).encode() for each in WebhookFormat)
-    if present and not is_unedited:
-        return present, steps
-    if not present and (alerts_file is not None or len(configuration.webhooks) >= MAX_WEBHOOKS):
-        advice = f"give one of its webhooks `UrlFile: {layout.alert_url}` and `Faults: true`"
-        raise CommandError(ExitCode.USAGE, f"no further webhook can be added to the configuration; {advice}")
-    if weakness := path_weakness(layout.jobs):
-        advice = f"add a webhook with `UrlFile: {layout.alert_url}` and `Faults: true` yourself"
-        raise CommandError(ExitCode.USAGE, f"{weakness}, so root does not write there; {advice}")
-    kind = WebhookFormat.SLACK if urlsplit(url).hostname == "hooks.slack.com" else WebhookFormat.STANDARD
-    text = _alerts_text(name, kind, layout)
-    steps.append(WriteFile(layout.alerts, text.encode(), 0o640, text))
-    return {name: Webhook(credential, None, kind, faults=True)}, steps
-
-
-def _alerts_text(name: str, kind: WebhookFormat, layout: Layout) -> str:
-    slack = "    Format: Slack\n" if kind is WebhookFormat.SLACK else ""
-    return f"Webhooks:\n  {name}:\n    UrlFile: {layout.alert_url}\n    Faults: true\n{slack}"
+    return WriteFile(path, content, 0o600, f"(its present lines)\n{shown}" if old else shown)
 
 
 def _service_steps(layout: Layout, texts: Mapping[str, str]) -> Iterator[Step]:
@@ -211,12 +253,16 @@ def _service_steps(layout: Layout, texts: Mapping[str, str]) -> Iterator[Step]:
     """
     files = {layout.needrestart: units.NEEDRESTART, **{layout.units / name: text for name, text in texts.items()}}
     for path, text in files.items():
-        if _text_of(path, None) != text:
-            yield WriteFile(path, text.encode(), 0o644, text)
+        yield from _changed(path, text)
     yield Run(("systemctl", "daemon-reload"))
     yield Run(("systemctl", "enable", RUNNER, NODE))
     yield Run(("systemctl", "start", RUNNER))
     yield Run(("systemctl", "restart", NODE))
+
+
+def _changed(path: Path, text: str) -> Iterator[Step]:
+    if _text_of(path, None) != text:
+        yield WriteFile(path, text.encode(), 0o644, text)
 
 
 def _text_of(path: Path, distrusted: int | None) -> str:

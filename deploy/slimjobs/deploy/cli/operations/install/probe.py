@@ -1,4 +1,4 @@
-"""A program that runs as the user of the jobs. It reads pairs of a kind and a path, and prints the error of each."""
+"""A program that runs as the user of a service. It reads pairs of a verb and a path, and prints the error of each."""
 
 from __future__ import annotations
 
@@ -7,19 +7,34 @@ import importlib
 import json
 import os
 import sys
+from typing import Final
 
 from slimjobs.core.text_files import open_regular
 
+BITS: Final = {
+    "enter": os.X_OK,
+    "list": os.R_OK | os.X_OK,
+    "read": os.R_OK,
+    "write in": os.R_OK | os.W_OK | os.X_OK,
+    "execute": os.X_OK,
+}
+"""The permissions that each verb needs."""
 
-def _error(kind: str, path: str) -> str:
+
+def _error(verb: str, path: str) -> str:
     try:
-        if kind == "folder":
+        if verb == "enter":
             os.chdir(path)
-        elif kind == "file":
+        elif verb == "read":
             open_regular(path).close()
-        elif not os.access(path, os.X_OK):
+        elif not os.access(path, BITS[verb]):
             os.stat(path)
             return os.strerror(errno.EACCES)
+        elif verb == "write in":
+            for name in sorted(os.listdir(path)):
+                file = os.path.join(path, name)
+                if not os.access(file, os.R_OK) and os.path.isfile(file):
+                    return f"{name}: {os.strerror(errno.EACCES)}"
     except OSError as error:
         return error.strerror or str(error)
     except ValueError as error:  # a NUL in the path
@@ -29,4 +44,4 @@ def _error(kind: str, path: str) -> str:
 
 if __name__ == "__main__":
     importlib.import_module("slimjobs.deploy.server.serve")  # fails if this user cannot read a dependency
-    json.dump([_error(kind, path) for kind, path in json.load(sys.stdin)], sys.stdout)
+    json.dump([_error(verb, path) for verb, path in json.load(sys.stdin)], sys.stdout)

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from slimjobs.core.configuration.settings.settings import Settings
-from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
+from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER
 from slimjobs.deploy.cli.operations.install.steps import call
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
@@ -51,10 +51,10 @@ def runner_started_at() -> float:
     return time.time() - time.monotonic() + int(_property(RUNNER, "ExecMainStartTimestampMonotonic")) / 1e6
 
 
-def wait_until_ready(settings: Settings, layout: Layout) -> None:
+def wait_until_ready(settings: Settings, socket: Path) -> None:
     """Wait until the node is ready and connected to the runner. Raises `CommandError` with the end of the journal."""
     deadline = time.monotonic() + _READY_SECONDS
-    while not (_is_ready(settings) and _has_connection(layout.socket)):
+    while not (_is_ready(settings) and _has_connection(socket)):
         for unit in (RUNNER, NODE):
             if not is_running(unit):
                 raise _not_ready(f"{unit} has stopped", unit)

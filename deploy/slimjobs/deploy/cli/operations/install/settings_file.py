@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import re
 import socket
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Final
 
 from slimjobs.core.configuration.settings.host import Environment
-from slimjobs.core.configuration.settings.settings import Settings, read_settings
+from slimjobs.core.configuration.settings.settings import BY_KEY, Settings, read_settings
 from slimjobs.core.orchestrators.process.guard.cgroups import CONTROLLERS, read
-from slimjobs.deploy.cli.installed.environment_file import assignments, ignored_lines
+from slimjobs.deploy.cli.installed.environment_file import assignments, entries, ignored_lines
 from slimjobs.deploy.cli.operations.install.layout import Layout
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -17,6 +19,12 @@ from slimjobs.deploy.streams import print_stderr
 _HEADER: Final = """\
 # Settings of slimjobs and its runner; `slimjobs serve --help` lists all. To apply a change: sudo slimjobs install
 """
+
+_RUNNER_HEADER: Final = "# The runner's part of the settings. Do not edit it: `slimjobs install` writes it again.\n"
+_RUNNER_VARIABLES: Final = re.compile(
+    r"PATH|HOME|TZ|TMPDIR|LANG|LC_\w+|LD_\w+|PYTHON[A-Z0-9]+|DOCKER_(HOST|CONFIG)|(?i:(https?|ftp|all|no)_proxy)"
+)
+"""What the runner reads or passes on, besides settings."""
 
 
 def variables_in(text: str, layout: Layout) -> dict[str, str]:
@@ -27,6 +35,21 @@ def variables_in(text: str, layout: Layout) -> dict[str, str]:
     if line := next(ignored_lines(text), None):
         raise CommandError(ExitCode.USAGE, f"{layout.settings}:{line}: expected NAME=VALUE or a comment")
     return assignments(text)
+
+
+def runner_part(text: str) -> str:
+    """The runner's lines of these valid settings.
+
+    Jobs can read the runner's environment in /proc, and any other variable may be a secret of a hook or a webhook.
+    """
+    kept = (line for name, line in entries(text) if name.casefold() in BY_KEY or _RUNNER_VARIABLES.fullmatch(name))
+    return _RUNNER_HEADER + "".join(f"{line.lstrip()}\n" for line in kept)
+
+
+def with_directory(text: str, directory: Path) -> str:
+    """These valid settings, with another data directory."""
+    others = "".join(line for name, line in entries(text) if name.casefold() != "slimdata__directory")
+    return f"{others}SlimData__Directory={directory}\n".lstrip()
 
 
 def missing_defaults(variables: Mapping[str, str], layout: Layout) -> str:

@@ -1,4 +1,4 @@
-"""The changes that an installation makes. Each describes itself for `--dry-run`, is atomic, and can be repeated."""
+"""The changes of an installation. Each describes itself for `--dry-run`, and can be interrupted and repeated."""
 
 from __future__ import annotations
 
@@ -8,14 +8,22 @@ import shutil
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
-from slimjobs.deploy.cli.operations.install.layout import GROUP
-
-_FOLDER_MODE: Final = 0o2750
+FOLDER_MODE: Final = 0o2750
 """New files inherit the group, so the services can read what the administrator adds."""
 
 _SYSTEM_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+class Step(Protocol):
+    """One change of the machine."""
+
+    def describe(self) -> str:
+        """What it would do, without any secret."""
+
+    def apply(self) -> None:
+        """Make the change. Raises `OSError`."""
 
 
 class Run(NamedTuple):
@@ -32,17 +40,18 @@ class Run(NamedTuple):
 
 
 class MakePrivateFolder(NamedTuple):
-    """Create a folder that only root and the services can enter, or restrict the existing one."""
+    """Create a folder that only root and the group can enter, or restrict the existing one."""
 
     path: Path
+    group: str
 
     def describe(self) -> str:
-        return f"make the folder {self.path} (root:{GROUP}, {_FOLDER_MODE:o})"
+        return f"make the folder {self.path} (root:{self.group}, {FOLDER_MODE:o})"
 
     def apply(self) -> None:
         self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        shutil.chown(self.path, 0, GROUP)
-        self.path.chmod(_FOLDER_MODE)
+        shutil.chown(self.path, 0, self.group)
+        self.path.chmod(FOLDER_MODE)
 
 
 class WriteFile(NamedTuple):
@@ -52,10 +61,11 @@ class WriteFile(NamedTuple):
     content: bytes
     mode: int
     shown: str
+    group: str = "root"
 
     def describe(self) -> str:
         lines = (f"    {line}".rstrip() for line in self.shown.splitlines())
-        return "\n".join([f"write {self.path} (root:{self._group}, {self.mode:o}):", *lines])
+        return "\n".join([f"write {self.path} (root:{self.group}, {self.mode:o}):", *lines])
 
     def apply(self) -> None:
         self.path.parent.mkdir(parents=True, exist_ok=True)
@@ -64,14 +74,10 @@ class WriteFile(NamedTuple):
         with open(os.open(unfinished, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
             file.write(self.content)
             file.flush()
-            shutil.chown(unfinished, 0, self._group)
+            shutil.chown(unfinished, 0, self.group)
             unfinished.chmod(self.mode)
             os.fsync(file.fileno())
         _publish(unfinished, self.path)
-
-    @property
-    def _group(self) -> str:
-        return GROUP if self.mode == 0o640 else "root"
 
 
 class CopyConfiguration(NamedTuple):
@@ -79,21 +85,41 @@ class CopyConfiguration(NamedTuple):
 
     path: Path
     files: Mapping[str, bytes]
+    group: str
 
     def describe(self) -> str:
-        return "\n".join(f"copy the configuration to {self.path / name} (root:{GROUP}, 640)" for name in self.files)
+        return "\n".join(
+            f"copy the configuration to {self.path / name} (root:{self.group}, 640)" for name in self.files
+        )
 
     def apply(self) -> None:
         unfinished = _unfinished(self.path)
         if unfinished.exists():
             shutil.rmtree(unfinished)
-        MakePrivateFolder(unfinished).apply()
+        MakePrivateFolder(unfinished, self.group).apply()
         for name, content in self.files.items():
-            WriteFile(unfinished / name, content, 0o640, "").apply()
+            WriteFile(unfinished / name, content, 0o640, "", self.group).apply()
         _publish(unfinished, self.path)
 
 
-Step = Run | MakePrivateFolder | WriteFile | CopyConfiguration
+class SetAccess(NamedTuple):
+    """Change who may open an existing file or folder."""
+
+    path: Path
+    """A real path, which only root can replace."""
+    owner: int
+    """The user's id."""
+    group: str
+    """The group's name, since it may get its id only in an earlier step."""
+    mode: int
+    """As for chmod."""
+
+    def describe(self) -> str:
+        return f"change the permissions of {self.path} ({self.owner or 'root'}:{self.group}, {self.mode:o})"
+
+    def apply(self) -> None:
+        shutil.chown(self.path, self.owner, self.group)
+        self.path.chmod(self.mode)
 
 
 def call(*command: str) -> subprocess.CompletedProcess[str]:

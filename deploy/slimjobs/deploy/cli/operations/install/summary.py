@@ -35,6 +35,11 @@ def summary_lines(plan: Plan) -> Iterator[str]:
 def open_points(plan: Plan) -> Iterator[str]:
     """What is left to decide."""
     layout, settings = plan.layout, plan.settings
+    if not plan.is_separated:
+        yield (
+            "Users: jobs share the node's user, so they can read its tokens and change its data. When no run is "
+            "active, give the node its own: sudo slimjobs install --separate-users"
+        )
     alerts = {name: each for name, each in http_webhooks(plan.configuration.webhooks).items() if each.faults}
     if not alerts:
         has_notify = any(job.notify for job in plan.configuration.definitions.values())

@@ -60,7 +60,8 @@ def installed_user(layout: Layout) -> str | None:
 
 def has_single_user(layout: Layout) -> bool:
     """Whether the installed node runs as the user of the jobs, as 0.6.0 set it up."""
-    return re.findall(r"(?m)^User=(.+)", _text(layout.units / NODE)) not in ([], [layout.node_user])
+    users = re.findall(r"(?m)^User=(.+)", _text(layout.units / NODE))
+    return users != [layout.node_user] if users else has_single_user_runner(layout)
 
 
 def has_single_user_runner(layout: Layout) -> bool:

@@ -35,8 +35,10 @@ def job_needs(configuration: Configuration, settings: Settings, layout: Layout) 
                 yield Need("enter", Path(job.working_directory), f"the WorkingDirectory of {name}")
             elif job.command and "/" in job.command[0] and not os.path.isabs(job.command[0]):
                 yield Need("execute", state / job.command[0], f"the Command of {name}; give it a WorkingDirectory")
-            for word in " ".join((*job.command, *job.args)).split():
-                if word.startswith(f"{layout.etc}/") and os.path.isfile(word):
+            words = " ".join((*job.command, *job.args)).split()
+            uses_sudo = "sudo" in map(os.path.basename, words)
+            for word in words:
+                if word.startswith(f"{layout.etc}/") and os.path.isfile(word) and not uses_sudo:
                     yield Need("read", Path(word), f"named in the Command of {name}")
         for file in filter(None, (each.file for each in job.environments)):
             yield Need("read", state / file, f"a secret file of {name}")

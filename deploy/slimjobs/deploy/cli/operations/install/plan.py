@@ -157,8 +157,7 @@ def _with_separate_users(plan: Plan, settings_text: str) -> Plan:
     start = layout.state if is_conversion or plan.is_first else layout.node_state
     named = Path(os.path.normpath(start / plan.settings.directory))
     directory, moves = data_steps(named, layout)
-    has_log = any((each / IDENTITY).exists() for each in (named, directory))
-    if is_conversion and not has_log and (layout.units / NODE).exists():
+    if is_conversion and not any((each / IDENTITY).exists() for each in (named, directory)):
         advice = f"put it back, or correct SlimData__Directory in {layout.settings}"
         raise CommandError(ExitCode.USAGE, f"{named} has no event log, so the node would begin an empty one; {advice}")
     settings = dataclasses.replace(plan.settings, directory=directory)

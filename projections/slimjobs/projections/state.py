@@ -75,7 +75,7 @@ class Version(msgspec.Struct):
 @added(3, "group")
 @added(3, "place_index", "place_due_at")
 @added(5, "scheduled_date", optional=True)
-@added(7, "first_try")
+@added(7, "first_try", "tried_ms")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -100,6 +100,8 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     scheduled_date: str = ""
     first_try: RunId | None = None
     """See `Run`."""
+    tried_ms: int = 0
+    """See `Run`. It does not include this try's delay yet."""
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -184,7 +186,7 @@ def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
     return since if queued.place_due_at is None else min(since, queued.place_due_at)
 
 
-@added(7, "first_try")
+@added(7, "first_try", "tried_ms")
 @added(5, "chosen_pod")
 @added(4, "newer_run")
 @added(3, "retried")
@@ -227,6 +229,8 @@ class Run(msgspec.Struct, array_like=True):
     """The gated pod that the leader last chose to start. None once the run has ended."""
     first_try: RunId | None = None
     """The first of the automatic tries before this one. None without any, or if one was requeued below level 7."""
+    tried_ms: int = 0
+    """How long the earlier tries and the delays after them took. Waiting for a slot does not count."""
 
     def set_input(self, overrides: Overrides, path: str) -> None:
         """Replace the overrides and the path, which its first event has too."""

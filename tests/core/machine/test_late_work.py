@@ -1,4 +1,4 @@
-"""Work that is not done is a notice after an hour and a fault after a day, and healthy work is neither."""
+"""Work that is not done is a fault after its usual time plus a grace, and healthy work is none."""
 
 import pytest
 from msgspec.structs import replace
@@ -12,9 +12,10 @@ from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueuePaused
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
-from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, Scene, plan
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
 
 NIGHTLY, WEEKLY = plan("0 3 * * *"), plan("0 3 * * WED")
+HOURLY = plan("0 * * * *")
 LATE = [("WorkLate", "dump")]
 POOLED = replace(JOB, pool="db")
 
@@ -62,12 +63,55 @@ def test_hung_run_is_a_notice_after_an_hour_and_a_fault_after_a_day(policy):
     assert scene.entries() == ()
 
 
+@pytest.mark.parametrize("policy", ConcurrencyPolicy)
+@pytest.mark.parametrize(
+    ("expression", "takes", "threshold"),
+    [
+        ("*/5 3-23 * * *", 20, 20 + HOUR),
+        ("0 3-23 * * *", 0, 3 * HOUR),
+        ("0 3-23 * * *", 90 * MINUTE, 4 * HOUR),
+        ("0,5 3,20 * * *", 0, 17 * HOUR + 5 * MINUTE),
+        ("0 3,15 * * *", 0, DAY),
+    ],
+)
+def test_grace_lasts_until_the_schedule_was_due_three_more_times(expression, takes, threshold, policy):
+    assert_fault_after(after_a_success(plan(expression, concurrency=policy), takes=takes), threshold)
+
+
+def test_grace_is_a_day_without_a_success():
+    scene = Scene((HOURLY,))
+    assert_fault_after(scene, HOUR + DAY)
+
+
+def test_tries_do_not_restart_the_clock():
+    scene = after_a_success(WEEKLY, replace(JOB, requeue=Requeue(times=20, delay_seconds=5 * HOUR)))
+    for hours in range(1, 40):  # the grace ends during a delay, and later tries do not end the fault
+        scene.wait(HOUR)
+        assert (LATE[0] in scene.faults()) == (hours >= 5 + 24), hours
+        if hours % 6 == 1:
+            scene.fail()
+
+
+def test_wait_of_a_try_for_a_healthy_run_does_not_count():
+    scene = after_a_success(WEEKLY, replace(JOB, requeue=Requeue(times=1, delay_seconds=MINUTE)))
+    scene.trigger()
+    scene.wait(10 * HOUR)
+    scene.fail()
+    scene.wait(2 * MINUTE)
+    scene.wait(20 * HOUR)
+    scene.send(commands.CancelRun(scene.active()[0], True))
+    scene.wait(14 * HOUR - 2 * MINUTE)
+    assert LATE[0] not in scene.faults()
+    scene.wait(3 * MINUTE)
+    assert LATE[0] in scene.faults()
+
+
 def test_times_that_a_cancelled_run_has_blocked_stay_owed():
     scene = after_a_success(replace(NIGHTLY, concurrency=ConcurrencyPolicy.FORBID))
     scene.wait(3 * DAY + HOUR)
     (run,), (entry,) = scene.active(), late(scene)
     assert entry.text.endswith(f": run dump/{run_id_text(run)} has been running since 2023-11-15T03:00:00+00:00")
-    assert entry.remedy == f"if it hangs: slimjobs cancel dump/{run_id_text(run)}"
+    assert entry.remedy == "if it hangs: slimjobs cancel {0} && slimjobs retry {0}".format(f"dump/{run_id_text(run)}")
     scene.send(commands.CancelRun(run, True))
     (entry,) = late(scene)
     make_up = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-18T03:00:00Z"
@@ -142,20 +186,35 @@ def test_many_late_jobs_are_counted():
 
 
 @pytest.mark.parametrize(
-    ("job", "takes", "threshold"),
+    ("job", "takes", "usual"),
     [
-        (JOB, 10 * HOUR, 30 * HOUR),
-        (replace(JOB, active_deadline_seconds=2 * DAY), 0, 2 * DAY),
+        (JOB, 10 * HOUR, 10 * HOUR),
+        (replace(JOB, start_deadline_seconds=HOUR), 10 * HOUR, 10 * HOUR),
         (replace(JOB, start_deadline_seconds=2 * DAY), 0, 2 * DAY),
-        (replace(JOB, requeue=Requeue(times=2, delay_seconds=DAY)), 0, 2 * DAY),
+        (replace(JOB, image_pull_deadline_seconds=2 * DAY), 0, 2 * DAY),
+        (replace(JOB, expect_success_seconds=8 * DAY), 0, 0),
+        (replace(JOB, requeue=Requeue(times=2, delay_seconds=DAY)), 0, 0),
     ],
 )
-def test_both_thresholds_rise_for_a_slow_job(job, takes, threshold):
+def test_both_thresholds_follow_the_usual_time(job, takes, usual):
     scene = after_a_success(WEEKLY, job, takes)
-    scene.wait(threshold - 1)
+    scene.wait(usual + HOUR - 1)
     assert scene.entries() == ()
     scene.wait(1)
-    assert scene.faults() == LATE
+    assert scene.notices() == LATE
+    assert_fault_after(scene, 23 * HOUR)
+
+
+def test_run_is_not_late_before_its_deadline():
+    scene = after_a_success(job=replace(JOB, active_deadline_seconds=2 * DAY))
+    scene.wait(2 * DAY - 1)
+    assert scene.entries() == ()
+
+
+def test_expected_time_counts_before_the_first_success():
+    scene = Scene((NIGHTLY,), {"dump": replace(JOB, expect_success_seconds=5 * DAY)})
+    scene.wait(4 * DAY)
+    assert scene.entries() == ()
 
 
 def test_outage_does_not_count_as_the_duration_of_a_run():
@@ -167,11 +226,63 @@ def test_outage_does_not_count_as_the_duration_of_a_run():
     assert_fault_after(scene, DAY)
 
 
-def test_only_the_last_five_successes_count():
-    scene = after_a_success(takes=10 * HOUR)
-    for _ in range(5):
+@pytest.mark.parametrize(("weeks", "usual"), [(6, 10 * HOUR), (7, 0)])  # 27 December and 3 January
+def test_longest_success_counts_until_the_end_of_the_next_month(weeks, usual):
+    scene = after_a_success(WEEKLY)
+    scene.wait(10 * HOUR)
+    for week in range(weeks):
         scene.succeed()
-        scene.wait(DAY)
+        scene.wait(7 * DAY - (0 if week else 10 * HOUR))
+    assert_fault_after(scene, usual + DAY)
+
+
+def test_rare_schedule_keeps_its_last_success():
+    scene = after_a_success(plan("0 3 15 2,11 *"))
+    scene.wait(2 * DAY)
+    scene.succeed()
+    scene.wait(90 * DAY)
+    assert_fault_after(scene, 3 * DAY)
+
+
+def test_edited_schedule_keeps_its_own_usual_time():
+    scene = after_a_success(takes=10 * HOUR)
+    scene.wait(2 * HOUR)
+    scene.succeed()
+    scene.declare((plan("0 6 * * *"),))
+    assert_fault_after(scene, HOUR + 2 * HOUR + DAY)
+
+
+def upgraded(takes):
+    """At 03:00, with a run of a schedule that is due every four hours. A run has succeeded at level 6."""
+    scene = Scene(event_level=6)
+    run = scene.trigger()
+    scene.wait(takes)
+    scene.succeed(run)
+    scene.world.settings = replace(scene.world.settings, event_level=7)
+    scene.outage(-takes % DAY)
+    assert scene.state.level == 7
+    scene.declare((plan("0 3-23/4 * * *"),))
+    scene.wait(3 * HOUR)
+    return scene
+
+
+@pytest.mark.parametrize(("successes", "grace"), [(0, DAY), (42, DAY), (43, 12 * HOUR)])
+def test_upgrade_keeps_the_durations_and_for_a_week_the_long_grace(successes, grace):
+    scene = upgraded(takes=8 * HOUR)
+    for _ in range(successes):
+        scene.succeed()
+        scene.wait(4 * HOUR)
+    assert_fault_after(scene, 8 * HOUR + grace)
+
+
+def test_jump_of_the_clock_does_not_count_as_the_duration_of_a_run():
+    scene = after_a_success(plan("0 3 15 * *"))
+    right = scene.world.now.wall_ms
+    scene.wait(20 * DAY)
+    scene.succeed()
+    scene.world.now = replace(scene.world.now, wall_ms=right)
+    scene.send(commands.ResetClock())
+    scene.wait(30 * DAY)
     assert_fault_after(scene, DAY)
 
 
@@ -199,16 +310,17 @@ def test_long_queue_is_fine_while_it_makes_progress():
         scene.wait(50 * MINUTE)
         assert scene.entries() == ()
         scene.succeed()
-    assert_fault_after(scene, DAY)
+    assert_fault_after(scene, 50 * MINUTE + DAY)
 
 
-def test_cancellations_are_no_progress():
+def test_queue_is_not_late_behind_the_run_that_follows_a_cancelled_one():
     scene = Scene()
     for _ in range(5):
         scene.trigger()
     scene.wait(20 * HOUR)
     scene.send(commands.CancelRun(scene.active()[0], False))
-    assert_fault_after(scene, 4 * HOUR)
+    assert_fault_after(scene, DAY)
+    assert late(scene)[0].at == MIDNIGHT_MS  # a cancellation is no progress
 
 
 def test_delayed_run_is_not_late():
@@ -227,17 +339,43 @@ def test_group_is_fine_while_its_items_make_progress():
         scene.wait(50 * MINUTE)
         assert scene.entries() == ()
         scene.succeed(job="part")
-    assert_fault_after(scene, DAY, [*LATE, ("WorkLate", "part")])
+    assert_fault_after(scene, 50 * MINUTE + DAY, [*LATE, ("WorkLate", "part")])
 
 
 def test_schedule_that_falls_ever_further_behind_is_a_fault():
     scene = Scene((plan("0 * * * *"),))
     scene.wait(HOUR)
-    for _ in range(22):  # each run takes two hours, so the next starts an hour later than the one before
+    for _ in range(24):  # each run takes two hours, so the next starts an hour later than the one before
         scene.wait(2 * HOUR)
         assert scene.faults() == []
         scene.succeed()
     assert_fault_after(scene, 2 * HOUR)
+    assert late(scene)[0].remedy == f"slimjobs show dump/{run_id_text(scene.active()[0])}"  # that run is healthy
+
+
+def test_schedule_that_is_far_behind_is_a_fault_unless_it_is_catching_up():
+    scene = Scene((HOURLY,))
+    scene.wait(HOUR)
+    for runs, takes, expected in (40, 2 * HOUR, LATE), (6, 20 * MINUTE, []), (28, HOUR, LATE):
+        for _ in range(runs):
+            scene.wait(takes)
+            scene.succeed()
+        assert scene.faults() == expected
+
+
+@pytest.mark.parametrize("policy", ConcurrencyPolicy)
+def test_frequent_schedule_may_wait_for_a_run_that_is_on_time(policy):
+    jobs = {"dump": POOLED, "slow": POOLED}
+    scene = Scene((plan("*/20 * * * *", concurrency=policy),), jobs, pools=[("db", 1)])
+    scene.succeed(scene.trigger())
+    holder = scene.trigger(job="slow")
+    scene.wait(5 * HOUR)
+    assert scene.faults() == []
+    scene.succeed(holder)
+    while scene.active():
+        scene.wait(MINUTE)
+        assert scene.faults() == []
+        scene.succeed()
 
 
 @pytest.mark.parametrize("policy", [None, ConcurrencyPolicy.FORBID, ConcurrencyPolicy.REPLACE])
@@ -292,7 +430,7 @@ def test_paused_schedule_is_never_late():
     scene.wait(3 * DAY)
     assert scene.faults() == []
     scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=False, internal=True))
-    assert_fault_after(scene, HOUR)
+    assert_fault_after(scene, DAY)
 
 
 @pytest.mark.parametrize(
@@ -302,13 +440,16 @@ def test_paused_schedule_is_never_late():
         (commands.PausePool(PoolPaused("all")), commands.PausePool(PoolResumed("all")), "PoolPaused"),
     ],
 )
-def test_work_has_an_hour_to_catch_up_after_a_pause(pause, resume, kind):
+def test_paused_time_does_not_count(pause, resume, kind):
     scene = Scene((NIGHTLY,))
     scene.send(pause)
     scene.wait(5 * DAY)
     assert [each.kind for each in scene.entries()] == [kind]
     scene.send(resume)
-    assert_fault_after(scene, HOUR)
+    scene.wait(HOUR)
+    scene.send(pause)  # a second pause must not replace the first
+    scene.send(resume)
+    assert_fault_after(scene, 23 * HOUR)
 
 
 def test_work_has_an_hour_to_catch_up_after_an_outage():
@@ -349,6 +490,29 @@ def test_restart_does_not_end_a_fault():
     scene = after_a_success()
     scene.wait(3 * DAY)
     scene.outage(MINUTE)
+    assert scene.faults() == LATE
+
+
+@pytest.mark.parametrize("has_recent_record", [False, True])
+def test_restart_does_not_end_a_fault_that_began_while_nothing_was_recorded(has_recent_record):
+    scene = after_a_success(WEEKLY)
+    scene.wait(2 * DAY)
+    if has_recent_record:
+        scene.trigger()
+    for _ in range(2):
+        scene.outage(MINUTE)
+        assert scene.faults() == LATE
+    index = scene.state.index
+    scene.wait(DAY)
+    assert scene.state.index == index
+
+
+def test_pause_of_its_queue_does_not_excuse_a_running_program():
+    scene = after_a_success(WEEKLY)
+    scene.send(commands.RestrictQueue(QueuePaused("dump")))
+    scene.wait(2 * DAY)
+    assert LATE[0] in scene.faults()
+    scene.send(commands.RestrictQueue(QueueResumed("dump")))
     assert scene.faults() == LATE
 
 

@@ -259,7 +259,7 @@ def test_only_a_caller_with_a_role_excuses_a_time(internal, expected, end, is_qu
     scene.send(end(run, internal))
     if is_queued:
         scene.succeed(ahead)
-    scene.wait(DAY)
+    scene.wait(DAY + 2 * HOUR * is_queued)  # the run ahead has set the usual time
     assert scene.faults() == expected
     assert [each.remedy for each in scene.entries()] == [f"slimjobs retry dump/{run_id_text(run)}"] * len(expected)
     assert not any(run_id_text(run) in repr(each) for each in scene.entries(EXTERNAL))
@@ -394,7 +394,7 @@ def test_run_that_replaces_a_queued_one_settles_its_time_only_with_its_input(arg
     newer = scene.trigger(overrides=replace(keyed, args=(args,)))
     scene.succeed()
     scene.succeed(newer)
-    scene.wait(DAY)
+    scene.wait(DAY + 2 * HOUR)  # the usual time of three hours began an hour ago
     assert scene.faults() == expected
 
 

@@ -17,6 +17,7 @@ from slimjobs.projections.fold import BrokenLog, apply
 from slimjobs.projections.schedules.tables import ROWS_KEPT, LedgerOutcome, LedgerRow, Schedule
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import State
+from slimjobs.projections.work import usual_time
 
 FIRST, SECOND = schedules.ScheduleId(b"schedule-1"), schedules.ScheduleId(b"schedule-2")
 PLAN = schedules.Plan("* * * * *", "UTC")
@@ -200,5 +201,7 @@ def test_ledger_growth_ends_when_the_ledger_is_full() -> None:
     for number in range(ROWS_KEPT):
         assert log.state.schedules.ledger_growth > 0
         log.write(*fired(number))
+    assert log.state.schedules.ledger_growth == usual_time.PACKED_BYTES
+    log.state.schedules.set_successes(*log.state.schedules.by_id.values(), usual_time.with_success(b"", 1, 0))
     assert log.state.schedules.ledger_growth == 0
     assert log.write(added(SECOND), schedules.ScheduleRemoved(SECOND, "fib")).state.schedules.ledger_growth == 0

@@ -147,6 +147,7 @@ class Components:
             checkpoints=checkpoints,
             compaction=compaction,
             retention=retention,
+            holdups=self.holdups,
             reporter=FaultReporter(journal, problems, self.attention, self.holdups, settings),
             timetables=timetables,
             outbox=outbox,

@@ -42,6 +42,10 @@ def _named(state: State, event: cluster.MemberNamed) -> None:
     state.members[event.name] = event.node
 
 
+def _checkpoint(state: State, _: cluster.Checkpoint) -> None:
+    state.last_quiet = 0, 0  # as on a node that starts from this snapshot
+
+
 def _retire_member(state: State, name: str) -> None:
     state.former_members[state.members.pop(name)] = None
     state.dropped_through.pop(name, None)
@@ -104,7 +108,7 @@ def _restore_held_slots(state: State, row: tuple[str, int]) -> None:
 TOPIC: Final = Topic(
     folds={
         cluster.ClusterFounded: _founded,
-        cluster.Checkpoint: no_change,
+        cluster.Checkpoint: _checkpoint,
         cluster.MemberNamed: _named,
         cluster.MemberDropped: lambda state, event: _retire_member(state, event.name),
         cluster.LeaderTransferRequested: no_change,

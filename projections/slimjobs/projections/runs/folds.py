@@ -34,7 +34,7 @@ RETRIED_LEVEL: Final = 3
 """The event level that added `Run.retried`."""
 
 FIRST_TRY_LEVEL: Final = 7
-"""The event level that added `Run.first_try`."""
+"""The event level that added `Run.first_try` and `Run.tried_ms`."""
 
 _QUEUED_BLOCK_BYTES: Final = 64 * 1024
 
@@ -57,8 +57,11 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         owner=event.owner,
         requeues=event.requeues,
         debounce_until=event.debounce_until,
-        first_try=_first_try(state, event),
     )
+    if event.requeues and event.retry_of is not None and state.level >= FIRST_TRY_LEVEL:
+        previous = projection_state.unpack_finished(state.finished[event.retry_of])  # it has failed in this record
+        queued.first_try = previous.first_try if previous.requeues else previous.run
+        queued.tried_ms = previous.tried_ms + state.at - previous.admitted_at
     version = state.versions[event.definition]
     queue = state.queues[version.name]
     queue.counters.accepted += 1
@@ -75,13 +78,6 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         tables.keep_finished(state, original)
 
 
-def _first_try(state: projection_state.State, event: runs.RunEnqueued) -> RunId | None:
-    if not event.requeues or event.retry_of is None or state.level < FIRST_TRY_LEVEL:
-        return None
-    previous = projection_state.unpack_finished(state.finished[event.retry_of])  # it has failed in this record
-    return previous.first_try if previous.requeues else previous.run
-
-
 def _due(state: projection_state.State, event: runs.RunDue) -> None:
     packed = state.queued[event.run]
     queued = projection_state.unpack_queued(packed)
@@ -94,6 +90,8 @@ def _admitted(state: projection_state.State, event: runs.RunAdmitted) -> None:
     run = _dequeue(state, event)
     run.admitted_at = state.at
     since = max(run.enqueued_at, min(run.events[-2].at, state.at))  # its RunDue, if it had one
+    if run.first_try is not None:
+        run.tried_ms += since - run.enqueued_at
     state.queue_of(run.definition).counters.waited.add(state.at - since)
     tables.enter_active(state, run)
     tables.await_start(state, run)
@@ -130,6 +128,7 @@ def _unadmitted_run(
         admitted_at=-1,
         events=projection_state.queued_events(run, numbers, queued),
         first_try=queued.first_try,
+        tried_ms=queued.tried_ms,
     )
 
 
@@ -345,7 +344,7 @@ def _reset_clock(state: projection_state.State, at: int) -> None:
     for run_id, packed in state.queued.items():
         numbers, queued = projection_state.queued_numbers(packed), projection_state.unpack_queued(packed)
         if numbers.at > at or (queued.due is not None and queued.due[1] > at):
-            numbers.at = min(numbers.at, at)
+            numbers.at, queued.tried_ms = min(numbers.at, at), 0  # the tries may span the jump of the clock
             not_before = 0 if queued.requeues else queued.overrides.not_before or 0
             is_early = queued.due is not None and at < not_before <= queued.due[1]
             due = None if queued.due is None or is_early else (queued.due[0], min(queued.due[1], at))
@@ -365,6 +364,8 @@ def _reset_clock(state: projection_state.State, at: int) -> None:
 
 
 def _rebase_run(run: projection_state.Run, at: int) -> None:
+    if run.admitted_at > at:
+        run.tried_ms = 0
     run.enqueued_at, run.admitted_at = min(run.enqueued_at, at), min(run.admitted_at, at)
     run.ended_at, run.without_image_since = min(run.ended_at, at), min(run.without_image_since, at)
     run.awaits_start_since = min(run.awaits_start_since, at)

@@ -23,6 +23,7 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.projections.schedules.inputs import effective_input, input_matcher, is_by_hand
+from slimjobs.projections.work import usual_time
 
 ROWS_KEPT: Final = 32
 NEVER: Final = -1
@@ -86,6 +87,7 @@ _NO_DEFAULTS: Final = Definition()
 @added(3, "owner", name="roles")
 @added(4, "administrator", optional=True)
 @added(SKIPS_LEVEL, "missed_at", "was_run_by_hand")
+@added(usual_time.USUAL_TIME_LEVEL, "successes")
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
@@ -121,6 +123,8 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
 
     It was settled, or a run with the schedule's input has been enqueued since.
     """
+    successes: bytes = b""
+    """How long its runs take (see `usual_time`)."""
 
     @property
     def added_by(self) -> str:
@@ -237,7 +241,7 @@ class Schedules:
     `expected` is the backup found at the founding and not restored yet, `restored` the last one that was. No schedule
     was removed after `removed_at` (the log's time), which a restored snapshot sets to its own time. `switched_at`: when
     a schedule was last paused or resumed, if that was after the snapshot of the time `snapshot_at`.
-    `ledger_growth`: the bytes of memory that the ledgers will still take until they are full.
+    `ledger_growth`: the bytes of memory that the ledgers and `successes` will still take until they are full.
     `largest_input`: no schedule has more `override_bytes`. No fold may depend on it.
     """
 
@@ -372,6 +376,11 @@ class Schedules:
         with self._changing(schedule):
             schedule.mark_replaced(run)
 
+    def set_successes(self, schedule: Schedule, successes: bytes) -> None:
+        self.ledger_growth -= _ledger_growth(schedule)
+        schedule.successes = successes
+        self.ledger_growth += _ledger_growth(schedule)
+
     def _add_row(self, schedule: Schedule, row: bytes) -> None:
         self.ledger_growth -= _ledger_growth(schedule)
         schedule.ledger = (schedule.ledger + row)[-_LEDGER_BYTES:]
@@ -437,4 +446,5 @@ class Schedules:
 
 
 def _ledger_growth(schedule: Schedule) -> int:
-    return _LEDGER_BYTES - len(schedule.ledger) if schedule.ledger else _LEDGER_BYTES + _LEDGER_OVERHEAD
+    growth = _LEDGER_BYTES - len(schedule.ledger) if schedule.ledger else _LEDGER_BYTES + _LEDGER_OVERHEAD
+    return growth if schedule.successes else growth + usual_time.PACKED_BYTES

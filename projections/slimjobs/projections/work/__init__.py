@@ -5,5 +5,6 @@ derived when it is read (`core.machine.attention`). Both tables stay empty below
 
 - `outcomes`: a few numbers for each job
 - `owed`: the unsettled times of each schedule
+- `usual_time`: how long the successes of a job or a schedule take
 - `folds`: what the events of runs, schedules and queues mean for both
 """

@@ -17,7 +17,15 @@ from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work.outcomes import DURATIONS_KEPT, WORK_LEVEL, JobWork, Outcome
+from slimjobs.projections.work import usual_time
+from slimjobs.projections.work.outcomes import (
+    DURATIONS_KEPT,
+    EARLIER_PAUSES_KEPT,
+    MEASURING_MS,
+    WORK_LEVEL,
+    JobWork,
+    Outcome,
+)
 from slimjobs.projections.work.owed import Cause, Claim, Owed, Pending, Unmet
 
 MAX_WARNING_LENGTH: Final = 300
@@ -67,7 +75,7 @@ def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
     if event.successor is not None:
         if owed is not None:
             state.owed.enter(event.successor, owed)
-            state.owed.edited[event.successor] = schedule.plan.overrides
+        state.owed.edited[event.successor] = schedule
     elif state.level >= WORK_LEVEL and schedule.is_paused and schedule.source is not Source.API:
         version = state.definition_for(schedule.job)
         if version is not None:
@@ -75,8 +83,10 @@ def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
 
 
 def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
-    former = state.owed.edited.pop(event.schedule, None)
-    if former is not None and input_of(former) != input_of(event.plan.overrides):
+    if (former := state.owed.edited.pop(event.schedule, None)) is None:
+        return
+    state.schedules.set_successes(state.schedules.by_id[event.schedule], former.successes)
+    if event.schedule in state.owed.by_id and input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
 
 
@@ -88,7 +98,10 @@ def note_resumed_schedule(state: State, schedule: Schedule) -> None:
 
 def note_resumed_queues(state: State, queues: Iterable[Queue], since: int) -> None:
     for queue in queues if state.level >= WORK_LEVEL else ():
-        state.work.row(queue.name).last_pause = since, state.at
+        work = state.work.row(queue.name)
+        if state.level >= usual_time.USUAL_TIME_LEVEL:
+            work.earlier_pauses = work.pauses[-EARLIER_PAUSES_KEPT:]
+        work.last_pause = since, state.at
 
 
 # An external caller could make its own schedule fail or skip at will, so only its pending runs are tracked.
@@ -182,14 +195,30 @@ def _add_outcome(state: State, run: Run) -> None:
             requeued_as=run.requeued_as,
         )
     )
-    if not has_failed:
+    if not has_failed and state.level >= usual_time.USUAL_TIME_LEVEL:
+        _measure(state, work, run)
+    elif not has_failed:
         work.durations = (*work.durations, _duration(run))[-DURATIONS_KEPT:]
     if version.is_private:
         work.private_until = state.at
 
 
+def _measure(state: State, work: JobWork, run: Run) -> None:
+    """Adds a success to the usual times of its job and its schedule. Both begin with the durations of level 6."""
+    first = usual_time.with_success(b"", max(work.durations), state.at) if work.durations else b""
+    duration = _duration(run)
+    work.successes = usual_time.with_success(work.successes or first, duration, state.at)
+    work.measured_since = work.measured_since or state.at
+    if state.at - work.measured_since >= MEASURING_MS:
+        work.durations = ()
+    if (schedule_id := state.owed.schedule_of(run.run)) is not None:
+        schedule = state.schedules.by_id[schedule_id]
+        successes = usual_time.with_success(schedule.successes or first, duration, state.at)
+        state.schedules.set_successes(schedule, successes)
+
+
 # The time from admission to end would include any outage of the service. One outage would then make the job seem slow
-# for its next five runs.
+# for up to two months.
 def _duration(run: Run) -> int:
     """How long a successful run took, without outages.
 
@@ -216,6 +245,9 @@ def _settle(state: State, run: Run) -> None:
     settle_overlaps(state, run.run)
     if (taken := state.owed.take_pending(run.run)) is not None:
         state.owed.settle(taken[0], taken[1].instant)
+        owed = state.owed.by_id.get(taken[0])
+        if owed is not None and taken[1].claim == Claim.DUE and state.level >= usual_time.USUAL_TIME_LEVEL:
+            owed.note_lag(run.admitted_at - taken[1].instant, state.at)
     if run.scheduled_at is None and (candidates := [each for each, _ in owing(state, run.job)]):
         has_input = input_matcher(_enqueued(state, run), state.versions[run.definition].definition, state.level)
         for schedule in candidates:
@@ -290,6 +322,9 @@ def _excuse_pending(state: State, run: RunId) -> None:
 
 def _reset_clock(state: State, at: int) -> None:
     state.owed.rebase(at)
+    for schedule in state.schedules.by_id.values():
+        if (version := state.definition_for(schedule.job)) is not None:
+            schedule.successes = usual_time.rebased(schedule.successes, at, state.work.of(version.name).ahead_ms(at))
     for work in state.work.values():
         work.rebase(at)
 

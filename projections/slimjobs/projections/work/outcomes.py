@@ -10,11 +10,15 @@ from msgspec.structs import replace
 
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.work import usual_time
 
 WORK_LEVEL: Final = 6
 """The event level from which outcomes and owed times are kept."""
 
 DURATIONS_KEPT: Final = 5
+EARLIER_PAUSES_KEPT: Final = 3
+MEASURING_MS: Final = 7 * 86_400_000
+"""How long `JobWork.durations` outlast an upgrade. Five durations may lack the slowest run of a day or a week."""
 
 Interval = tuple[int, int]
 """When a pause or an outage began and ended (Unix ms)."""
@@ -46,6 +50,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 @added(WORK_LEVEL)
+@added(usual_time.USUAL_TIME_LEVEL, "successes", "measured_since", "earlier_pauses")
 class JobWork(msgspec.Struct, array_like=True, gc=False):
     """What is kept of one definition, for as long as its queue exists. Times are Unix ms."""
 
@@ -57,7 +62,7 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
     A late success of old work must not hide a newer failure.
     """
     durations: tuple[int, ...] = ()
-    """How long its last successes took (ms), the latest last."""
+    """How long its last successes at event level 6 took (ms), the latest last."""
     private_until: int | None = None
     """When its last private run ended. External callers see only later outcomes."""
     last_pause: Interval | None = None
@@ -67,6 +72,21 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
     """When a declared schedule was last removed while it was paused, without a successor that keeps the pause."""
     failures_in_a_row: int = 0
     """How many of its runs have failed since the last success, in the order of their ends."""
+    successes: bytes = b""
+    """How long its runs take (see `usual_time`)."""
+    measured_since: int | None = None
+    """When the first of the `successes` ended."""
+    earlier_pauses: tuple[Interval, ...] = ()
+    """The last few before `last_pause`."""
+
+    @property
+    def is_measured(self) -> bool:
+        """Whether its usual time is known well enough for a grace of less than a day."""
+        return bool(self.successes) and not self.durations
+
+    @property
+    def pauses(self) -> tuple[Interval, ...]:
+        return () if self.last_pause is None else (*self.earlier_pauses, self.last_pause)
 
     @property
     def is_known(self) -> bool:
@@ -105,12 +125,19 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
         """Stop reporting the failure and the warning of this run."""
         self._change(lambda each: replace(each, has_failed=False, warning="") if each.run == run else each)
 
+    def ahead_ms(self, at: int) -> int:
+        """How far its last outcome lies after the time of a clock reset. The clock had jumped at least so far."""
+        return 0 if self.ended_last is None else max(self.ended_last.at - at, 0)
+
     def rebase(self, at: int) -> None:
         """Clamp the times after a clock reset."""
-        if self.ended_last is not None and self.ended_last.at > at and self.durations:
+        self.successes = usual_time.rebased(self.successes, at, self.ahead_ms(at))
+        if self.ahead_ms(at) and self.durations:
             self.durations = (min(self.durations),)  # one of them may span the jump of the clock
         self._change(lambda each: replace(each, at=min(each.at, at), due_at=min(each.due_at, at)))
         self.last_pause = clamped(self.last_pause, at)
+        self.earlier_pauses = tuple((min(began, at), min(ended, at)) for began, ended in self.earlier_pauses)
+        self.measured_since = self.measured_since and min(self.measured_since, at)
         self.private_until, self.dismissed_at, self.pause_lost_at = (
             each and min(each, at) for each in (self.private_until, self.dismissed_at, self.pause_lost_at)
         )

@@ -22,16 +22,18 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.runs.packed_table import PackedTable
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval, clamped
+from slimjobs.projections.work.usual_time import USUAL_TIME_LEVEL
 
 ROW_BYTES: Final = 200
 """The memory that one row takes when its schedule keeps failing or being skipped."""
 
+_HOUR_MS: Final = 3_600_000
 _INSTANT: Final = struct.Struct(">Q")  # big-endian, so that packed rows sort by time
 _PENDING: Final = struct.Struct(">QB10s")
 _UNMET: Final = struct.Struct(">QB10sq?")
@@ -92,7 +94,20 @@ class Unmet(NamedTuple):
         return None if self.is_outdated or self.ended_at < kept_since else self.run
 
 
+@added(USUAL_TIME_LEVEL)
+class Lag(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Tells whether a schedule with a backlog is catching up. A run's lag is the time from its instant to its start."""
+
+    longest_ms: int
+    """The longest lag of a success in this backlog."""
+    shortest_ms: int
+    """The shortest since then. It moves in steps of at least an hour, so that one quick run does not count."""
+    shrank_at: int | None = None
+    """When it last moved."""
+
+
 @added(WORK_LEVEL)
+@added(USUAL_TIME_LEVEL, "lag")
 class Owed(msgspec.Struct, array_like=True, gc=False):
     """What one schedule owes. Both lists are sorted by time."""
 
@@ -101,6 +116,16 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     by_hand: RunId | None = None
     """The last run with the schedule's input that was triggered while a time was unmet."""
     last_pause: Interval | None = None
+    lag: Lag | None = None
+
+    def note_lag(self, lag_ms: int, at: int) -> None:
+        """Notes the lag of a success."""
+        if lag_ms < _HOUR_MS:
+            self.lag = None
+        elif self.lag is None or lag_ms >= self.lag.longest_ms:
+            self.lag = Lag(lag_ms, lag_ms)
+        elif lag_ms <= self.lag.shortest_ms - _HOUR_MS:
+            self.lag = Lag(self.lag.longest_ms, lag_ms, at)
 
     @property
     def oldest(self) -> int:
@@ -138,13 +163,13 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
 class OwedTable:
     """The rows by schedule, and an index of their pending runs.
 
-    `edited` maps the new id of an edited schedule to its former overrides. An entry lasts from `ScheduleRemoved` to the
+    `edited` maps the new id of an edited schedule to its former version. An entry lasts from `ScheduleRemoved` to the
     `ScheduleAdded` of the same record, so it is empty between records.
     """
 
     def __init__(self) -> None:
         self.by_id: dict[ScheduleId, Owed] = {}
-        self.edited: dict[ScheduleId, Overrides] = {}
+        self.edited: dict[ScheduleId, Schedule] = {}
         self._schedule_of = PackedTable()
 
     def schedule_of(self, run: RunId) -> ScheduleId | None:
@@ -246,7 +271,7 @@ class OwedTable:
             owed.packed_pending = owed.packed_pending[: _offset_after(owed.packed_pending, at)]
             rows = [each._replace(ended_at=min(each.ended_at, at)) for each in owed.unmet() if each.instant <= at]
             owed.packed_unmet = _pack_unmet(rows)
-            owed.last_pause = clamped(owed.last_pause, at)
+            owed.last_pause, owed.lag = clamped(owed.last_pause, at), None
             self.enter(schedule, owed)
             self._drop_if_empty(schedule)
 

@@ -11,7 +11,7 @@ import pytest
 
 from slimjobs.deploy.cli import main
 from slimjobs.deploy.cli.printing.tables import local_time
-from tests.support.jobs import ENDLESS, held_command
+from tests.support.jobs import ENDLESS, HeldJob, held_command
 from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, node
 from tests.support.processes import environment, until
 
@@ -63,6 +63,24 @@ def test_retry_runs_again_and_both_runs_say_so(served, command):
     for listing in (("show", first.ref), ("list", "fail"), ("history", "fail"), ("history", "fail", "--failed")):
         assert " retried\n" in command(*listing).out
     assert again.partition("/")[2] in command("show", first.ref, "--directory", served.directory).out
+
+
+@pytest.mark.slow
+def test_retry_waits_for_a_cancelled_run_to_stop(tmp_path):
+    job = HeldJob(tmp_path)
+    jobs = {"slow": {"Command": job.command("trap 'hold cleanup; exit 0' TERM; hold")}}
+    with node(tmp_path / "data", jobs, SlimFaas__GraceSeconds="300") as running:
+        run = running.ready().client.trigger("slow")
+        job.ready()
+        running.client.cancel(run)
+        job.ready("cleanup")
+        arguments = [SLIMJOBS, "retry", str(run), "--wait", "--url", running.url]
+        with subprocess.Popen(arguments, env=environment({}), stderr=subprocess.PIPE, text=True) as retry:
+            first_line = retry.stderr.readline()
+            job.release("cleanup")
+            job.release()
+            assert (first_line, retry.wait(TIMEOUT_SECONDS)) == (f"waiting for {run} to stop\n", 0)
+        assert len(job.pids()) == 2
 
 
 @pytest.mark.slow

@@ -15,6 +15,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from functools import cached_property
 from typing import TYPE_CHECKING, Final
 from zoneinfo import ZoneInfo
 
@@ -45,10 +46,13 @@ class Timetable:
     def __init__(self, expression: CronExpression, zone: str, level: int = EVENT_LEVEL) -> None:
         self._expression = expression
         self._zone = ZoneInfo(zone)
-        self._croniter = _new_croniter(expression)
         self._last_found = 0, 0
         hours = expression.hours
         self._repeats = hours.wildcard or hours.stepped or (len(hours.values) == 24 and level >= FULL_HOUR_RANGE_LEVEL)
+
+    @cached_property
+    def _croniter(self) -> croniter:
+        return _new_croniter(self._expression)  # slow, and `count` does without it
 
     def next_after(self, instant_ms: int) -> int | None:
         """The first instant after this one; None if there is none before the year 9000."""

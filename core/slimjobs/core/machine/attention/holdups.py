@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from slimjobs.core.machine.attention.lateness import NOTICE_MS
+from slimjobs.core.machine.attention.lateness import Lateness
+from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.supervisor.supervisor import Supervisor
@@ -12,6 +13,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Raft, Role
 from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval
 
+LOOK_MS: Final = 60_000
 MAX_REASONS: Final = 200
 MAX_REASON_LENGTH: Final = 500
 
@@ -24,20 +26,37 @@ class HoldupTracker:
         self._journal = journal
         self._supervisor = supervisor
         self._outages: tuple[Interval, ...] = ()
-        self._served_at = 0
+        self._served_at = self._looked_at = 0
 
     def on_served(self, now_ms: int) -> None:
         """This node leads, or follows a leader."""
         self._served_at = now_ms
 
     def on_elected(self, now_ms: int) -> None:
-        """Note the outage before this election. The log records no outages, so a gap between records counts as one.
+        self._outages = (self._outage(max(self._served_at, self._journal.state.at), now_ms),)
 
-        A recent gap in the log is noted too. Otherwise a second restart would cancel the time that work gets to catch
-        up after the first.
+    def _outage(self, began: int, now_ms: int) -> Interval:
+        """The outage before an election. The log records no outages, so a gap between records counts as one.
+
+        It includes a gap that has only just ended. Otherwise a second restart would cancel the hour after the first.
         """
-        state = self._journal.state
-        self._outages = state.last_quiet, (max(self._served_at, state.at), now_ms)
+        quiet_since, quiet_until = self._journal.state.last_quiet
+        return quiet_since if 0 <= now_ms - quiet_until < HOUR_MS else began, now_ms
+
+    def needs_checkpoint(self, now_ms: int) -> bool:
+        """Whether work has become a fault in a gap of the log, so that a restart would turn it into a notice.
+
+        A checkpoint shows that the service was up. This looks at most once a minute.
+        """
+        outage = self._outage(self._journal.state.at, now_ms)
+        if min(now_ms - outage[0], abs(now_ms - self._looked_at)) < LOOK_MS:
+            return False
+        late, self._looked_at = self._late_work(self._outages, now_ms), now_ms
+        return bool(late and late - self._late_work((outage,), now_ms))
+
+    def _late_work(self, outages: tuple[Interval, ...], now_ms: int) -> set[str]:
+        found = Lateness(self._journal.state, Holdups((), outages), now_ms).find()
+        return {each.job for each in found if each.is_fault or each.may_be_worker}
 
     def holdups(self, now_ms: int) -> Holdups | None:
         """The recent outages, and for each job the oldest run that is held up, with the reason.
@@ -49,7 +68,7 @@ class HoldupTracker:
             return None
         reasons: dict[str, tuple[RunId, str]] = {}
         for run in state.active.values():
-            if len(reasons) == MAX_REASONS or now_ms - run.admitted_at < NOTICE_MS:
+            if len(reasons) == MAX_REASONS or now_ms - run.admitted_at < HOUR_MS:
                 break
             if run.job not in reasons and (reason := self._reason(run.run)):
                 reasons[run.job] = run.run, reason[:MAX_REASON_LENGTH]

@@ -40,7 +40,7 @@ class LateWork:
 
     def __init__(self, state: State, holdups: Holdups, viewer: Rights, now_ms: int, kept_since: int) -> None:
         self._state = state
-        self._holdups = holdups
+        self._lateness = Lateness(state, holdups, now_ms)
         self._reasons = dict(holdups.reasons)
         self._viewer = viewer
         self._now_ms = now_ms
@@ -61,7 +61,7 @@ class LateWork:
             return ()  # no run can start or end, and that is listed as a problem
         explained = {each.job for each in others if each.kind in _EXPLAINING}
         worst: dict[str, Late] = {}
-        for late in Lateness(self._state, self._holdups, self._now_ms).find():
+        for late in self._lateness.find():
             is_worse = late.job not in worst or self._rank(late) > self._rank(worst[late.job])
             if is_worse and late.job not in explained and self._may_see(late) and not self._lacks_dependency(late):
                 worst[late.job] = late
@@ -149,4 +149,6 @@ class LateWork:
             and late.schedule.plan.concurrency is ConcurrencyPolicy.REPLACE
         ):
             return f"if its runs need more time, change the policy Replace; to see this one: slimjobs show {name}"
-        return f"if it hangs: slimjobs cancel {name}"
+        if not self._lateness.may_hang(active):
+            return f"slimjobs show {name}"
+        return f"if it hangs: slimjobs cancel {name} && slimjobs retry {name}"

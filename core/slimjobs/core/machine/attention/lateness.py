@@ -1,38 +1,35 @@
-"""Finds the work that is late, whatever the cause. It is a notice after an hour, and a fault after a day.
+"""Finds the work that is late, whatever the cause.
+
+Work is a notice an hour after its usual time, and a fault when its grace is over too (see `pace`).
 
     what                                        counted from
     a time that no run is working on            that time
     a schedule with a further time waiting      its oldest time
-    an active run                               its admission; for a group, the last progress of its items
+    an active run, or its next try              its first admission; for a group, the last progress of its items
     due runs in a queue                         the last outcome of a run ahead of them
 
-`pace` raises both thresholds for slow jobs. Work that a pause, a failure or a skip explains is left out, because these
-are faults of their own.
+Work that a pause, a failure or a skip explains is left out, because these are faults of their own.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from functools import cache
+from collections.abc import Iterable, Iterator
+from functools import cache, partial
 from itertools import islice
 from typing import Final, NamedTuple
 
-from slimjobs.core.machine.attention.pace import Pace
+from slimjobs.core.machine.attention.pace import DAY_MS, HOUR_MS, Pace
+from slimjobs.core.machine.attention.waits import Waits
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy
 from slimjobs.projections.queues.restrictions import is_halted
-from slimjobs.projections.queues.slots import is_pool_full, pool_holders
-from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued, waiting_since
+from slimjobs.projections.state import Queue, QueuedRun, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work.folds import owing
 from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval
 from slimjobs.projections.work.owed import MISSED, Cause, Claim, Owed, Pending, Unmet
-
-NOTICE_MS: Final = 3_600_000
-FAULT_MS: Final = 24 * NOTICE_MS
 
 MAX_EXAMINED: Final = 1000
 """The most lanes of a queue, and runs of a lane, that are examined. Callers can create thousands of each."""
@@ -72,12 +69,8 @@ class Lateness:
         self._now_ms = now_ms
         self._outages = holdups.outages
         self._held_up = {state.active[run].job for run, _ in holdups.reasons if run in state.active}
-        self._pace = Pace(state, NOTICE_MS)
-        self._allowance = cache(self._pace.allowance)
-        self._allowance_to_wait = cache(self._pace.allowance_to_wait)
-        self._progress_at = cache(self._pace.progress_at)
-        self._first_waiting = cache(lambda queue: list(self._find_first_waiting(queue)))
-        self._blocked_since = cache(self._find_blocked_since)
+        self._pace = Pace(state)
+        self._waits = Waits(state, self._pace, now_ms)
         self._by_hand = cache(lambda job: {owed.by_hand for each, owed in owing(state, job) if not each.is_paused})
 
     def find(self) -> Iterator[Late]:
@@ -88,56 +81,84 @@ class Lateness:
         state = self._state
         if state.level < WORK_LEVEL:
             return
+        # Each step needs the verdicts of those before it: programs, groups, and then what waits for them.
+        runs = sorted(state.active.values(), key=lambda run: run.run in state.groups)
+        active = [(run, late) for run in runs for late in self._of_active(run) if run.stop is None]
+        queued = [late for queue in state.waiting_queues() for late in self._of_queue(queue)]
         for schedule, owed in state.owed.by_id.items():
-            if not _is_exempt(state.schedules.by_id[schedule]):
-                yield from self._of_schedule(state.schedules.by_id[schedule], owed)
-        for run in state.active.values():
-            if self._now_ms - run.admitted_at >= NOTICE_MS and run.stop is None:
-                yield from self._of_group(run) if run.run in state.groups else self._of_program(run)
-        for queue in state.waiting_queues():
-            for waiting in self._first_waiting(queue):
-                since, job = self._stalled_since(waiting), unpack_queued(state.queued[waiting]).job
-                yield from self._judge(queue, Late(job, since, True, waiting, None), self._allowance_to_wait(queue))
+            yield from self._of_schedule(state.schedules.by_id[schedule], owed)
+        for run, late in active:
+            if _is_exempt(self._schedule(run.run)):
+                yield late._replace(is_fault=False)
+            else:
+                is_worker = self._may_be_worker(state.queue_of(run.definition), run.run, run) and self._is_working(run)
+                yield _as_worker(late) if is_worker and not self._waits.is_awaited(run) else late
+        yield from queued
 
-    def _judge(self, queue: Queue, late: Late, allowance: int) -> Iterator[Late]:
-        """Yield the work if it is older than `NOTICE_MS`. Unless it is also older than `FAULT_MS`, it is a notice.
+    def may_hang(self, run: Run) -> bool:
+        """Whether an active run is well past its usual time, not counting its earlier tries."""
+        usual_ms = self._pace.usual_ms(self._state.queue_of(run.definition), self._schedule(run.run), run.admitted_at)
+        return self._now_ms - run.admitted_at >= usual_ms + HOUR_MS
 
-        A longer `allowance` replaces either threshold.
-        """
-        if self._now_ms - late.since < max(NOTICE_MS, allowance):
-            return
-        queues, fault_at = self._pace.with_items(queue), late.since + max(FAULT_MS, allowance)
-        pauses = self._last_pause_of_schedule(late), *(self._state.work.of(each.name).last_pause for each in queues)
-        # A slow job needs longer to work off a backlog. A run that is already active has no backlog.
-        has_backlog = late.schedule is not None or late.run not in self._state.active or late.run in self._state.groups
-        catch_up_ms = max(NOTICE_MS, *(self._pace.usual_ms(each) if has_backlog else 0 for each in queues))
-        for began, ended in sorted(filter(None, (*pauses, *self._outages))):
-            # A pause or an outage gives time to catch up, unless the work was a fault before it began.
-            if began < fault_at and late.since < ended <= self._now_ms:
-                fault_at = max(fault_at, ended + catch_up_ms)
-        is_due = self._now_ms >= fault_at and not (late.run and self._is_of_exempt_schedule(late.run))
-        yield late._replace(is_fault=late.is_fault and is_due, may_be_worker=is_due and not late.is_fault)
+    def _judge(
+        self, late: Late, queue: Queue, usual_ms: int, paced_by: Schedule | None, pauses: Iterable[Interval]
+    ) -> Iterator[Late]:
+        """Yield the work with its severity, if it is late. `paced_by` is the schedule that shortens its grace."""
+        is_over = partial(self._pace.is_grace_over, queue, paced_by)
+        expected_at, counted_until = late.since + usual_ms, late.since
+        for began, ended in sorted(pauses):
+            if ended > counted_until and not is_over(expected_at, began):
+                expected_at, counted_until = expected_at + ended - max(began, counted_until), ended
+        if self._now_ms - expected_at >= HOUR_MS:
+            # For an hour after an outage, work is a fault only if it was one before.
+            recent = (began for began, ended in self._outages if 0 <= self._now_ms - ended < HOUR_MS)
+            yield late._replace(is_fault=is_over(expected_at, min(recent, default=self._now_ms)))
 
-    def _last_pause_of_schedule(self, late: Late) -> Interval | None:
-        owed = self._state.owed
-        if late.schedule is not None:
-            return owed.by_id[late.schedule.schedule].last_pause
-        schedule = None if late.run is None else owed.schedule_of(late.run)
-        return None if schedule is None else owed.by_id[schedule].last_pause
+    def _of_run(self, queue: Queue, run_id: RunId, run: Run | QueuedRun, since: int) -> Iterator[Late]:
+        if self._now_ms - since >= HOUR_MS:
+            late, schedule = Late(run.job, since, True, run_id, None), self._schedule(run_id)
+            usual_ms = self._pace.usual_ms(queue, schedule, since) + (self._pace.delay_ms(queue) if run.requeues else 0)
+            is_waiting = isinstance(run, QueuedRun) or run_id in self._state.groups  # a queue's pause stops no program
+            pauses = self._pauses(schedule, queue if is_waiting else None)
+            yield from self._judge(late, queue, usual_ms, self._schedule(run.group or run_id), pauses)
 
-    def _is_restricted(self, queue: Queue) -> bool:
-        queues = self._pace.with_items(queue)
-        return any(each.operator_limit is not None or is_halted(self._state, each) for each in queues)
+    def _of_active(self, run: Run) -> Iterator[Late]:
+        state, since = self._state, run.admitted_at - run.tried_ms
+        if (group := state.groups.get(run.run)) is not None:
+            admissions = (state.active[each].admitted_at for each in group.running if each in state.active)
+            since = max([since, *admissions, *map(self._queued_since, islice(group.queued_items(state.queued), 1))])
+        for late in self._of_run(state.queue_of(run.definition), run.run, run, since):
+            if late.is_fault:
+                self._waits.overdue.add(run.run)
+            yield late
 
-    def _is_of_exempt_schedule(self, run: RunId) -> bool:
-        schedule = self._state.owed.schedule_of(run)
-        return schedule is not None and _is_exempt(self._state.schedules.by_id[schedule])
+    def _of_queue(self, queue: Queue) -> Iterator[Late]:
+        """Judges the first due run of each lane, and the tries that wait for their delay."""
+        for lane in islice(queue.lanes.values(), MAX_EXAMINED):
+            for run in islice(self._examined(queue, lane.after(-1)), 1):
+                yield from self._of_queued(queue, run)
+        if self._pace.definition(queue).requeue is not None:
+            for run in self._examined(queue, (at for lane in queue.delayed_lanes.values() for at in lane.after(-1))):
+                yield from self._of_queued(queue, run)
 
-    # Schedules ------------------------------------------------------------------------------------------------------
+    def _examined(self, queue: Queue, places: Iterable[int]) -> Iterator[RunId]:
+        runs = map(queue.order.run_at, islice(places, MAX_EXAMINED))
+        return (run for run in runs if not _is_exempt(self._schedule(run)))
+
+    def _of_queued(self, queue: Queue, run: RunId) -> Iterator[Late]:
+        queued = unpack_queued(self._state.queued[run])
+        for late in self._of_run(queue, run, queued, self._queued_since(run)):
+            yield _as_worker(late) if queued.is_delayed and self._may_be_worker(queue, run, queued) else late
+
+    def _queued_since(self, run: RunId) -> int:
+        numbers, queued = queued_numbers(packed := self._state.queued[run]), unpack_queued(packed)
+        if self._is_restricted(self._state.queue_of(numbers.definition)) or (queued.is_delayed and not queued.requeues):
+            return self._now_ms
+        return numbers.at - queued.tried_ms if queued.is_delayed else self._waits.stalled_since(numbers, queued)
 
     def _of_schedule(self, schedule: Schedule, owed: Owed) -> Iterator[Late]:
         state = self._state
-        if self._now_ms - owed.oldest < NOTICE_MS or owed.has(Cause.FAILED):
+        if self._now_ms - owed.oldest < HOUR_MS or owed.has(Cause.FAILED) or _is_exempt(schedule):
             return
         if (skip := owed.latest(MISSED)) is not None and not skip_is_under_way(state, owed, skip):
             return
@@ -152,113 +173,75 @@ class Lateness:
             blocked = [each for each in unmet if each.cause is Cause.OVERLAP and each.instant > first.instant]
             unmet = [each for each in unmet if each not in blocked]  # its success will settle them
             if any(each.run in state.queued for each in due) or (blocked and first.run in state.queued):
-                late = Late(schedule.job, first.instant, True, first.run, schedule)
-                yield from self._judge(queue, late, self._allowance_of_time(queue, late))
+                yield from self._of_time(queue, schedule, first.instant, first.run, has_waited=True)
         if unmet:
-            is_alive = first is not None or self._now_ms - max(unmet[-1].instant, unmet[-1].ended_at) < FAULT_MS
-            is_fault = not (is_alive and self._may_restart_worker(queue, schedule, unmet[-1]))
-            late = Late(schedule.job, unmet[0].instant, is_fault, first and first.run, schedule)
-            yield from self._judge(queue, late, self._allowance_of_time(queue, late))
+            since, run = unmet[0].instant, first and first.run
+            is_behind_others = (run is not None and run in state.queued) or self._waits.progress_at(queue) > since
+            found = self._of_time(queue, schedule, since, run, has_waited=is_behind_others and owed.has(Cause.STOPPED))
+            yield from map(_as_worker, found) if self._may_restart_worker(queue, schedule, unmet[-1], run) else found
 
-    def _allowance_of_time(self, queue: Queue, late: Late) -> int:
-        state = self._state
-        if late.run is not None and late.run in state.active and late.run not in state.groups:
-            allowance, waited_until = self._allowance(queue), state.active[late.run].admitted_at
-        elif late.run is not None:
-            allowance, waited_until = self._allowance_to_wait(queue), self._now_ms
-        else:
-            return self._allowance(queue)
-        return max(allowance, self._pace.allowance_after_wait(queue, late.since, waited_until))
+    def _of_time(
+        self, queue: Queue, schedule: Schedule, since: int, run: RunId | None, *, has_waited: bool
+    ) -> Iterator[Late]:
+        late, usual_ms = Late(schedule.job, since, True, run, schedule), self._pace.usual_ms(queue, schedule, since)
+        pauses, lag = self._pauses(schedule, queue), self._state.owed.by_id[schedule.schedule].lag
+        if not (has_waited and run and self._is_on_time(queue, run)):
+            yield from self._judge(late, queue, usual_ms, schedule, pauses)
+            return
+        # The backlog moves. Unless it is catching up, it gets a day more than a single run explains.
+        usual_ms = max(usual_ms + self._pace.delay_ms(queue), self._waits.longest_run_ms(queue, since))
+        if not (lag and lag.shrank_at and self._now_ms - lag.shrank_at < usual_ms + DAY_MS):
+            yield from self._judge(late, queue, usual_ms, None, (*pauses, *self._outages))
 
-    def _may_restart_worker(self, queue: Queue, schedule: Schedule, latest: Unmet) -> bool:
+    def _is_on_time(self, queue: Queue, run: RunId) -> bool:
+        if run in self._state.queued:
+            return not any(late.is_fault for late in self._of_queued(queue, run))
+        return run not in self._waits.overdue
+
+    def _schedule(self, run: RunId) -> Schedule | None:
+        schedule = self._state.owed.schedule_of(run)
+        return None if schedule is None else self._state.schedules.by_id[schedule]
+
+    def _pauses(self, schedule: Schedule | None, queue: Queue | None) -> list[Interval]:
+        own = schedule and self._state.owed.by_id[schedule.schedule].last_pause
+        queues = self._pace.with_items(queue) if queue else ()
+        return [*filter(None, (own,)), *(pause for each in queues for pause in self._state.work.of(each.name).pauses)]
+
+    def _is_restricted(self, queue: Queue) -> bool:
+        queues = self._pace.with_items(queue)
+        return any(each.operator_limit is not None or is_halted(self._state, each) for each in queues)
+
+    def _may_be_worker(self, queue: Queue, run_id: RunId, run: Run | QueuedRun) -> bool:
+        is_scheduled = run.scheduled_at is not None or run_id in self._by_hand(run.job)
+        return not (is_scheduled and self._pace.has_succeeded(queue))
+
+    def _may_restart_worker(self, queue: Queue, schedule: Schedule, latest: Unmet, run: RunId | None) -> bool:
         """Whether the schedule's only purpose may be to restart a permanent worker, whose runs never succeed."""
         is_replaced = latest.cause is Cause.INTERRUPTED and schedule.plan.concurrency is ConcurrencyPolicy.REPLACE
         is_overlap = is_replaced or latest.cause is Cause.OVERLAP
-        return is_overlap and not self._pace.has_succeeded(queue) and schedule.job not in self._held_up
-
-    # Active runs ----------------------------------------------------------------------------------------------------
-
-    def _of_program(self, run: Run) -> Iterator[Late]:
-        queue = self._state.queue_of(run.definition)
-        is_fault = not (self._may_be_worker(run) and self._is_working(run)) or self._holds_up_others(queue, run)
-        late = Late(run.job, run.admitted_at, is_fault and not self._is_of_exempt_schedule(run.run), run.run, None)
-        return self._judge(queue, late, self._allowance(queue))
-
-    def _of_group(self, run: Run) -> Iterator[Late]:
-        state, group, queue = self._state, self._state.groups[run.run], self._state.queue_of(run.definition)
-        running = [state.active[each] for each in group.running if each in state.active]
-        waiting = next(group.queued_items(state.queued), None)
-        if waiting is not None and self._is_restricted(queue):
-            return
-        since = max(run.admitted_at, *(each.admitted_at for each in running), self._stalled_since(waiting))
-        is_worker = waiting is None and self._may_be_worker(run) and all(map(self._is_working, running))
-        late = Late(run.job, since, not (is_worker or self._is_of_exempt_schedule(run.run)), run.run, None)
-        yield from self._judge(
-            queue, late, self._allowance(queue) if waiting is None else self._allowance_to_wait(queue)
-        )
-
-    def _may_be_worker(self, run: Run) -> bool:
-        is_scheduled = run.scheduled_at is not None or run.run in self._by_hand(run.job)
-        return not (is_scheduled and self._pace.has_succeeded(self._state.queue_of(run.definition)))
+        is_alive = run is not None or self._now_ms - max(latest.instant, latest.ended_at) < DAY_MS
+        return is_overlap and is_alive and not self._pace.has_succeeded(queue) and schedule.job not in self._held_up
 
     def _is_working(self, run: Run) -> bool:
-        """Whether the run's program is running, or is about to be restarted.
+        """Whether the run's program is running, or is about to be restarted. For a group, that of every item.
 
         A run that only a sidecar keeps active after the program's end is not working.
         """
+        if (group := self._state.groups.get(run.run)) is not None:
+            items = filter(None, map(self._state.active.get, group.running))
+            return not group.queued and all(map(self._is_working, items))
         if run.status is RunStatus.RUNNING and run.job not in self._held_up:
             return True
-        return run.attempt > 0 and self._now_ms - run.events[-1].at < FAULT_MS
-
-    def _holds_up_others(self, queue: Queue, run: Run) -> bool:
-        """Whether other runs wait for this run's queue, pool or key, whose slots have all been held for too long."""
-        key, state = run.overrides.concurrency_key, self._state
-        blocked_since = [self._blocked_since(queue), *map(self._blocked_since, queue.pools)]
-        if key is not None and queue.keys.blocked(queue.lanes, only_key=key):
-            blocked_since.append(_last_admission(state, (each for each, its in queue.holders.items() if its == key)))
-        limit = self._now_ms - max(FAULT_MS, self._allowance(queue))
-        return any(since is not None and since <= limit for since in blocked_since)
-
-    def _find_blocked_since(self, slots: Queue | str) -> int | None:
-        """When the newest holder of a full queue or pool was admitted; None if it is not full, or no run waits."""
-        state = self._state
-        if isinstance(slots, Queue):
-            is_awaited = slots.free <= 0 and bool(self._first_waiting(slots))
-            return _last_admission(state, iter(slots.holders)) if is_awaited else None
-        sharing = self._pace.sharing(slots) if is_pool_full(state, slots) else ()
-        is_awaited = any(each.free > 0 and self._first_waiting(each) for each in sharing)
-        return _last_admission(state, pool_holders(state, slots)) if is_awaited else None
-
-    # Queued runs ----------------------------------------------------------------------------------------------------
-
-    def _find_first_waiting(self, queue: Queue) -> Iterator[RunId]:
-        """The first due run of each lane."""
-        for lane in () if self._is_restricted(queue) else islice(queue.lanes.values(), MAX_EXAMINED):
-            runs = map(queue.order.run_at, islice(lane.after(-1), MAX_EXAMINED))
-            yield from islice((run for run in runs if not self._is_of_exempt_schedule(run)), 1)
-
-    def _stalled_since(self, run: RunId | None) -> int:
-        """Since when a queued run has waited without progress ahead of it."""
-        if run is None:
-            return 0
-        state = self._state
-        numbers, queued = queued_numbers(state.queued[run]), unpack_queued(state.queued[run])
-        if queued.is_delayed:
-            return self._now_ms
-        # While a dependency is missing, other runs that end bring this one no closer to its start.
-        missing = not_ready(state, state.depends_on(numbers.definition, queued.overrides), state.dependencies)
-        changes = (state.dependencies[name].since if name in state.dependencies else 0 for name in missing)
-        progress_at = min([self._progress_at(state.queue_of(numbers.definition)), *changes])
-        return max(waiting_since(numbers, queued), progress_at)
+        return bool(run.attempt or run.requeues) and self._now_ms - run.events[-1].at < DAY_MS
 
 
-def _is_exempt(schedule: Schedule) -> bool:
+def _is_exempt(schedule: Schedule | None) -> bool:
     """Whether a schedule is left out of the search for late work.
 
     Nobody wants the work of a paused schedule, and an external caller could make its own schedule late at will.
     """
-    return schedule.is_paused or schedule.author is Author.EXTERNAL
+    return schedule is not None and (schedule.is_paused or schedule.author is Author.EXTERNAL)
 
 
-def _last_admission(state: State, holders: Iterator[RunId]) -> int:
-    return max((state.active[run].admitted_at for run in holders if run in state.active), default=0)
+def _as_worker(late: Late) -> Late:
+    return late._replace(is_fault=False, may_be_worker=late.is_fault)

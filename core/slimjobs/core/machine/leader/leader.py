@@ -16,6 +16,7 @@ from slimjobs.core.decide.runs.eviction import expire_surplus
 from slimjobs.core.decide.runs.group_ends import next_group_step
 from slimjobs.core.decide.runs.restrictions import end_due_restrictions, next_restriction_end
 from slimjobs.core.machine.alerts.reporter import FaultReporter
+from slimjobs.core.machine.attention.holdups import HoldupTracker
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.compaction import Compaction
 from slimjobs.core.machine.cluster.level_gate import LevelGate
@@ -97,6 +98,7 @@ class Leader:
         checkpoints: Checkpoints,
         compaction: Compaction,
         retention: RetentionTimer,
+        holdups: HoldupTracker,
         reporter: FaultReporter,
         timetables: TimetableCache,
         outbox: Outbox,
@@ -132,6 +134,7 @@ class Leader:
         self._holds_due = StateCache(next_hold_end)
         self._restrictions_due = StateCache(_restrictions_due_ms)
         self._checkpoints = checkpoints
+        self._holdups = holdups
         self._compaction = compaction
         self._retention = retention
         self._reporter = reporter
@@ -223,6 +226,8 @@ class Leader:
             self._compaction.run_as_leader(now)
             self._retention.write_checkpoint_if_due(now)
         self._checkpoints.write_if_due(now)
+        if is_full_pass and not self._checkpoints.is_busy and self._holdups.needs_checkpoint(now.wall_ms):
+            self._checkpoints.write(now)
         self._queries.notify_waiters(changed_runs, self.services.observed, now)
         self._journal.propose()
         if is_full_pass:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import sys
+import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final, Unpack
 
@@ -26,6 +28,8 @@ from slimjobs.deploy.cli.reports.waiting import report_new_run
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.streams import print_stderr
 
+STOP_WAIT_SECONDS: Final = 600
+STOP_POLL_SECONDS: Final = 0.5
 PAST_TENSE: Final = {"retry": "retried", "cancel": "cancelled", "delete": "deleted"}
 EPILOG: Final = (
     "With filters, the command counts the runs and asks before it acts; an argument is then the name of a job, as for "
@@ -72,7 +76,8 @@ def retry(
     """Run an ended run again, or all that match the filters.
 
     The new run has the same input and today's configuration. Also works for expired and deleted runs. It is refused
-    while an automatic try waits or runs; `slimjobs start` skips the delay of that try.
+    while an automatic try waits or runs; `slimjobs start` skips the delay of that try. If the run is still
+    stopping, as after `slimjobs cancel`, the command waits for its end.
 
     Filters leave out unsuccessful runs that have a retry already, or whose work another retry or a newer run of their
     ReplaceQueued key has taken over. So the command can be repeated until the work is done. They also leave out
@@ -89,8 +94,21 @@ def retry(
     elif logs and as_json:
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
     else:
+        _wait_until_stopped(client, target)
         new = client.retry(target, key=key, skip_retried=skip_retried)
         report_new_run(client, new, wait=wait, logs=logs, as_json=as_json)
+
+
+def _wait_until_stopped(client: Client, run: str) -> None:
+    """Wait while the run is being stopped, unless it is stuck. The retry reports whatever is wrong after that."""
+    with suppress(RequestRefused):
+        for poll in range(int(STOP_WAIT_SECONDS / STOP_POLL_SECONDS)):
+            kinds = {each.kind for each in client.get(run).why}
+            if "Stopping" not in kinds or "Stuck" in kinds:
+                return
+            if not poll:
+                print_stderr(f"waiting for {run} to stop")
+            time.sleep(STOP_POLL_SECONDS)
 
 
 @click.command(epilog=EPILOG)

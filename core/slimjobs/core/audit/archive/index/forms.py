@@ -88,24 +88,25 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "JobFailures": "last unreported parameters unreported_since",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
-    "failures_in_a_row",
+    "failures_in_a_row successes measured_since earlier_pauses",
+    "Lag": "longest_ms shortest_ms shrank_at",
     "LoggedEvent": "index at event",
     "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
-    "Owed": "packed_pending packed_unmet by_hand last_pause",
+    "Owed": "packed_pending packed_unmet by_hand last_pause lag",
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
-    "place_index place_due_at scheduled_date first_try",
+    "place_index place_due_at scheduled_date first_try tried_ms",
     "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at noticed",
     "Restriction": "slots since until note",
     "Restrictions": "pauses limits changed_at",
     "Run": "run job definition overrides path enqueued_at ordinal admission admitted_at status uid attempt "
     "attempt_ended ended_at reason detail events without_image_since given_up stop awaits_start_since retried "
-    "newer_run chosen_pod first_try",
+    "newer_run chosen_pod first_try tried_ms",
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "
-    "needs_retiming owner administrator missed_at was_run_by_hand",
+    "needs_retiming owner administrator missed_at was_run_by_hand successes",
     "SentValue": "name value:secret",
     "SkippedInstants": "schedule first last count",
     "Tombstone": "job at deleted index private",

@@ -579,6 +579,7 @@ class State:
     - `pool_use`: the number of slots in use of each pool that has any, without its `pool_holds`
     - `retired_pools`: those that the configuration has dropped, but that still limit the jobs in them
     - `removed_while_restricted`: when the last few jobs were removed for which `is_restricted` held
+    - `intended`: for each job, when each kind of its notices was last marked as intended (see `work.intended`)
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
     - `offers`: admission's cache of the next run of each queue. No fold may depend on it
     - `last_quiet`: the start and end of a recent long period without records. No fold may depend on it
@@ -642,6 +643,7 @@ class State:
         self.health = HealthTable()
         self.faults = ReportedFaults()
         self.undone = UndoneTable()
+        self.intended: dict[str, dict[str, int]] = {}
         self.work = WorkTable()
         self.owed = OwedTable()
         self.counters = Counters()

@@ -365,6 +365,7 @@ RESULTS = {
     "Removed": Removed("node-2"),
     "DelayEnded": DelayEnded(),
     "Dismissed": Dismissed(),
+    "Dismissed/intended": Dismissed(ATTENTION[:1]),
     "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),
 }

@@ -376,6 +376,7 @@ SMALL_LOGS = {
         [LevelRaised(6), DependencyWoken("db"), DependencyWoken("web")],
         [DependencyWoken("db"), DependencyReleased("web")],
     ],
+    "intended": [*FOUNDING, [LevelRaised(7), JobDismissed("fib", ("SchedulePaused", "WorkLate"))]],
     "outcomes": OUTCOMES,
     "owed-times": OWED_TIMES,
     "notifications": notifications_log(),

@@ -25,7 +25,7 @@ def clock():
 
 def dismiss(clock, job, caller=ADMINISTRATOR, repeated=False):
     command = DismissJob(job, repeated=repeated, **caller.as_fields())
-    return clock.record(decide_dismissal(clock.log.state, command, clock.log.now))
+    return clock.record(decide_dismissal(clock.log.state, command, lambda *_: (), clock.log.now))
 
 
 def role(name, *jobs):

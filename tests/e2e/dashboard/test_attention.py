@@ -114,6 +114,21 @@ def test_lines_offer_their_run_and_a_dismissal(page, served):
     assert served.client.request("GET", "/changes?job=paused").body[0]["Action"] == "Dismissed"
 
 
+def test_dismissal_of_an_old_pause_names_what_it_marks(page, served):
+    fields = {"Severity": "Notice", "Remedy": "resume it", "Subject": "a" * 16, "Timestamp": 0, "Nodes": []}
+    notice = {"Kind": "SchedulePaused", "Job": "paused", "Text": "its <b>schedule</b> is paused", **fields}
+
+    def with_notice(route):
+        route.fulfill(json=route.fetch().json() | {"Intended": [notice]})
+
+    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=[notice]))
+    page.route(re.compile(r"/dismiss$"), with_notice)
+    visit(page, served.url)
+    page.get_by_role("button", name="Dismiss faults of paused").click()
+    page.get_by_role("dialog").get_by_role("button", name="Dismiss").click()
+    expect(page.get_by_text(f"are dismissed. Marked as intended: {notice['Text']}.")).to_be_visible()
+
+
 @pytest.mark.usefixtures("failing_requests")
 def test_unreadable_list_is_not_shown_as_empty(page, served):
     page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(status=503, json={"detail": "It is busy."}))

@@ -122,6 +122,14 @@ async def test_dismissal_is_among_the_changes(client, outsider):
         assert (await outsider.post(f"/queues/{job}/dismiss")).status == 403
 
 
+async def test_dismissal_has_a_body_only_if_the_caller_prefers_one(client):
+    for header in ("return=representation", 'wait=5, Return = "representation"; a=b'):
+        response = await client.post("/queues/open/dismiss", headers={"Prefer": header})
+        assert (response.status, response.json) == (200, {"Name": "open", "Intended": []})
+    for header in ("return=minimal", "", "a; return=representation"):
+        assert (await client.post("/queues/open/dismiss", headers={"Prefer": header})).status == 204
+
+
 async def test_external_caller_changes_no_queue(outsider):
     for job in ("open", "hidden", "absent"):
         for method, action in (("POST", "pause"), ("POST", "resume"), ("PUT", "limit"), ("DELETE", "limit")):

@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
@@ -404,8 +405,12 @@ class QueueRestricted(Result, frozen=True, tag="QueueRestricted"):
 
 
 @added(6)
+@added(7, "intended", optional=True)
 class Dismissed(Result, frozen=True, tag="Dismissed"):
     """The job's failures and owed times are settled."""
+
+    intended: tuple[AttentionEntry, ...] = ()
+    """The notices that this dismissal has marked as intended."""
 
 
 class Restored(Result, frozen=True, tag="Restored"):

@@ -40,6 +40,7 @@ class LeaderContext(msgspec.Struct, frozen=True):
     That is harmless to repeat. The response does not wait for the commit.
     """
     decide_removal: Callable[[str], Decision | Refusal]
+    find_notices: dismissal.FindNotices
 
 
 class DecisionContext(msgspec.Struct, frozen=True, gc=False):
@@ -186,7 +187,9 @@ _ROWS: Final = (
     CommandSpec(
         commands.DismissJob,
         commands.Dismissed,
-        decide=lambda command, ctx: dismissal.decide_dismissal(ctx.state, command, ctx.wall_ms),
+        decide=lambda command, ctx: dismissal.decide_dismissal(
+            ctx.state, command, ctx.leader.find_notices, ctx.wall_ms
+        ),
         validate=dismissal.validate_dismissal,
         is_repeatable=True,
         is_new_work=False,

@@ -92,6 +92,7 @@ class Components:
         self.holdups = HoldupTracker(raft, journal, supervisor)
         self.executor = executor = CommandExecutor(
             problems=problems,
+            holdups=self.holdups,
             journal=journal,
             supervisor=supervisor,
             members=members,

@@ -409,13 +409,17 @@ class AsyncOperations:
         with self._route("the list of what needs attention"):
             return [AttentionItem(each) for each in (await self.request("GET", "/attention")).body]
 
-    async def dismiss(self, job: str) -> None:
+    async def dismiss(self, job: str) -> list[AttentionItem]:
         """Settle a job's failures, and the times that its schedules owe, so that `attention` no longer lists them.
 
         No run is stopped or changed. A run that hangs, and `JobOverdue`, stay listed.
+
+        The job's day-old notices are marked as intended, so alerts no longer send them. Returns those notices.
         """
         with self._route("dismiss a job's faults"):
-            await self.request("POST", f"/queues/{_job_segment(job)}/dismiss")
+            path = f"/queues/{_job_segment(job)}/dismiss"
+            response = await self.request("POST", path, headers={"Prefer": "return=representation"})
+        return [] if response.status == 204 else [AttentionItem(each) for each in response.body["Intended"]]
 
     def events(
         self,

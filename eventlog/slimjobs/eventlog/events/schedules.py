@@ -203,12 +203,15 @@ class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=Fa
     job: str
 
 
-@event("JobDismissed", archive="job")
+@event("JobDismissed", archive="job intended")
 @added(6, name="dismissing a job's faults")
+@added(7, "intended")
 class JobDismissed(msgspec.Struct, frozen=True, array_like=True, tag=124, gc=False):
     """An operator has settled the failures of a job, and the times that its schedules owe. No run is changed."""
 
     job: str
+    intended: tuple[str, ...] = ()
+    """The kinds of the job's day-old notices that are now marked as intended, such as `SchedulePaused`."""
 
 
 @event("BackupExpected", archive="node backup_at backup_index")

@@ -293,6 +293,7 @@ def _drop_queue_if_unused(state: State, name: str) -> None:
     slots.set_predecessors(state, queue, 0)
     del state.queues[name]
     state.work.pop(name, None)
+    state.intended.pop(name, None)
     state.changed_queues.discard(name)
     state.offers.forget(name)
     state.counters.end(name, is_public=queue.is_public)

@@ -17,7 +17,7 @@ from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import usual_time
+from slimjobs.projections.work import intended, usual_time
 from slimjobs.projections.work.outcomes import (
     DURATIONS_KEPT,
     EARLIER_PAUSES_KEPT,
@@ -83,6 +83,7 @@ def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
 
 
 def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
+    intended.note_addition(state, event)
     if (former := state.owed.edited.pop(event.schedule, None)) is None:
         return
     state.schedules.set_successes(state.schedules.by_id[event.schedule], former.successes)
@@ -111,6 +112,7 @@ def _owe(state: State, schedule: ScheduleId, unmet: Unmet) -> None:
 
 
 def _dismissed(state: State, event: schedules.JobDismissed) -> None:
+    intended.mark(state, event)
     names = {event.job}
     if event.job == DEFAULT_DEFINITION:
         names |= state.schedules.by_job.keys() - state.current.keys()
@@ -170,6 +172,7 @@ def note_end(state: State, run: Run) -> None:
         _add_outcome(state, run)
     if run.status is RunStatus.SUCCEEDED:
         _settle(state, run)
+        intended.note_success(state, run.job)
     elif isinstance(failed := run.events[-1].event, runs.RunFailed):
         _note_failure(state, run, failed)
 
@@ -321,6 +324,7 @@ def _excuse_pending(state: State, run: RunId) -> None:
 
 
 def _reset_clock(state: State, at: int) -> None:
+    intended.reset_clock(state, at)
     state.owed.rebase(at)
     for schedule in state.schedules.by_id.values():
         if (version := state.definition_for(schedule.job)) is not None:
@@ -332,6 +336,7 @@ def _reset_clock(state: State, at: int) -> None:
 TOPIC: Final = Topic(
     folds={schedules.JobDismissed: _dismissed},
     tables=(
+        intended.TABLE,
         mapping_table(124, tuple[str, JobWork], lambda state: state.work),
         SnapshotTable(
             125,

@@ -309,5 +309,6 @@ EVENTS: tuple[Event, ...] = (
         ongoing=faults.FaultList(),
         notices=faults.FaultList(1),
     ),
+    schedules.JobDismissed("fib", ("SchedulePaused", "WorkLate")),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

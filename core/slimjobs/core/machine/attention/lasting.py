@@ -12,12 +12,18 @@ from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Restriction
+from slimjobs.projections.work import intended
 
-LASTING_MS: Final = 86_400_000
+LASTING_MS: Final = intended.MIN_AGE_MS
 
 
 def lasting_since(state: State, item: AttentionItem) -> int | None:
-    """The time (Unix ms) from which the item's age counts. None if it is never sent as a notice."""
+    """The time (Unix ms) from which the item's age counts. None if it is no such entry, or was dismissed."""
+    since = _since(state, item)
+    return None if since is None or intended.is_marked(state, item.job, item.kind, since) else since
+
+
+def _since(state: State, item: AttentionItem) -> int | None:
     match item.kind:
         case AttentionKind.SCHEDULE_PAUSED if item.schedule is not None:
             return None if state.schedules.by_id[item.schedule].author is Author.EXTERNAL else item.at

@@ -7,7 +7,9 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.decide.commands import DismissJob
 from slimjobs.core.machine.attention.item import AttentionItem
+from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.service import service_entries
 from slimjobs.core.machine.attention.work_list import WorkList
 from slimjobs.core.machine.requests.queries import AttentionList, Holdups, ShowAttention
@@ -47,6 +49,21 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
 def count_late_jobs(state: State, holdups: Holdups, findings: Iterable[AttentionEntry], now_ms: int) -> int:
     """The number of jobs for which an administrator's list has the fault `WorkLate`."""
     return sum(each.is_fault for each in WorkList(state, ADMINISTRATOR, now_ms, 0).late_work(holdups, findings))
+
+
+def notices_to_dismiss(
+    state: State, command: DismissJob, holdups: Holdups | None, now_ms: int, kept_since: int
+) -> tuple[AttentionEntry, ...]:
+    """The job's day-old notices that are not yet marked as intended, as the caller sees them."""
+
+    def is_lasting(item: AttentionItem) -> bool:
+        since = lasting_since(state, item)
+        return since is not None and since + LASTING_MS <= now_ms
+
+    work = WorkList(state, command.rights, now_ms, kept_since)
+    paused = (each for each in state.schedules.of(command.job) if each.is_paused)
+    items = work.items(paused, holdups or Holdups(), (), ())
+    return tuple(_capped(each for each in items if each.job == command.job and is_lasting(each)))
 
 
 def _without_repeated_failures(items: Iterable[AttentionItem]) -> Iterator[AttentionItem]:

@@ -19,6 +19,8 @@ from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal
 from slimjobs.core.decide.runs.dry_run import dry_run_of
 from slimjobs.core.decide.runs.stopping import run_to_stop
 from slimjobs.core.decide.table import COMMANDS, DecisionContext, LeaderContext
+from slimjobs.core.machine.attention.holdups import HoldupTracker
+from slimjobs.core.machine.attention.listing import notices_to_dismiss
 from slimjobs.core.machine.cluster.level_gate import LevelGate
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS
@@ -66,6 +68,7 @@ class CommandExecutor:
         gate: LevelGate,
         memory: MemoryGauge,
         problems: KnownProblems,
+        holdups: HoldupTracker,
         timetables: TimetableCache,
         responses: PendingResponses,
         outbox: Outbox,
@@ -94,6 +97,9 @@ class CommandExecutor:
             memory_refusal=memory.refusal,
             decide_transfer=transfer.decide_transfer,
             decide_removal=members.decide_removal,
+            find_notices=lambda command, at: notices_to_dismiss(
+                journal.state, command, holdups.holdups(at), at, settings.kept_since(at)
+            ),
         )
 
     def on_elected(self) -> None:

@@ -15,12 +15,19 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events import queues
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.rendering import QueueLimitJson, QueuePauseJson, limit_json, pause_json
+from slimjobs.http.rendering import (
+    AttentionJson,
+    QueueLimitJson,
+    QueuePauseJson,
+    attention_json,
+    limit_json,
+    pause_json,
+)
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes.bodies import BadBody, Body, problems_of_unexpected_body
 from slimjobs.http.routes.declaration import WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.examples import AT
-from slimjobs.http.routes.parameters import JOB, RouteArguments
+from slimjobs.http.routes.parameters import JOB, Parameter, RouteArguments
 
 WITHOUT_CONTROLS: Final = "^[^\\u0000-\\u001f\\u007f-\\u009f]*$"
 
@@ -136,6 +143,30 @@ async def remove_limit(api: ApiContext, context: RequestContext, arguments: Rout
     return await _restrict(api, context, queues.QueueLimitChanged(arguments[JOB]))
 
 
+@schema_name("Dismissal")
+class DismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """`Intended` has the day-old notices of the job that alerts no longer send."""
+
+    name: str
+    intended: list[AttentionJson]
+
+
+def _prefers_body(header: str) -> bool:
+    preferences = (re.sub(r'[\s"]', "", each.partition(";")[0]) for each in header.lower().split(","))
+    return "return=representation" in preferences
+
+
+# Released callers expect 204. Older nodes ignore this header (RFC 7240), while they would refuse a query parameter.
+PREFERS_BODY: Final[Parameter[bool]] = Parameter(
+    name="Prefer",
+    location="header",
+    schema={"type": "string"},
+    example="return=representation",
+    description="With `return=representation`, the response lists the notices that were marked as intended.",
+    parse=_prefers_body,
+    default=False,
+)
+
 dismissal_group: Final = RouteGroup(
     "queues", right=Right.OPERATE, external_error="Only internal callers may dismiss a job's faults."
 )
@@ -144,17 +175,22 @@ dismissal_group: Final = RouteGroup(
 @dismissal_group.add(
     "POST /queues/{name}/dismiss",
     "dismissJob",
-    "Dismiss the failures of a job, and the times that its schedules owe",
-    ResponseSpec(204, "They no longer need attention."),
+    "Dismiss a job's failures, owed times and day-old notices",
+    ResponseSpec(204, "The failures and owed times no longer need attention."),
+    json_spec(200, "The same, with `Prefer: return=representation`.", DismissalJson("fibonacci", [])),
     refusals=REFUSALS,
-    parameters=(JOB,),
-    description="No run is stopped or changed. A run that hangs, and `JobOverdue`, stay in `GET /attention`.",
+    parameters=(JOB, PREFERS_BODY),
+    description="No run is stopped or changed. A run that hangs, and `JobOverdue`, stay in `GET /attention`. "
+    "So do the notices, but alerts no longer send them.",
 )
 async def dismiss_job(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if problems := problems_of_unexpected_body(arguments.request.body):
         raise BadBody(problems)
     reply = await api.command(DismissJob(arguments[JOB], **context.rights.as_fields()), context)
     if isinstance(reply.value, Dismissed):
+        if arguments[PREFERS_BODY]:
+            intended = [attention_json(each) for each in reply.value.intended]
+            return json_response(200, DismissalJson(arguments[JOB], intended), reply.index)
         return HttpResponse(204, b"", index=reply.index)
     return api.failure(reply, context, "The job's faults may or may not have been dismissed. Look at /attention.")
 

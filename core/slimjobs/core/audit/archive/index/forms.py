@@ -60,6 +60,7 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     110: "cluster",
     111: "pool holds",
     116: "group items succeeded is_open is_stopped",
+    119: "job marks",
     122: "job health",
     124: "job work",
     125: "schedule owed",

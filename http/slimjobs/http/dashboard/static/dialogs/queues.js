@@ -3,6 +3,7 @@
 import { send } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { perform } from "../parts/toasts.js";
+import { withLocalTimes } from "../parts/widgets.js";
 import { field, input, openDialog } from "./dialog.js";
 import { numberOrText, timeField } from "./overrides.js";
 
@@ -51,14 +52,19 @@ export function openLimit({ Name: name, NumberParallelJob: slots }) {
   );
 }
 
+const MAX_NAMED_NOTICES = 3;
+
 export function openDismissal({ Name: name }) {
   const submit = async () => {
-    await send("POST", `queues/${name}/dismiss`);
-    return `The failures and missed times of ${name} are dismissed.`;
+    const answer = await send("POST", `queues/${name}/dismiss`, { headers: { Prefer: "return=representation" } });
+    const marked = (answer?.Intended ?? []).map(({ Text }) => [" Marked as intended: ", withLocalTimes(Text), "."]);
+    const rest = marked.length > MAX_NAMED_NOTICES && " Further notices are marked too.";
+    return [`The failures and missed times of ${name} are dismissed.`, marked.slice(0, MAX_NAMED_NOTICES), rest];
   };
   openDialog(
     { title: `Dismiss the faults of ${name}`, action: "Dismiss", submit, isDestructive: true },
     h("p", null, "Its failures so far, and the times that its schedules owe, are no longer listed. Later ones are."),
+    h("p", null, "Its notices that are a day old are marked as intended. They stay listed, but alerts leave them out."),
     h("p", null, "No run is stopped. A hung run stays listed until it ends, and an overdue job until it succeeds."),
   );
 }

@@ -3,7 +3,7 @@
 import { openDismissal, resume } from "../dialogs/queues.js";
 import { getJson } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
-import { count, number } from "../lib/format.js";
+import { count, DAY, now, number } from "../lib/format.js";
 import { isUnreachable, may, service } from "../lib/service.js";
 import { changesUrl, runUrl, runsUrl } from "../lib/urls.js";
 import { errorText, loadErrors } from "./errors.js";
@@ -25,8 +25,8 @@ const opens = (href, text, label) => h("a", { class: "button small", href, "aria
 
 const DISMISSIBLE = ["RunFailed", "ScheduleSkipped", "WorkLate"];
 
-const dismissal = ({ Kind, Job }) =>
-  DISMISSIBLE.includes(Kind) &&
+const dismissal = ({ Kind, Job, Timestamp }) =>
+  (DISMISSIBLE.includes(Kind) || (Kind === "SchedulePaused" && now() - Timestamp >= DAY)) &&
   Job &&
   may("operate") &&
   button("Dismiss", () => openDismissal({ Name: Job }), { kind: "small", label: `Dismiss faults of ${Job}` });

@@ -9,10 +9,14 @@ import click
 from slimjobs.client import Client, ClientError, JobRun
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, json_option
 from slimjobs.deploy.cli.client import connect
-from slimjobs.deploy.cli.printing.run_text import is_for_terminal
+from slimjobs.deploy.cli.printing.run_text import is_for_terminal, status_text
+from slimjobs.deploy.cli.printing.tables import print_line
+from slimjobs.deploy.cli.reports.failures import last_lines
 from slimjobs.deploy.cli.reports.run_detail import print_run
 from slimjobs.deploy.cli.sources.history_location import open_source
+from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.latest_run import run_or_latest
+from slimjobs.deploy.exits import CommandError
 
 
 @click.command("show")
@@ -22,16 +26,39 @@ from slimjobs.deploy.cli.sources.latest_run import run_or_latest
 def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -> None:
     """Show a run: its status, what happened to it, and why it is waiting.
 
-    The NAME of a job means its latest run. Expired and deleted runs are read from the history.
+    The NAME of a job means its latest run. Expired and deleted runs are read from the history. On a terminal, a
+    failure ends with its last lines of output, and the commands to retry or dismiss it.
     """
+    is_for_people = is_for_terminal() and not as_json
     with open_source(url, directory) as source:
         run = run_or_latest(source, run)
         if directory is not None:
-            print_run(source.find_run(run), as_json)
-            return
-        service = connect(url)
-        found = service.get(run)
-        print_run(found.raw, as_json, _progress(service, found) if is_for_terminal() and not as_json else "")
+            found, progress = JobRun(source.find_run(run)), ""
+        else:
+            service = connect(url)
+            found = service.get(run)
+            progress = _progress(service, found) if is_for_people else ""
+        print_run(found.raw, as_json, progress)
+        if is_for_people and status_text(found.raw) == "Failed":
+            for line in (*_output(source, found), *(_next_steps(source, found) if directory is None else ())):
+                print_line(line)
+
+
+def _output(source: HistorySource, run: JobRun) -> list[str]:
+    try:
+        return last_lines(source, run.raw)
+    except ClientError as error:
+        return [f"  output: not available. {error}"]
+
+
+def _next_steps(source: HistorySource, run: JobRun) -> list[str]:
+    """The commands for a failed run. If another run has taken over its work, a retry could do that work twice."""
+    if run.requeued_as:
+        return [f"to see its next try: slimjobs show {run.job}/{run.requeued_as}"]
+    with suppress(ClientError, CommandError):  # only the history knows the retries, and it may be unavailable
+        if retries := (source.run(run.id) or run.raw).get("Retries"):
+            return [f"to see its retry: slimjobs show {run.job}/{retries[-1]}"]
+    return [f"to run it again: slimjobs retry {run.ref}", f"if you do not need the work: slimjobs dismiss {run.job}"]
 
 
 def _progress(service: Client, run: JobRun) -> str:

@@ -9,13 +9,15 @@ from typing import Final
 
 import click
 
-from slimjobs.client import AttentionItem, Client, RequestRefused, ServerTooOld
+from slimjobs.client import AttentionItem, Client, ClientError, RequestRefused, ServerTooOld
 from slimjobs.core.attention import AttentionKind
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import Row, connect, default_installation, read_json, sign_in_advice
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, with_local_times
+from slimjobs.deploy.cli.reports.failures import error_lines
 from slimjobs.deploy.cli.sources.older_attention import derive_attention
+from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.cli.sources.service_status import read_jobs
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
@@ -44,14 +46,18 @@ def status(url: str, as_json: bool) -> None:
     """
     client = connect(url)
     entries = _read_entries(client)
-    # Scripts match the released wording, so only a terminal shows the next try.
+    # Scripts match the released wording, so only a terminal shows the next try and the error.
     is_for_people = is_for_terminal() and not as_json
+    errors = _errors(client, entries) if is_for_people else {}
     problems: list[str] = []
+    lines: list[str] = []
     jobs: dict[str, list[str]] = {}
     for fault in (each for each in entries if each.is_fault):
         text = (is_for_people and _requeue_text(client, fault)) or _text(fault)
         (jobs.setdefault(fault.job, []) if fault.job else problems).append(text)
-    lines = [*problems, *(f"{name}: {note}" for name, notes in jobs.items() for note in notes)]
+        lines.append(with_local_times(f"{fault.job}: {text}" if fault.job else text))
+        if fault.subject in errors:
+            lines.append(f"  {errors[fault.subject]}")
     running, queued = _count_runs(client)
     external = _external_caller(client)
     needs_sudo = external is not None and default_installation(url) is not None
@@ -59,7 +65,7 @@ def status(url: str, as_json: bool) -> None:
         click.echo(json.dumps({"Running": running, "Queued": queued, "Problems": problems, "Jobs": jobs}))
     elif lines or not needs_sudo:
         for line in (*(lines or ["nothing needs attention"]), f"{running:,} running, {queued:,} queued"):
-            print_line(with_local_times(line))
+            print_line(line)
     for notice in (each for each in entries if not each.is_fault):
         line = ": ".join(filter(None, ("notice", notice.job, _text(notice))))
         if is_for_people:
@@ -76,6 +82,15 @@ def _read_entries(client: Client) -> list[AttentionItem]:
         return client.attention()
     except ServerTooOld:
         return [AttentionItem(each) for each in derive_attention(client)]
+
+
+def _errors(client: Client, entries: list[AttentionItem]) -> dict[str, str]:
+    """The error of each failed run, by its id. Empty if the history cannot be read."""
+    runs = [each.subject for each in entries if each.kind == AttentionKind.RUN_FAILED and each.subject]
+    try:
+        return dict(error_lines(RemoteHistory(client), runs))
+    except ClientError:
+        return {}
 
 
 def _count_runs(client: Client) -> tuple[int, int]:

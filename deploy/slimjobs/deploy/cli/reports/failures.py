@@ -1,4 +1,4 @@
-"""What `history --failed` adds to each run: the cause of its failure, and the end of its output.
+"""The cause of a run's failure and the end of its output, for `history --failed`, `show` and `status`.
 
 A service lists both for many runs at once. A run is read alone only if that list lacks something: its kept output is
 missing or incomplete, and the live or stored one may have more, or the source has no such list.
@@ -6,18 +6,19 @@ missing or incomplete, and the live or stored one may have more, or the source h
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
 from slimjobs.client import JobRun
-from slimjobs.core.terminal_text import visible_line
+from slimjobs.core.terminal_text import plain_text, visible_line
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing.run_text import actor_text, input_text, is_for_terminal, run_notes, status_text
 from slimjobs.deploy.cli.printing.tables import duration_text, local_time, truncate
 from slimjobs.deploy.cli.sources.history_source import HistorySource, OutputNotFound
 
 BATCH_RUNS: Final = 100
+LAST_LINES: Final = 10
 MAX_TAIL_BYTES: Final = 64 * 1024
 
 
@@ -39,6 +40,22 @@ def with_outputs(source: HistorySource, runs: Iterator[Row], tail: int) -> Itera
                 yield {**run, "Output": text, "OutputAttempt": source.kept_attempt or run["Attempts"]}
         except OutputNotFound:
             yield {**run, "Output": None, "OutputAttempt": None}
+
+
+def last_lines(source: HistorySource, run: Row) -> list[str]:
+    """The end of a run's output, or the reason why it is missing. Empty if the run had no attempt."""
+    return _output_lines(source, run, None, LAST_LINES) if run["Attempts"] else []
+
+
+def error_lines(source: HistorySource, run_ids: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """The id of each failed run that the source lists, and one line with the cause and the end of its kept output."""
+    for first in range(0, len(run_ids), BATCH_RUNS):
+        for run in source.runs_with_failures(run_ids[first : first + BATCH_RUNS], LAST_LINES):
+            # The last line alone would mislead about a run that was killed or took too long.
+            has_exited = run["Reason"] == "BackoffLimitExceeded" and run.get("ExitCode")
+            cause = f"exit code {run['ExitCode']}" if has_exited else run.get("Failure") or run["Reason"]
+            line = plain_text(run.get("Output") or "").rstrip().rpartition("\n")[2].strip().expandtabs()
+            yield run["Id"], ": ".join(truncate(part) for part in (cause, line) if part)
 
 
 def duration_between(from_ms: int, to_ms: int) -> str:

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 
 DAY = timedelta(days=1)
 CONFIGURATION = {
-    "Configurations": {name: {"Command": ["work"]} for name in ("report", "worker")},
+    "Configurations": {"report": {"Command": ["work"]}},
     "Webhooks": {"ops": {"Url": "http://127.0.0.1:9/alerts", "Faults": True}},
 }
 
@@ -44,3 +44,50 @@ def test_each_mark_is_printed_and_a_pipe_gets_the_released_line(service, command
     assert dismiss("--json") == ['{"Name": "report"}\n', f"slimjobs: {marked}"]
     assert dismiss() == [released + marked, ""]
     assert command("status").out.count("notice: report: its schedule") == 3
+
+
+def messages_within(service, days):
+    """The kinds in each list of each message that the next days bring."""
+    known = len(service.notifications)
+    service.advance(days * DAY)
+    lists = "Began", "Ended", "Ongoing", "Notices"
+    sent = (each.body["data"] for each in service.notifications[known:])
+    return [{name: [each["Kind"] for each in data[name]] for name in lists if data[name]} for data in sent]
+
+
+def start_worker(service):
+    service.job("report", takes=100 * DAY)
+    return service.client.trigger("report")
+
+
+def pause_for_a_week(service):
+    service.client.pause_queue("report", until=service.now + 7 * DAY)
+
+
+@pytest.mark.parametrize(
+    ("cause", "kind"),
+    [(start_worker, "WorkLate"), (add_paused_schedule, "SchedulePaused"), (pause_for_a_week, "QueuePaused")],
+)
+def test_notice_is_sent_daily_until_it_is_dismissed(service, cause, kind):
+    cause(service)
+    assert (messages_within(service, 0.9), service.client.dismiss("report")) == ([], [])
+    assert messages_within(service, 1.5) == [{"Notices": [kind]}] * 2
+    listed = [each.raw for each in service.client.attention()]
+    assert [each.raw for each in service.client.dismiss("report")] == listed
+    assert [each.raw for each in service.client.attention()] == listed
+    assert messages_within(service, 7) == []
+
+
+def test_restarted_worker_causes_no_message_until_its_job_has_succeeded(service, command):
+    run = start_worker(service)
+    service.advance(1.5 * DAY)
+    assert run.id in command("dismiss report").err
+    command(f"cancel {run}")
+    restarted = command(f"retry {run}").out
+    assert messages_within(service, 3) == []
+    command(f"cancel {restarted}")
+    service.job("report", takes=1)
+    service.client.trigger("report")
+    service.advance(60)
+    start_worker(service)
+    assert messages_within(service, 1.5) == [{"Notices": ["WorkLate"]}]

@@ -37,7 +37,7 @@ def test_frequent_job_that_hangs_is_sent_after_about_an_hour():
 
 
 def test_hung_item_has_the_grace_of_its_groups_schedule():
-    jobs = {"batch": {"GroupOf": ["part"]}, "part": JOB}
+    jobs = {"batch": {"GroupOf": ["part", "other"]}, "part": JOB, "other": JOB}
     with watched(jobs, batch=[{"Schedule": "*/15 * * * *"}]) as simulation:
         simulation.advance(20 * MINUTE)
         simulation.job("part", takes=FOREVER)

@@ -390,6 +390,16 @@ SMALL_LOGS = {
         [RunFailed(run(3), "Error", requeued_as=run(4)), RunEnqueued(run(4), "fib", 3, retry_of=run(3), requeues=1)],
         [RunEnqueued(run(5), "fib", 3), RunDeleted(run(5))],
     ],
+    "usual-times": [
+        *FOUNDING,
+        [LevelRaised(7), ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],
+        *([QueuePaused("fib"), QueueResumed("fib")] for _ in range(2)),
+        *(
+            [RunEnqueued(run(days), "fib", 2), ScheduleFired(schedule(1), AT - days * 86_400_000, run(days), AT)]
+            for days in (3, 2, 1)
+        ),
+        *([RunAdmitted(run(days)), RunBound(run(days), "uid"), RunSucceeded(run(days))] for days in (3, 2)),
+    ],
     "overdue": [
         *FOUNDING,
         [LevelRaised(3), DefinitionDeclared(3, "fib", Source.CONFIGURATION, ALERTING)],

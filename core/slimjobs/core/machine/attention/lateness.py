@@ -176,8 +176,9 @@ class Lateness:
                 yield from self._of_time(queue, schedule, first.instant, first.run, has_waited=True)
         if unmet:
             since, run = unmet[0].instant, first and first.run
-            is_behind_others = (run is not None and run in state.queued) or self._waits.progress_at(queue) > since
-            found = self._of_time(queue, schedule, since, run, has_waited=is_behind_others and owed.has(Cause.STOPPED))
+            # Under `Replace`, a long wait leaves stopped runs instead of a backlog.
+            has_waited = owed.has(Cause.STOPPED) and (run not in state.active or self._waits.progress_at(queue) > since)
+            found = self._of_time(queue, schedule, since, run, has_waited=has_waited)
             yield from map(_as_worker, found) if self._may_restart_worker(queue, schedule, unmet[-1], run) else found
 
     def _of_time(

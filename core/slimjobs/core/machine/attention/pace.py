@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Final
 
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Queue, State
 from slimjobs.projections.work import usual_time
@@ -23,7 +25,8 @@ class Pace:
     def __init__(self, state: State) -> None:
         self._state = state
         self._definitions = {each.name: each.definition for each in state.versions.values()}  # the latest of each
-        self._timetables = TimetableCache(lambda: state.level)
+        timetables = TimetableCache(lambda: state.level)
+        self._count = lru_cache(lambda expression, zone, *period: timetables(Plan(expression, zone)).count(*period))
 
     def definition(self, queue: Queue) -> Definition:
         return self._definitions.get(queue.name, _DEFAULTS)
@@ -48,8 +51,8 @@ class Pace:
         """Whether a grace is over at this time."""
         if schedule is None or not HOUR_MS <= at - began < DAY_MS or not self._state.work.of(queue.name).is_measured:
             return at - began >= DAY_MS
-        # `count` includes the second before its start.
-        return self._timetables(schedule.plan).count(began + 2000, at) >= GRACE_INSTANTS
+        next_minute = began - began % 60_000 + 60_000
+        return self._count(schedule.plan.expression, schedule.plan.time_zone, next_minute, at) >= GRACE_INSTANTS
 
     def _measured_ms(self, queue: Queue, schedule: Schedule | None, since: int) -> int:
         work = self._state.work.of(queue.name)

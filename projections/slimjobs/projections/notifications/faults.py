@@ -67,7 +67,8 @@ class ReportedFaults(msgspec.Struct, array_like=True):
 
     def add_failure(self, job: str, run: FailedRun, parameters: tuple[SentValue, ...], level: int) -> None:
         row = self.failures.pop(job, None) or JobFailures(run)
-        since = row.unreported_since if row.unreported or level < OUTCOMES_LEVEL else run.ended_at
+        is_first = level >= OUTCOMES_LEVEL and self.webhooks and not row.unreported
+        since = run.ended_at if is_first else row.unreported_since
         self.failures[job] = JobFailures(run, row.unreported + bool(self.webhooks), parameters, since)
         if len(self.failures) > FAILING_JOBS_KEPT:
             del self.failures[next(iter(self.failures))]

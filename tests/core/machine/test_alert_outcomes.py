@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
+from slimjobs.eventlog.events.definitions import Overrides, Requeue
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.projections.notifications.undone import MAX_PER_FAULT, MAX_ROWS
@@ -85,7 +86,8 @@ def test_many_failures_get_one_command():
     for customer in "abcd":
         scene.fail_once("dump", customer)
     scene.succeed_once()
-    command = "slimjobs retry --job dump --failed --since 2023-11-15T00:02:00Z"
+    runs = "dump --failed --since 2023-11-15T00:02:00Z"
+    command = f"check the list: slimjobs history {runs}; if you need them all: slimjobs retry --job {runs}"
     assert ends(scene) == closed("another run has succeeded", command)
 
 
@@ -212,8 +214,8 @@ def test_dropped_follow_up_is_closed():
     scene.trigger()
     scene.jobs = {"dump": JOB}
     scene.declare(())
-    scene.succeed()
-    assert ends(scene, 2 * DAY) == [("Closed", "a dropped follow-up does not start by itself", "slimjobs run upload")]
+    command = f"if you have not run it for run {run_id_text(scene.succeed())} since: slimjobs run upload"
+    assert ends(scene, 2 * DAY) == [("Closed", "a dropped follow-up does not start by itself", command)]
 
 
 def test_times_are_in_the_zone_of_the_schedule_or_else_of_the_service():
@@ -224,3 +226,111 @@ def test_times_are_in_the_zone_of_the_schedule_or_else_of_the_service():
     [began] = scene.wait(MINUTE)
     assert "dump: its run for 2023-11-15T12:00:00+11:00 was skipped" in began.message.text
     assert "other: last run failed at 2023-11-15T03:02:00+01:00" in began.message.text
+
+
+# Advice that must not repeat or undo work ---------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("key", "outcome"), [("same", "Resolved"), ("other", "Closed")])
+def test_newer_input_does_the_work_of_its_replace_queued_key(key, outcome):
+    scene = AlertScene(jobs={"dump": replace(JOB, replace_queued=True)})
+    scene.fail(scene.trigger(overrides=Overrides(("old",), concurrency_key="same")))
+    scene.succeed(scene.trigger(overrides=Overrides(("new",), concurrency_key=key)))
+    assert [each[0] for each in ends(scene)] == [outcome]
+
+
+def test_success_of_one_hung_run_does_not_resolve_another():
+    scene = AlertScene(jobs={"dump": replace(JOB, number_parallel_job=3)})
+    scene.succeed_once()
+    scene.declare([plan("0 1,2 15 * *", "a"), plan("5 2 15 * *", "b")])
+    scene.wait(DAY + 3 * HOUR)
+    index, (*others, last) = scene.state.index, scene.active()
+    assert (scene.wait(HOUR), scene.state.index) == ([], index)
+    scene.send(commands.CancelRun(last, True))
+    for each in others:
+        scene.succeed(each)
+    assert ends(scene) == closed("its run has ended without success", retry(last))
+
+
+def test_several_failures_from_before_the_webhook_are_not_resolved_by_one_success():
+    scene = AlertScene(webhooks=())
+    for customer in "abc":
+        scene.fail_once("dump", customer)
+    scene.load("ops")
+    assert ends(scene) == []
+    scene.succeed_once("dump", "c")
+    assert ends(scene) == [("Closed", "it is unknown whether all its work was done", "slimjobs history dump --failed")]
+
+
+@pytest.mark.parametrize("has_new_input", [False, True])
+def test_edited_schedule_gets_a_retry_unless_its_input_has_changed(has_new_input):
+    scene, run = failed_schedule()
+    scene.declare([plan("0 1 15 * *", "new") if has_new_input else plan("30 0 15 * *")])
+    scene.send(commands.DismissJob("dump", True))
+    command = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())}" if has_new_input else retry(run)
+    assert ends(scene) == closed("it was dismissed", command)
+
+
+def test_failure_stays_open_for_a_run_with_its_input_that_was_queued_before():
+    scene = AlertScene()
+    for customer in "abca":
+        scene.trigger(customer)
+    scene.fail()
+    for expected in ([], [], RESOLVED):
+        scene.succeed()
+        assert ends(scene) == expected
+
+
+def test_earlier_run_with_the_same_input_does_the_work_too():
+    scene = AlertScene(jobs={"dump": replace(JOB, number_parallel_job=2)})
+    earlier = scene.trigger("a")
+    scene.fail(scene.trigger("a"))
+    scene.succeed(earlier)
+    assert ends(scene) == []
+    scene.succeed_once("dump", "b")
+    assert ends(scene) == RESOLVED
+
+
+def test_fault_of_a_worker_that_started_late_names_dismiss_and_no_retry():
+    scene = AlertScene()
+    scene.starts_programs = False
+    scene.trigger()
+    scene.wait(DAY + HOUR)
+    scene.starts_programs = True
+    [reminder] = scene.wait(DAY)
+    assert "if its run is meant to go on: slimjobs dismiss dump" in reminder.message.text
+    scene.send(commands.DismissJob("dump", True))
+    assert ends(scene) == closed("it was dismissed", "wait for its run: slimjobs list dump")
+
+
+def test_undeclared_name_is_not_called_removed():
+    scene = AlertScene(jobs={"default": JOB})
+    scene.starts_programs = False
+    run = scene.trigger(job="any")
+    scene.wait(DAY + HOUR)
+    scene.send(commands.CancelRun(run, True))
+    assert ends(scene) == closed("its run has ended without success", retry(run, job="any"))
+
+
+@pytest.mark.parametrize(("seconds", "kind"), [(30, "WorkLate"), (HOUR, "RunFailed")])
+def test_cancel_and_retry_of_a_hung_try_resolves_the_earlier_try(seconds, kind):
+    scene = AlertScene([MONTHLY], {"dump": replace(JOB, requeue=Requeue(1, 600))})
+    scene.succeed_once()
+    scene.wait(HOUR)
+    scene.fail()
+    scene.wait(DAY + 2 * HOUR)
+    [hung] = scene.active()
+    scene.send(commands.CancelRun(hung, True))
+    meanwhile = scene.wait(seconds)
+    assert (bool(meanwhile), any(retry(hung) in each.message.text for each in meanwhile)) == (seconds > MINUTE,) * 2
+    scene.succeed(scene.trigger(retry_of=hung, scheduled_at=AT))
+    [ended] = scene.wait(5 * MINUTE)
+    assert [(each["Kind"], each["Outcome"]) for each in ended.data["Ended"]] == [(kind, "Resolved")]
+
+
+def test_message_warns_that_ends_beyond_its_list_may_be_closed():
+    scene = AlertScene(jobs=many_jobs(12))
+    for job in scene.jobs:
+        scene.fail_once(job, "a")
+        scene.succeed_once(job, "b")
+    assert "2 more faults ended, and their work may be missing too" in scene.wait(5 * MINUTE)[-1].message.text

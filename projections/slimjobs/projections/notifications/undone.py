@@ -34,18 +34,22 @@ class Undone(msgspec.Struct, array_like=True, gc=False):
     """A digest of the run's input. It is empty if that is unknown, and for a group, whose work is in its items."""
     next_run: RunId | None = None
     """The last run that was enqueued to do this work."""
+    is_outdated: bool = False
+    """The schedule's input has been edited, so a retry would repeat the old input."""
 
 
 @added(OUTCOMES_LEVEL)
 class FaultWork(msgspec.Struct, array_like=True, gc=False):
     """What one fault has left undone. Times are Unix ms."""
 
-    first_at: int
+    first_at: int | None
+    """When its first piece of work was noted. None if it has failures from before that."""
     last_at: int
-    """When its first and its last piece of work were noted."""
+    was_declared: bool
+    """Whether its job had a definition of its own."""
     undone: tuple[Undone, ...] = ()
     is_complete: bool = True
-    """False once a piece was left out because of a limit."""
+    """False if a piece is missing, for example because of a limit."""
 
 
 class UndoneTable(dict[str, dict[str, FaultWork]]):
@@ -67,14 +71,19 @@ class UndoneTable(dict[str, dict[str, FaultWork]]):
                 self[job] = by_key
 
     def follow_edit(self, job: str, schedule: ScheduleId, successor: ScheduleId) -> None:
-        """Pass work on to an edited schedule. Its run is forgotten, since a retry would repeat the old input."""
-        for each in (each for work in self.get(job, {}).values() for each in work.undone):
-            if each.schedule == schedule:
-                each.schedule, each.run = successor, None
+        for each in self._of_schedule(job, schedule):
+            each.schedule = successor
+
+    def mark_outdated(self, job: str, schedule: ScheduleId) -> None:
+        for each in self._of_schedule(job, schedule):
+            each.is_outdated = True
+
+    def _of_schedule(self, job: str, schedule: ScheduleId) -> Iterator[Undone]:
+        return (each for work in self.get(job, {}).values() for each in work.undone if each.schedule == schedule)
 
     def rebase(self, at: int) -> None:
         """Clamp the times after a clock reset."""
         for work in self.every():
-            work.first_at, work.last_at = min(work.first_at, at), min(work.last_at, at)
+            work.first_at, work.last_at = work.first_at and min(work.first_at, at), min(work.last_at, at)
             for each in work.undone:
                 each.scheduled_at = each.scheduled_at and min(each.scheduled_at, at)

@@ -9,22 +9,24 @@ from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.undone import MAX_PER_FAULT, FaultWork, Undone
-from slimjobs.projections.schedules.inputs import effective_input, input_matcher
+from slimjobs.projections.schedules.inputs import effective_input
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.work.folds import failed_schedules
 
 
-class _Candidate:
+class Candidate:
     """A run that may do some undone work. `schedule` is the one for which it is pending."""
 
     def __init__(self, state: State, event: RunEnqueued, enqueued_at: int, schedule: ScheduleId | None) -> None:
         definition = state.versions[event.definition].definition
-        encoded = encode((event.path, effective_input(event.overrides, definition)))
-        digest = b"" if definition.group_of else blake2b(encoded, digest_size=12).digest()
-        self.work = Undone(event.job, event.run, schedule, event.scheduled_at, digest)
+        self._input = digest = _digest(event.path, effective_input(event.overrides, definition))
+        if definition.replace_queued and event.overrides.concurrency_key is not None:
+            digest = _digest(event.owner, event.overrides.concurrency_key)  # newer input replaces the older
+        self.work = Undone(event.job, event.run, schedule, event.scheduled_at, b"" if definition.group_of else digest)
         self._state = state
         self._runs = {event.run, event.retry_of or event.run}
         self._covers_until = enqueued_at if event.scheduled_at is None else event.scheduled_at
-        self._has_input = input_matcher(event, definition, state.level)
+        self._definition = definition
 
     def does(self, undone: Undone) -> bool:
         """Whether the run's success does this work."""
@@ -37,20 +39,24 @@ class _Candidate:
             return bool(undone.input) and undone.input == self.work.input
         if self.work.schedule is not None:
             return self.work.schedule == undone.schedule
-        return self._has_input(schedule.plan.overrides)
+        return self._input == _digest("", effective_input(schedule.plan.overrides, self._definition))
 
 
-def _of_run(state: State, run: Run, schedule: ScheduleId | None) -> _Candidate:
+def _digest(*values: object) -> bytes:
+    return blake2b(encode(values), digest_size=12).digest()
+
+
+def _of_run(state: State, run: Run, schedule: ScheduleId | None) -> Candidate:
     event = state.with_input(run).events[0].event
     assert isinstance(event, RunEnqueued)
-    return _Candidate(state, event, run.enqueued_at, schedule)
+    return Candidate(state, event, run.enqueued_at, schedule)
 
 
-def _find(state: State, run_id: RunId, schedule: ScheduleId | None) -> _Candidate | None:
+def candidate_of(state: State, run_id: RunId, schedule: ScheduleId | None) -> Candidate | None:
     """None if the run has left the state."""
     if (packed := state.queued.get(run_id)) is not None:
         numbers = queued_numbers(packed)
-        return _Candidate(state, unpack_queued(packed).enqueued(run_id, numbers.definition), numbers.at, schedule)
+        return Candidate(state, unpack_queued(packed).enqueued(run_id, numbers.definition), numbers.at, schedule)
     run = state.active_or_finished(run_id)
     return None if run is None else _of_run(state, run, schedule)
 
@@ -64,7 +70,7 @@ def _unresolved(state: State, job: str, definition: int) -> list[FaultWork]:
 def note_enqueued(state: State, event: RunEnqueued) -> None:
     """Link a new run to the work that it is to do, unless another run for that work is under way."""
     if state.undone and (faults := _unresolved(state, event.job, event.definition)):
-        candidate = _Candidate(state, event, state.at, None)
+        candidate = Candidate(state, event, state.at, None)
         for each in (each for work in faults for each in work.undone):
             # The schedule of a run that has just fired is not known yet. The owed times follow such runs.
             may_link = event.scheduled_at is None or event.retry_of is not None
@@ -87,7 +93,7 @@ def note_failure(state: State, job: str, run: Run, schedule: ScheduleId | None) 
     """Add the work of a run that has failed for good. Call it after the failure was counted, and its time is owed."""
     if state.level < OUTCOMES_LEVEL or not state.faults.webhooks:
         return
-    if (work := _work_of(state, job, failure_key(job))) is None:
+    if (work := _work_of(state, job, failure_key(job), is_new=not _is_open(state, job))) is None:
         return
     is_owed = schedule is None or state.schedules.by_id[schedule].author is Author.EXTERNAL
     if schedule is not None and (unmet := state.owed.latest_unmet(schedule)) is not None:
@@ -100,34 +106,55 @@ def note_report(state: State, event: FaultsChanged) -> None:
     """Forget the work of the faults whose end was sent, and add what the leader has found."""
     state.undone.keep(state.faults.awaits_end)
     for each in event.affected:
-        if (work := _work_of(state, each.job, each.key)) is not None:
+        if (work := _work_of(state, each.job, each.key, is_new=False)) is not None:
             _add_affected(state, work, each)
 
 
 def _add_affected(state: State, work: FaultWork, affected: AffectedWork) -> None:
     run = parse_run_id(affected.run)
-    if run is not None and (candidate := _find(state, run, state.owed.schedule_of(run) or affected.schedule)):
+    if run is not None and (candidate := candidate_of(state, run, state.owed.schedule_of(run) or affected.schedule)):
+        new = candidate.work
         _add_run(state, work, candidate)
     else:
-        earlier = [each for each in work.undone if each.schedule is not None and each.schedule == affected.schedule]
-        _add(state, work, Undone(affected.job, run, affected.schedule, affected.scheduled_at), earlier)
+        new = Undone(affected.job, run, affected.schedule, affected.scheduled_at)
+        _add(state, work, new, [each for each in work.undone if each.schedule and each.schedule == new.schedule])
+    if (failure := state.work.of(affected.job).failure) is not None and failure.run == run:
+        new.next_run = failure.requeued_as  # that try was cancelled, and may be the one that gets a retry
 
 
-def _work_of(state: State, job: str, key: str) -> FaultWork | None:
-    """The row of a fault, which is added if there is room."""
+def _is_open(state: State, job: str) -> bool:
+    """Whether the job's latest failure belongs to a fault that had begun before."""
+    row = state.faults.by_key.get(failure_key(job))
+    return (row is not None and row.awaits_end) or state.faults.failures[job].unreported > 1
+
+
+def _work_of(state: State, job: str, key: str, *, is_new: bool) -> FaultWork | None:
+    """The row of a fault, which is added if there is room.
+
+    A fault that is not new may have failures that were never noted, for example from before its webhook was added.
+    """
     if (work := state.undone.of(job, key)) is None and not state.undone.is_full():
-        failures = state.faults.failures.get(job) if key == failure_key(job) else None
-        work = FaultWork(state.at, state.at, is_complete=failures is None or failures.unreported <= 1)
+        is_complete = is_new or key != failure_key(job) or _has_one_failure(state, job)
+        work = FaultWork(state.at if is_complete else None, state.at, job in state.current, is_complete=is_complete)
         state.undone.setdefault(job, {})[key] = work
     return work
 
 
-def _add_run(state: State, work: FaultWork, candidate: _Candidate) -> None:
-    """Add a run's work, in place of what its success would have done too."""
-    new, same = candidate.work, list(filter(candidate.does, work.undone))
+def _has_one_failure(state: State, job: str) -> bool:
+    """The failures of one schedule count as one, since its next success settles them all."""
+    schedules, work = len(list(failed_schedules(state, job))), state.work.of(job)
+    tries = 1 if (failures := state.faults.failures.get(job)) is None else failures.last.requeues + 1
+    is_try = work.failure is not None and work.failure.requeued_as is not None
+    return schedules == 1 if schedules else is_try or work.failures_in_a_row <= tries
+
+
+def _add_run(state: State, work: FaultWork, candidate: Candidate) -> None:
+    """Add a run's work, in place of that of ended runs which its success would have done too."""
+    new = candidate.work
+    same = [each for each in work.undone if candidate.does(each) and not is_unfinished(state, each.run)]
     if new.schedule is None and (scheduled := next((each for each in same if each.schedule), None)):
         new.schedule, new.scheduled_at = scheduled.schedule, scheduled.scheduled_at
-    new.next_run = next((each.next_run for each in same if each.next_run != new.run), None)
+    new.next_run = next((e.next_run for e in same if e.next_run != new.run and is_unfinished(state, e.next_run)), None)
     _add(state, work, new, same)
 
 

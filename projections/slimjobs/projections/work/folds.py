@@ -89,6 +89,7 @@ def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
     state.schedules.set_successes(state.schedules.by_id[event.schedule], former.successes)
     if event.schedule in state.owed.by_id and input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
+        state.undone.mark_outdated(event.job, event.schedule)
 
 
 def note_resumed_schedule(state: State, schedule: Schedule) -> None:

@@ -38,6 +38,7 @@ RETURN_MS: Final = 24 * HOUR_MS
 NEW_NOTICE_MS: Final = HOUR_MS // 2
 """A new notice brings the daily message forward, but no closer to the last one than this."""
 
+RETRY_MS: Final = 60_000
 REMEMBERED_TEXT_LENGTH: Final = 150
 
 
@@ -120,11 +121,16 @@ class Changes:
             self.ongoing.named.append(sighting)
             if row.nodes and (nodes := sighting.describe().nodes) != row.nodes:
                 self._noted[row.key] = replace(row, nodes=nodes)
-        elif self._goes_on(row) or not self._may_end(row):
+        elif self._goes_on(row) or not self._may_end(row) or self._may_be_retried(row):
             self.ongoing.named.append(row)
         else:
             self._end(row)
             self._is_urgent |= self._timers.has_lasted(f"gone {row.key}", HOUR_MS)
+
+    def _may_be_retried(self, row: ReportedFault) -> bool:
+        """A hung run is cancelled and then retried. A message between these steps would advise a second retry."""
+        is_closed = row.kind == AttentionKind.WORK_LATE and self._outcomes.closure(row) is not None
+        return is_closed and not self._timers.has_lasted(f"gone {row.key}", RETRY_MS)
 
     def _compare_ended(self, row: ReportedFault, sighting: Sighting | None) -> None:
         due = sighting if sighting is not None and self._timers.is_due(sighting.due_at) else None
@@ -208,6 +214,8 @@ class Changes:
 
     def _is_daily_due(self) -> bool:
         reported, has_passed = self._reported, self._timers.has_passed
+        if self._held and not self._may_end(None):  # a new leader cannot tell yet which of them are gone
+            return False
         return self._awaits_daily and (
             has_passed(reported.reminded_at, NEW_NOTICE_MS if self._has_new_notice else REMINDER_MS)
             or (self._has_unnamed_news and has_passed(reported.written_at, HOUR_MS))
@@ -261,7 +269,7 @@ class Changes:
             others=reported.others,
             reminded_at=reported.reminded_at,
             noticed=reported.noticed,
-            affected=tuple(filter(None, map(self._outcomes.unnoted_work, due))),
+            affected=tuple(work for each in due for work in self._outcomes.unnoted_work(each)),
         )
 
 

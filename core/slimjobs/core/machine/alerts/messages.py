@@ -11,8 +11,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind
+from slimjobs.core.machine.alerts.advice import failures_command
 from slimjobs.core.machine.alerts.changes import Changes
-from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes, failures_command
+from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
 from slimjobs.core.machine.alerts.parts import Part
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, alert_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
@@ -77,8 +78,11 @@ class MessageWriter:
     def _open(self, fault: AnyFault) -> Fault:
         entry = self._entry(fault)
         if isinstance(fault, ReportedFault):  # `GET /attention` does not list it now
-            remedy = self._outcomes.remedy(fault) or f"slimjobs list {fault.job}"
-            return replace(entry, remedy=remedy if fault.job else "")
+            remedy = self._outcomes.remedy(fault)
+            if remedy or not self._outcomes.goes_on(fault, ()):
+                return replace(entry, remedy=remedy)
+            remedy = f"slimjobs list {fault.job}; if its run is meant to go on: slimjobs dismiss {fault.job}"
+            return replace(entry, text=f"{entry.text}; a run for its work has not ended yet", remedy=remedy)
         if fault.kind != AttentionKind.RUN_FAILED:
             return entry
         retry = self._outcomes.remedy(fault)

@@ -1,26 +1,29 @@
-"""Whether the work of a fault was done, is still under way or was given up, and which commands would do it."""
+"""Whether the work of a fault was done, is still under way or was given up."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
+from functools import lru_cache
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.alerts.advice import failures_command, for_dropped_follow_up, for_removed_job, for_undone
 from slimjobs.core.machine.alerts.problems import alert_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
-from slimjobs.core.machine.attention.remedies import make_up
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, AffectedWork, ReportedFault
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.notifications.undone import FaultWork, Undone
-from slimjobs.projections.notifications.undone_folds import is_unfinished
+from slimjobs.projections.notifications.undone_folds import Candidate, candidate_of, is_unfinished
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work.folds import failed_schedules
 
-MAX_COMMANDS: Final = 3
+MAX_LATE_RUNS: Final = 10
+MAX_EXAMINED: Final = 200
+"""The most unfinished runs of a job that are compared with its undone work. Runs that came later are linked to it."""
 
 _OF_WORK: Final = frozenset(
     {
@@ -44,12 +47,6 @@ class Closure(NamedTuple):
     remedy: str
 
 
-def failures_command(job: str, since: int | None) -> str:
-    """The command that lists a job's failures. The runs of `Default` have names of their own."""
-    name = "" if job == DEFAULT_DEFINITION else f" {job}"
-    return f"slimjobs history{name} --failed --since {'1d' if since is None else utc_seconds(since)}"
-
-
 class Outcomes:
     """Reads the undone work of one state. `kept_since`: the history has the runs that ended since then (Unix ms)."""
 
@@ -57,17 +54,22 @@ class Outcomes:
         self._state = state
         self._kept_since = kept_since
         self._is_full = state.undone.is_full()
+        self._unfinished = lru_cache(1)(self._find_unfinished)
 
-    def unnoted_work(self, fault: Sighting) -> AffectedWork | None:
+    def unnoted_work(self, fault: Sighting) -> list[AffectedWork]:
         """The work that a present fault is about, if the state should note it and has not yet."""
-        if self._state.level < OUTCOMES_LEVEL or not _is_of_work(fault):
-            return None
-        if (work := self._work(fault)) is None:
-            return None if self._is_full else self._affected(fault)
-        if not work.is_complete or (work.undone and fault.kind == AttentionKind.RUN_FAILED):  # the fold notes failures
-            return None
-        affected = self._affected(fault)
-        return None if any(_includes(each, affected) for each in work.undone) else affected
+        work = self._work(fault)
+        has_room = not self._is_full if work is None else work.is_complete
+        if self._state.level < OUTCOMES_LEVEL or not (_is_of_work(fault) and has_room):
+            return []
+        first, noted = self._affected(fault), work.undone if work else ()
+        if work is not None and fault.kind == AttentionKind.RUN_FAILED:  # the fold notes every final failure
+            failures = self._state.faults.failures.get(fault.job)
+            if noted or (failures is not None and failures.last.id == first.run):
+                return []
+        further = (AffectedWork(fault.key, fault.job, run_id_text(run)) for run in fault.late_runs[:MAX_LATE_RUNS])
+        affected = dict.fromkeys((first, *(further if first.run else ())))
+        return [each for each in affected if not any(_includes(undone, each) for undone in noted)]
 
     def _affected(self, fault: Sighting) -> AffectedWork:
         state, key, job, subject = self._state, fault.key, fault.job, fault.describe().subject
@@ -97,7 +99,19 @@ class Outcomes:
         owed = None if undone.schedule is None else state.owed.by_id.get(undone.schedule)
         if owed is not None and (latest := owed.latest_pending()) and latest.instant >= (undone.scheduled_at or 0):
             return True
-        return is_unfinished(state, undone.run) or is_unfinished(state, undone.next_run)
+        if is_unfinished(state, undone.run) or is_unfinished(state, undone.next_run):
+            return True
+        return any(each.does(undone) for each in self._unfinished(undone.job))
+
+    def _find_unfinished(self, job: str) -> list[Candidate]:
+        state = self._state
+        if (version := state.definition_for(job)) is None:
+            return []
+        queue = state.queues[version.name]
+        waiting = (queue.order.run_at(at) for lane in queue.lanes.values() for at in lane.after(-1))
+        runs = islice(chain(filter(state.active.__contains__, queue.holders), waiting), MAX_EXAMINED)
+        found = (candidate_of(state, run, state.owed.schedule_of(run)) for run in runs)
+        return [each for each in found if each is not None and each.work.job == job]
 
     def _is_owed(self, undone: Undone) -> bool:
         schedule = self._schedule(undone)
@@ -108,18 +122,20 @@ class Outcomes:
         """How a fault has ended; None if it is resolved. Below `OUTCOMES_LEVEL` that is unknown, and not sent."""
         job, work = fault.job, self._work(fault)
         if fault.key == fault_key(AttentionKind.PROBLEM, job, alert_subject(ProblemKind.FOLLOW_UP_DROPPED, "")):
-            return Closure("a dropped follow-up does not start by itself", f"slimjobs run {job}")
+            return Closure("a dropped follow-up does not start by itself", for_dropped_follow_up(self._state, job))
         if self._state.level < OUTCOMES_LEVEL or not _is_of_work(fault):
             return None
         if work is None or not (work.undone or work.is_complete):
             since = None if work is None else work.first_at
             return Closure("it is unknown whether all its work was done", failures_command(job, since))
-        return Closure(self._reason(fault, work), self._remedy(fault, work, list(work.undone))) if work.undone else None
+        if not work.undone:
+            return None
+        return Closure(self._reason(fault, work), self.remedy(fault) or f"wait for its run: slimjobs list {job}")
 
     def _reason(self, fault: AnyFault, work: FaultWork) -> str:
         undone = work.undone[-1]
         schedule = self._schedule(undone)
-        if self._is_removed(fault.job):
+        if self._is_removed(fault.job, work):
             cause = "the job was removed or renamed"
         elif self._was_dismissed(fault.job, work):
             cause = "it was dismissed"
@@ -137,29 +153,13 @@ class Outcomes:
         return f"{cause}, and its work {'was not' if is_certain else 'may not have been'} done"
 
     def remedy(self, fault: AnyFault) -> str:
-        """The commands for an open fault's work. It is empty if that work is done, under way or unknown."""
+        """The commands for a fault's work. It is empty if that work is done, under way or unknown."""
         work = self._work(fault)
-        undone = [each for each in work.undone if not self._is_under_way(each)] if work else []
-        return self._remedy(fault, work, undone) if work and undone else ""
-
-    def _remedy(self, fault: AnyFault, work: FaultWork, undone: list[Undone]) -> str:
-        if self._is_removed(fault.job):
-            at = undone[-1].scheduled_at
-            command = "run NAME" if at is None else f"schedule run NAME/ID --for {utc_seconds(at)}"
-            return f"if the job has a new name, run it under that: slimjobs {command}"
-        commands = "; ".join(dict.fromkeys(self._command(each, work) for each in undone[:MAX_COMMANDS]))
-        if len(undone) <= MAX_COMMANDS and work.is_complete:
-            return commands
-        if fault.kind == AttentionKind.RUN_FAILED and all(e.job == fault.job and not e.schedule for e in undone):
-            return f"slimjobs retry --job {fault.job} --failed --since {utc_seconds(work.first_at)}"
-        return f"{commands}; for the others, see: {failures_command(fault.job, work.first_at)}"
-
-    def _command(self, undone: Undone, work: FaultWork) -> str:
-        if undone.run is not None and work.last_at >= self._kept_since:
-            return f"slimjobs retry {undone.job}/{run_id_text(undone.run)}"
-        if (schedule := self._schedule(undone)) is not None and undone.scheduled_at is not None:
-            return make_up(schedule, undone.scheduled_at)
-        return f"slimjobs run {undone.job}"
+        if work is None or not (undone := [each for each in work.undone if not self._is_under_way(each)]):
+            return ""
+        if self._is_removed(fault.job, work):
+            return for_removed_job(undone[-1])
+        return for_undone(self._state, fault.job, work, undone, self._kept_since)
 
     def schedule_of(self, fault: AnyFault) -> Schedule | None:
         """The schedule that a fault is about, if it has one."""
@@ -175,8 +175,8 @@ class Outcomes:
     def _schedule(self, undone: Undone) -> Schedule | None:
         return None if undone.schedule is None else self._state.schedules.by_id.get(undone.schedule)
 
-    def _is_removed(self, job: str) -> bool:
-        return job not in self._state.current and job not in self._state.schedules.by_job
+    def _is_removed(self, job: str, work: FaultWork) -> bool:
+        return work.was_declared and job not in self._state.current
 
     def _was_dismissed(self, job: str, work: FaultWork) -> bool:
         at = self._state.work.of(job if job in self._state.queues else DEFAULT_DEFINITION).dismissed_at

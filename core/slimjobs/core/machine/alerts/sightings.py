@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from math import inf
 from typing import Final, NamedTuple
@@ -18,6 +18,7 @@ from slimjobs.core.machine.attention.work_list import WorkList
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, FailedRun
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.schedules.tables import NEVER, Schedule
@@ -54,6 +55,7 @@ class Sighting(NamedTuple):
     """When the next scheduled run may end the fault."""
     is_notice: bool = False
     """It is no fault, and only the daily message lists it."""
+    late_runs: Sequence[RunId] = ()
 
 
 def fault_key(kind: str, job: str = "", subject: str = "") -> str:
@@ -68,7 +70,8 @@ def sighting_of(entry: AttentionEntry, due_at: int | None = 0) -> Sighting:
 
 
 def _of_job(item: AttentionItem, due_at: int | None = 0) -> Sighting:
-    return Sighting(fault_key(item.kind, item.job), item.kind, item.job, item.at, item.describe, due_at)
+    key = fault_key(item.kind, item.job)
+    return Sighting(key, item.kind, item.job, item.at, item.describe, due_at, late_runs=item.late_runs)
 
 
 def _of_restriction(entry: AttentionEntry, by_name: Mapping[str, Restriction]) -> Sighting:
@@ -172,5 +175,8 @@ class WorkFaults:
         failures = self._state.faults.failures.get(job)
         if failures is not None and failures.unreported:  # another run has failed for good
             return 0
+        late = self._state.faults.by_key.get(fault_key(AttentionKind.WORK_LATE, job))
+        if outcome.requeued_as is not None and late is not None and late.ended_at is None:
+            return None  # its next try hung and was cancelled, and that fault is still open
         has_own_name = outcome.job != job and any(failed_schedules(self._state, outcome.job))
         return 0 if self._is_final(outcome) and not has_own_name else None

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from slimjobs.core.attention import AttentionEntry
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 
 
@@ -22,6 +23,8 @@ class AttentionItem(NamedTuple):
     """The schedule that has failed, was skipped or is paused."""
     may_be_worker: bool = False
     """Whether this late work is a notice only because its run may be a permanent worker."""
+    late_runs: Sequence[RunId] = ()
+    """All of the job's active runs that are a fault. The entry names only the worst."""
 
 
 def item_of(entry: AttentionEntry) -> AttentionItem:

@@ -45,14 +45,14 @@ class LateWork:
         self._viewer = viewer
         self._now_ms = now_ms
         self._remedies = Remedies(state, viewer, kept_since)
+        self._late_runs: dict[str, list[RunId]] = {}
 
     def items(self, others: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
         """An item for each late job that none of the `others` explains, by name."""
         for late in sorted(self._by_job(others), key=lambda late: late.job):
             describe = partial(self._entry, late)
-            yield AttentionItem(
-                AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe, may_be_worker=late.may_be_worker
-            )
+            item = AttentionItem(AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe)
+            yield item._replace(may_be_worker=late.may_be_worker, late_runs=self._late_runs.get(late.job, ()))
 
     def _by_job(self, others: Iterable[AttentionEntry]) -> Collection[Late]:
         """The most serious late work of each job, unless one of the `others` explains it."""
@@ -62,6 +62,8 @@ class LateWork:
         explained = {each.job for each in others if each.kind in _EXPLAINING}
         worst: dict[str, Late] = {}
         for late in self._lateness.find():
+            if late.is_fault and late.run is not None and late.run in self._state.active:
+                self._late_runs.setdefault(late.job, []).append(late.run)
             is_worse = late.job not in worst or self._rank(late) > self._rank(worst[late.job])
             if is_worse and late.job not in explained and self._may_see(late) and not self._lacks_dependency(late):
                 worst[late.job] = late

@@ -124,6 +124,8 @@ class FaultMessage:
             noun = "notice" if label == _NOTICE else "fault"
             count = _count(more, f"more {noun}" if faults.listed else noun)
             command = "history --failed --since 1d" if label == _ENDED else "status"
+            if faults.listed and faults.listed[-1].outcome is FaultOutcome.CLOSED:  # closed ones come first
+                verb += ", and their work may be missing too"
             yield " ".join(filter(None, (f"{count} {verb}. See 'slimjobs {command}'.", self._links.page(""))))
 
     def _lines(self, label: str, fault: Fault) -> Iterator[str | None]:

@@ -34,6 +34,7 @@ FAILING_COMMANDS = {
     "recipes/ci-token": ["slimjobs run drop-database"],
     "recipes/crontab": ["slimjobs try jobs.yaml tar"],
     "recipes/flaky-import": ["slimjobs run --logs import broken.csv"],
+    "recipes/heartbeat": ["slimjobs try jobs.yaml heartbeat"],
     "recipes/leaked-token": ["slimjobs status"],
     "recipes/many-items": ["slimjobs wait $ALBUM"],
     "recipes/parameters-and-result": ["slimjobs run --param CUSTOMER=acme --param DAYS=0 invoice"],

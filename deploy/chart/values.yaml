@@ -67,7 +67,7 @@ ingress:
 # API server), and Istio's ports.
 networkPolicy: true
 
-# More egress rules of that NetworkPolicy, for example for a mail server, or for webhooks on other ports than 443.
+# More egress rules of that NetworkPolicy, for example for an email server, or for webhooks on other ports than 443.
 extraEgress: []
 
 # Accept callers from anywhere that present a token of a service account of this namespace. This needs a ClusterRole,

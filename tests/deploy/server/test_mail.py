@@ -11,6 +11,7 @@ from tests.core.node.notifications.support.mail_server import (
     mail_server,
     mail_url,
     parse_mail,
+    reply_with,
     scripted_server,
 )
 from tests.core.node.notifications.support.receiver import receiver
@@ -51,7 +52,12 @@ def test_fault_reaches_postfix_and_its_refusal_is_a_problem(tmp_path):
 
 def test_notify_sends_mail_with_tls_and_a_login_while_another_server_hangs(tmp_path):
     tls = Authority(tmp_path).files("localhost")
-    with mail_server(implicit_tls=tls) as server, scripted_server(lambda _: None) as hanging:
+    unanswered = []
+
+    def take_content(client):
+        unanswered.append(reply_with(client, b"220 hello", b"250 ok", b"250 ok", b"250 ok", b"354 go on"))
+
+    with mail_server(implicit_tls=tls) as server, scripted_server(take_content) as hanging:
         webhooks = {
             "stuck": {"Url": mail_url(hanging.port)},
             "ops": {"Url": mail_url(server.port, "localhost", scheme="smtps", login=LOGIN)},
@@ -59,7 +65,7 @@ def test_notify_sends_mail_with_tls_and_a_login_while_another_server_hangs(tmp_p
         settings = {"SSL_CERT_FILE": tls.authority, "SlimFaas__PublicUrl": "https://jobs.example.com"}
         with node_with(tmp_path, webhooks, FAILS | {"Notify": ["stuck", "ops"]}, **settings) as served:
             runs = [served.trigger("dump") for _ in range(3)]
-            served.until(lambda: len(server.mails) == len(runs) and hanging.opened, "the mails have arrived")
+            served.until(lambda: len(server.mails) == len(runs) and unanswered, "the mails have arrived")
             served.stop_within(STOP_SECONDS)
     for run in runs:
         [mail] = [
@@ -68,6 +74,19 @@ def test_notify_sends_mail_with_tls_and_a_login_while_another_server_hangs(tmp_p
         assert mail.parsed["Subject"] == f"[{socket.gethostname()}, jobs.example.com] dump failed"
         assert mail.is_logged_in
     assert "T0KEN" not in served.output
+
+
+def test_emails_outlast_a_refused_login_and_arrive_when_the_url_is_corrected(tmp_path):
+    with mail_server() as server:
+        (file := tmp_path / "url").write_text(mail_url(server.port, login="ada:wrong@"))
+        with node_with(tmp_path, {"ops": {"UrlFile": str(file)}}, FAILS | {"Notify": ["ops"]}) as served:
+            runs = [served.trigger("dump") for _ in range(3)]
+            problem = "or until the URL changes. Pending notifications: 3"
+            served.until(lambda: problem in str(served.get("/jobs/status").get("Problems")), "all emails wait")
+            assert len(server.logins) == 1
+            file.write_text(mail_url(server.port, login=LOGIN))
+            served.until(lambda: len(server.mails) == len(runs), "the emails have arrived")
+    assert [sum(run in each.parsed.get_content() for each in server.mails) for run in runs] == [1, 1, 1]
 
 
 @pytest.mark.real_start

@@ -1,6 +1,7 @@
 """Mails to real servers: their content, TLS, logins, refused recipients, and servers that misbehave."""
 
 import json
+import select
 import socket
 import threading
 import time
@@ -37,6 +38,17 @@ REMOTE = "mail.example.test"
 """It resolves to loopback here, which must not make it count as loopback."""
 
 UNTIL_ACCEPTED = b"220 hello", b"250 mail.test", b"250 ok", b"250 ok", b"354 go on", b"250 queued"
+LOGIN_REFUSED = "it refused the login with status 535, so a node waits 15 minutes or until the URL changes"
+
+
+def advance(seconds):
+    trio.lowlevel.current_clock()._now += seconds
+
+
+def clock_for_threads():
+    """`advance` for the script of a server."""
+    token = trio.lowlevel.current_trio_token()
+    return lambda seconds: trio.from_thread.run_sync(advance, seconds, trio_token=token)
 
 
 class Sender(WebhookSender):
@@ -196,11 +208,33 @@ async def test_replies_from_before_the_handshake_are_dropped(certificates):
         assert await error_of(mail_url(server.port, REMOTE)) == "it refused the greeting with status 554"
 
 
+async def test_smtps_at_a_port_with_starttls_gets_a_hint():
+    with scripted_server(lambda client: client.sendall(b"220 hello\r\n")) as server:
+        error = await error_of(mail_url(server.port, REMOTE, scheme="smtps"))
+    assert error.startswith("TLS failed: ")
+    assert error.endswith("; if this port expects STARTTLS, as 25 and 587 do, use smtp://")
+
+
+async def test_smtp_at_a_port_that_awaits_a_handshake_gets_a_hint():
+    hint, pass_time = "; if this port expects TLS at once, as 465 does, use smtps://", clock_for_threads()
+    with scripted_server(closing()) as server:
+        assert await error_of(mail_url(server.port)) == f"it closed the connection without a response{hint}"
+
+    def silent(client):
+        while not select.select([client], [], [], 0.01)[0]:
+            pass_time(1)
+
+    with scripted_server(silent) as server:
+        error = await error_of(mail_url(server.port))
+        await until(lambda: server.closed)
+    assert error == f"no response within 30 s{hint}"
+
+
 @pytest.mark.parametrize(
     ("excluded", "login", "error", "logins"),
     [
         (["PLAIN"], LOGIN, "", ["LOGIN"]),
-        ([], "ada:wrong@", "it refused the login with status 535", ["PLAIN"]),
+        ([], "ada:wrong@", LOGIN_REFUSED, ["PLAIN"]),
         (["PLAIN", "LOGIN"], LOGIN, "it offers no login with PLAIN or LOGIN", []),
     ],
 )
@@ -208,6 +242,26 @@ async def test_login_is_tried_once(excluded, login, error, logins):
     with mail_server(auth_exclude_mechanism=excluded) as server:
         assert await error_of(mail_url(server.port, login=login)) == error
     assert (server.logins, len(server.mails)) == (logins, not error)
+
+
+async def test_refused_login_is_repeated_only_after_15_minutes(server, monkeypatch):
+    sender = Sender()
+    await sender.configure(mail_url(server.port, login="ada%40example.com:new@"))
+    for number, (seconds, logins) in enumerate([(0, 1), (1, 1), (880, 1), (20, 2), (880, 2)]):
+        advance(seconds)
+        await sender.problems()  # reads the URL again
+        assert (await sender.error(number), len(server.logins)) == (LOGIN_REFUSED, logins)
+    monkeypatch.setattr("tests.core.node.notifications.support.mail_server.PASSWORD", "new")
+    advance(20)
+    assert (await sender.error(), len(server.mails)) == ("", 1)
+
+
+async def test_temporary_failure_of_a_login_delays_no_alert():
+    with scripted_server(closing(b"220 hello", b"250-mail.test\r\n250 AUTH PLAIN", b"454 later")) as server:
+        sender = Sender()
+        await sender.configure(mail_url(server.port, login=LOGIN))
+        assert await sender.error() == await sender.error() == "it refused the login with status 454"
+    assert server.opened == 2
 
 
 # Refusals -------------------------------------------------------------------------------------------------------------
@@ -329,15 +383,42 @@ async def test_slow_server_is_cut_off_once_for_a_burst(script, monkeypatch):
             for number in range(8):
                 nursery.start_soon(send, number)
         await until(lambda: server.closed == server.opened)
-    assert errors == ["no response within 0.05 s"] * 8
+    assert [each.partition(";")[0] for each in errors] == ["no response within 0.05 s"] * 8
     assert server.opened <= 1
 
 
-async def test_hanging_server_holds_up_nothing(server, monkeypatch):
+@pytest.mark.parametrize(
+    ("delays", "error"),
+    [
+        ((20, 20, 20, 20, 20, 580), ""),
+        ((0, 0, 31), "no response within 30 s"),
+        ((0, 0, 0, 0, 31), "no response within 30 s"),
+        ((0, 0, 0, 0, 0, 601), "no response within 600 s"),
+    ],
+)
+async def test_each_command_has_30_seconds_and_the_content_ten_minutes(delays, error):
+    pass_time = clock_for_threads()
+
+    def script(client):
+        for seconds, reply in zip(delays[:-1], UNTIL_ACCEPTED, strict=False):
+            pass_time(seconds)
+            reply_with(client, reply)
+        pass_time(delays[-1])
+        if not error:
+            reply_with(client, UNTIL_ACCEPTED[-1], b"221 bye")
+
+    with scripted_server(script) as server:
+        found = await error_of(mail_url(server.port))
+        await until(lambda: server.closed)
+    assert found == error
+
+
+@pytest.mark.parametrize("replies", [UNTIL_ACCEPTED[:1], UNTIL_ACCEPTED[:5]], ids=["greeting", "content"])
+async def test_hanging_server_holds_up_nothing(server, replies, monkeypatch):
     monkeypatch.setattr(smtp, "TIMEOUT_SECONDS", 10 * HANG_SECONDS)
     trio.to_thread.current_default_thread_limiter().total_tokens = 1
     sender, is_greeted = Sender(), threading.Event()
-    with scripted_server(lambda client: (reply_with(client, b"220 hello"), is_greeted.set())) as hanging:
+    with scripted_server(lambda client: (reply_with(client, *replies), is_greeted.set())) as hanging:
         await sender.configure(ops={"Url": mail_url(server.port)}, stuck={"Url": mail_url(hanging.port)})
         async with trio.open_nursery() as nursery:
             nursery.start_soon(lambda: sender.error(webhook="stuck"))
@@ -349,14 +430,10 @@ async def test_hanging_server_holds_up_nothing(server, monkeypatch):
 
 
 async def test_wait_for_other_mails_does_not_count_towards_the_timeout():
-    clock, sender, errors = trio.lowlevel.current_clock(), Sender(), []
-    token = trio.lowlevel.current_trio_token()
-
-    def pass_time():
-        clock._now += smtp.TIMEOUT_SECONDS / 2
+    pass_time, sender, errors = clock_for_threads(), Sender(), []
 
     def script(client):
-        trio.from_thread.run_sync(pass_time, trio_token=token)
+        pass_time(smtp.TIMEOUT_SECONDS / 2)
         reply_with(client, *UNTIL_ACCEPTED, b"221 bye")
 
     async def send(number):

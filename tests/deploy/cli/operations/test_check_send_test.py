@@ -72,3 +72,12 @@ def test_invalid_file_sends_nothing(check, flags):
     with receiver() as server:
         done = check({"ops": {"Url": server.url}}, "--send-test", *flags, jobs={"dump": {"BackoffLimit": "x"}})
     assert (done.returncode, server.requests) == (2, [])
+
+
+@pytest.mark.parametrize(
+    ("scheme", "port", "advice"),
+    [("smtp", 465, "smtps://"), ("smtps", 587, "smtp://"), ("smtps", 465, ""), ("smtp", 587, "")],
+)
+def test_unusual_tls_mode_for_a_port_gets_advice_without_a_test(check, scheme, port, advice):
+    done = check({"ops": {"Url": mail_url(port, scheme=scheme), "Faults": True}}, "--strict")
+    assert (done.returncode, done.stdout.partition("; use ")[2].partition("\n")[0]) == (0, advice)

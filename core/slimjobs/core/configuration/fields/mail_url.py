@@ -1,4 +1,4 @@
-"""Reads the URL of a webhook that sends e-mail: `smtp://USER:PASSWORD@HOST:587?from=A&to=B,C`, or `smtps://`.
+"""Reads the URL of a webhook that sends email: `smtp://USER:PASSWORD@HOST:587?from=A&to=B,C`, or `smtps://`.
 
 No message quotes a part of the URL. A password that is not percent-encoded can end up in any of them.
 """
@@ -25,7 +25,7 @@ _ENCODING_ADVICE: Final = "in a user or password, write '/', '?' and '#' as %2F,
 
 
 class MailUrl(msgspec.Struct, frozen=True):
-    """Where and how to send e-mail."""
+    """Where and how to send email."""
 
     host: str
     port: int
@@ -52,7 +52,7 @@ class MailUrl(msgspec.Struct, frozen=True):
 def parse_mail_url(url: SplitResult) -> MailUrl:
     """Read a URL whose host and port are valid. Raises `ValueError`."""
     if url.path not in ("", "/") or url.fragment:
-        raise ValueError(f"a mail URL has no path and no '#'; {_ENCODING_ADVICE}")
+        raise ValueError(f"an email URL has no path and no '#'; {_ENCODING_ADVICE}")
     options = _read_options(url.query)
     is_implicit_tls = url.scheme == "smtps"
     if options.get("tls", "no") != "no":
@@ -83,20 +83,20 @@ def _read_options(query: str) -> dict[str, str]:
     for option in filter(None, query.split("&")):
         key, _, value = option.partition("=")
         if key not in ("from", "to", "tls"):
-            raise ValueError(f"a mail URL has only the options 'from', 'to' and 'tls'; {_ENCODING_ADVICE}")
+            raise ValueError(f"an email URL has only the options 'from', 'to' and 'tls'; {_ENCODING_ADVICE}")
         if key in options:
             raise ValueError(f"'{key}' is given twice" + ("; separate recipients by commas" if key == "to" else ""))
         options[key] = unquote(value)
     for key in ("from", "to"):
         if key not in options:
-            raise ValueError(f"a mail URL needs '{key}', as in smtp://HOST?from=jobs@example.com&to=ops@example.com")
+            raise ValueError(f"an email URL needs '{key}', as in smtp://HOST?from=jobs@example.com&to=ops@example.com")
     return options
 
 
 def _read_recipients(text: str) -> tuple[str, ...]:
     addresses = text.split(",")
     if len(addresses) > MAX_RECIPIENTS:
-        raise ValueError(f"a mail URL has at most {MAX_RECIPIENTS} recipients")
+        raise ValueError(f"an email URL has at most {MAX_RECIPIENTS} recipients")
     recipients = (_read_address(each, f"recipient {number} of 'to'") for number, each in enumerate(addresses, 1))
     return tuple(dict.fromkeys(recipients))
 

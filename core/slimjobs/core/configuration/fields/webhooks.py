@@ -117,7 +117,7 @@ def _split_url(text: str) -> SplitResult:
 
 
 def keys_unused_by_mail(webhook: Webhook) -> list[str]:
-    """The webhook's keys that have no effect on e-mail, which is plain text and not signed."""
+    """The webhook's keys that have no effect on email, which is plain text and not signed."""
     secret = [] if webhook.secret is None else [webhook.secret.key]
     return secret if webhook.format is WebhookFormat.STANDARD else [*secret, "Format"]
 
@@ -163,7 +163,7 @@ def _read_webhook(location: JsonLocation) -> Webhook | JobWebhook | None:
     webhook = Webhook(url, secret, kind, faults, lines)
     if url.key == "Url" and _is_mail_url(url.text):
         for key in keys_unused_by_mail(webhook):
-            fields.members[key].error(f"an e-mail is plain text and not signed, so remove '{key}'", at_key=True)
+            fields.members[key].error(f"an email is plain text and not signed, so remove '{key}'", at_key=True)
     return webhook
 
 

@@ -1,6 +1,7 @@
 """Sends the mails of one webhook, and remembers which of its recipients the server has refused.
 
     the server refuses      the notification
+    the login (5xx)         fails, as does every other one for `LOGIN_PAUSE_SECONDS`, without a connection
     everybody               fails, and is tried again for everybody
     some for now (4xx)      fails, and is tried again only for these
     some for good (5xx)     is delivered, and the node has a problem until these get a later mail
@@ -10,6 +11,7 @@ Only this node remembers that. After a failover everybody gets a pending mail ag
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
@@ -26,6 +28,9 @@ from slimjobs.eventlog.events.notifications import NotificationId
 MAX_DEFERRED_MAILS: Final = 2048
 """How many partly delivered mails are remembered. A forgotten one that is still pending goes to everybody again."""
 
+LOGIN_PAUSE_SECONDS: Final = 900
+"""Repeating a wrong password can lock the account. Notifications stay pending meanwhile, as after any failure."""
+
 
 class Mailer:
     """Sends one mail at a time, since providers limit the connections of an account. It lasts as long as its URL."""
@@ -38,7 +43,8 @@ class Mailer:
         self._wall_ms = wall_ms
         self._thread = thread
         self._turn = trio.Lock()
-        self._timeouts = 0
+        self._paused_until = -math.inf  # attempts that begin before this time fail with `_pause_error`
+        self._pause_error = ""
         self._deferred: dict[NotificationId, tuple[str, ...]] = {}  # who still lacks a mail that others have
         self._refused: dict[str, int] = {}  # the status of each recipient that was refused for good
 
@@ -55,18 +61,21 @@ class Mailer:
 
         While it waits for them, its message is not built yet, and its timeout does not run.
         """
-        timeouts = self._timeouts
-        timed_out = DeliveryResult(f"no response within {smtp.TIMEOUT_SECONDS:g} s")
+        began = trio.current_time()
         async with self._turn:
-            if self._timeouts > timeouts:  # the server hangs, so the mails behind that one need not wait for it too
-                return timed_out
+            if began < self._paused_until:
+                return DeliveryResult(self._pause_error)
             content = compose_mail(self.url, key, await make_message(), self._public_url, self._wall_ms() // 1000)
             recipients = self._deferred.get(key, self.url.recipients)
             try:
                 submission = await smtp.submit(self.url, recipients, content, self._thread)
-            except trio.TooSlowError:
-                self._timeouts += 1
-                return timed_out
+            except smtp.SmtpTimeout as error:  # the emails behind this one need not wait for a hanging server too
+                self._paused_until, self._pause_error = trio.current_time(), str(error)
+                return DeliveryResult(str(error))
+            except smtp.LoginRefused as error:
+                text = f"{error}, so a node waits {LOGIN_PAUSE_SECONDS // 60} minutes or until the URL changes"
+                self._paused_until, self._pause_error = trio.current_time() + LOGIN_PAUSE_SECONDS, text
+                return DeliveryResult(text, answers=(str(error.reply),))
             except smtp.SmtpError as error:
                 answers = () if error.reply is None else (str(error.reply),)
                 return DeliveryResult(str(error), answers=answers, is_rejected=isinstance(error, smtp.ContentRefused))

@@ -13,8 +13,8 @@ import smtplib
 import socket
 import ssl
 from base64 import b64encode
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import cache
 from typing import Final, NamedTuple
 
@@ -22,10 +22,13 @@ import trio
 
 from slimjobs.core.addresses import parse_address
 from slimjobs.core.configuration.fields.mail_url import MailUrl
-from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, open_socket
+from slimjobs.core.node.notifications.connection import CONNECTION_ERRORS, describe_failure, open_socket
 
 TIMEOUT_SECONDS: Final = 30.0
-"""For a whole mail, from resolving the host's name until it is accepted. Some servers pause on purpose."""
+"""For connecting, for the greeting, and for each command with its whole reply. Some servers pause on purpose."""
+
+CONTENT_SECONDS: Final = 600.0
+"""For the content and its reply (RFC 5321 §4.5.3.2.6). A slow server still delivers it, so a retry sends a copy."""
 
 QUIT_SECONDS: Final = 1.0
 
@@ -34,6 +37,8 @@ MAX_RESPONSE_BYTES: Final = 64 << 10
 
 _READ_BYTES: Final = 4 << 10
 _NOT_SMTP: Final = "its response is not valid SMTP, or is too long"
+_SMTPS_HINT: Final = "if this port expects TLS at once, as 465 does, use smtps://"
+_SMTP_HINT: Final = "if this port expects STARTTLS, as 25 and 587 do, use smtp://"
 
 
 class SmtpReply(NamedTuple):
@@ -56,7 +61,7 @@ class SmtpReply(NamedTuple):
 
 
 class SmtpError(Exception):
-    """Nobody got the mail. The message is safe to publish, but the words of the `reply` are not."""
+    """The email was not accepted. The message is safe to publish, but the words of the `reply` are not."""
 
     def __init__(self, message: str, reply: SmtpReply | None = None) -> None:
         super().__init__(message)
@@ -65,6 +70,14 @@ class SmtpError(Exception):
 
 class ContentRefused(SmtpError):
     """The server has read the mail, and then refused it. It may take another."""
+
+
+class LoginRefused(SmtpError):
+    """The server has refused the login for good (5xx)."""
+
+
+class SmtpTimeout(SmtpError):
+    """The server has not responded in time."""
 
 
 class Submission(NamedTuple):
@@ -76,21 +89,27 @@ class Submission(NamedTuple):
 
 
 async def submit(url: MailUrl, recipients: Sequence[str], content: bytes, thread: trio.CapacityLimiter) -> Submission:
-    """Send one mail. Raises `SmtpError`, `trio.TooSlowError` and `CONNECTION_ERRORS`."""
-    deadline = trio.current_time() + TIMEOUT_SECONDS
+    """Send one mail. Raises `SmtpError` and `CONNECTION_ERRORS`."""
     is_verified = url.is_implicit_tls or not (url.is_plain or url.is_loopback)
-    with trio.fail_at(deadline):
+    with _timeout(trio.current_time(), TIMEOUT_SECONDS):
         tcp, tls = await open_socket(url.host, url.port, is_verified, thread)
     with tcp:
         peer = parse_address(tcp.getpeername()[0])
         if url.is_loopback and not (peer is not None and peer.is_loopback):
             raise SmtpError("'localhost' does not resolve to a loopback address")
         session = _Session(url, tcp, tls)
-        with trio.fail_at(deadline):
-            submission = await trio.to_thread.run_sync(session.submit, recipients, content, limiter=thread)
+        submission = await trio.to_thread.run_sync(session.submit, recipients, content, limiter=thread)
         with trio.move_on_after(QUIT_SECONDS), suppress(SmtpError, *CONNECTION_ERRORS):
             await trio.to_thread.run_sync(session.quit, limiter=thread)
         return submission
+
+
+@contextmanager
+def _timeout(since: float, seconds: float) -> Iterator[None]:
+    with trio.move_on_at(since + seconds) as scope:
+        yield
+    if scope.cancelled_caught:
+        raise SmtpTimeout(f"no response within {seconds:g} s")
 
 
 class _BlockingStream:
@@ -100,6 +119,9 @@ class _BlockingStream:
         self._stream = stream
         self._unread = b""
         self._received = 0
+        self._sent_at = trio.current_time()
+        self.timeout_seconds = TIMEOUT_SECONDS
+        """Counts from the start of the last write, so a server gains no time by trickling its reply."""
 
     def start_tls(self, context: ssl.SSLContext, host: str) -> None:
         """The next read or write makes the handshake."""
@@ -107,11 +129,11 @@ class _BlockingStream:
         self._stream = trio.SSLStream(self._stream, context, server_hostname=host.encode(), https_compatible=True)
 
     def sendall(self, content: bytes) -> None:
-        trio.from_thread.run(self._stream.send_all, content)
+        trio.from_thread.run(self._send, content)
 
     def readline(self, limit: int) -> bytes:
         while b"\n" not in self._unread and self._received < MAX_RESPONSE_BYTES:
-            content = trio.from_thread.run(self._stream.receive_some, _READ_BYTES)
+            content = trio.from_thread.run(self._receive)
             if not content:
                 raise trio.BrokenResourceError
             self._received += len(content)
@@ -120,6 +142,15 @@ class _BlockingStream:
         if not end or len(line) + 1 >= limit or not re.match(rb"[2-5][0-9][0-9]", line):
             raise SmtpError(_NOT_SMTP)
         return line + end
+
+    async def _send(self, content: bytes) -> None:
+        self._sent_at = trio.current_time()
+        with _timeout(self._sent_at, self.timeout_seconds):
+            await self._stream.send_all(content)
+
+    async def _receive(self) -> bytes:
+        with _timeout(self._sent_at, self.timeout_seconds):
+            return bytes(await self._stream.receive_some(_READ_BYTES))
 
 
 class _Session:
@@ -141,11 +172,7 @@ class _Session:
         refused = {each: reply for each, reply in replies.items() if not reply.is_positive}
         if len(refused) == len(recipients):
             return Submission(None, refused)
-        try:
-            reply = SmtpReply(*self._smtp.data(content))
-        except smtplib.SMTPDataError as error:
-            reply = SmtpReply(error.smtp_code, error.smtp_error if isinstance(error.smtp_error, bytes) else b"")
-            raise _refusal(reply, "the mail") from None
+        reply = self._send_content(content)
         if not reply.is_positive:
             raise ContentRefused(f"it refused the mail with status {reply.status}", reply)
         return Submission(reply, refused)
@@ -153,12 +180,22 @@ class _Session:
     def quit(self) -> None:
         self._smtp.docmd("QUIT")
 
+    # `SMTP.data` would give the command and the content the same timeout.
+    def _send_content(self, content: bytes) -> SmtpReply:
+        """`content` ends with a line break."""
+        reply = SmtpReply(*self._smtp.docmd("DATA"))
+        if reply.status != 354:
+            raise _refusal(reply, "the mail")
+        self._stream.timeout_seconds = CONTENT_SECONDS
+        self._smtp.send(re.sub(rb"(?m)^\.", b"..", content) + b".\r\n")
+        return SmtpReply(*self._smtp.getreply())
+
     def _open(self) -> None:
         """Exchange greetings, and begin TLS as the URL demands."""
         url = self._url
         if url.is_implicit_tls and self._tls is not None:
             self._stream.start_tls(self._tls, url.host)
-        _require(self._smtp.getreply(), "the connection")
+        _require(self._first_reply(), "the connection")
         self._greet()
         if url.is_implicit_tls or url.is_plain:
             return
@@ -168,6 +205,20 @@ class _Session:
             self._greet()
         elif not url.is_loopback:
             raise SmtpError("it does not offer STARTTLS") if reply is None else _refusal(reply, "STARTTLS")
+
+    def _first_reply(self) -> tuple[int, bytes]:
+        """This is where the wrong TLS mode shows: both sides wait for each other, or the handshake gets plain text."""
+        try:
+            return self._smtp.getreply()
+        except SmtpTimeout as error:
+            if self._url.is_implicit_tls:
+                raise
+            raise SmtpTimeout(f"{error}; {_SMTPS_HINT}") from None
+        except trio.BrokenResourceError as error:
+            if isinstance(error.__cause__, ssl.SSLCertVerificationError):
+                raise
+            hint = _SMTP_HINT if self._url.is_implicit_tls else _SMTPS_HINT
+            raise SmtpError(f"{describe_failure(error)}; {hint}") from None
 
     def _greet(self) -> None:
         reply = SmtpReply(*self._smtp.ehlo())
@@ -186,6 +237,8 @@ class _Session:
                     reply = self._smtp.docmd(b64encode(each).decode())
         else:
             raise SmtpError("it offers no login with PLAIN or LOGIN")
+        if (last := SmtpReply(*reply)).is_permanent:
+            raise LoginRefused(f"it refused the login with status {last.status}", last)
         _require(reply, "the login")
 
 

@@ -187,13 +187,16 @@ def _doubtful_webhooks(configuration: Configuration) -> Iterator[InputWarning]:
     """Webhooks whose URL or secret cannot be read here, or whose receiver cannot verify the sender."""
     for name, webhook in http_webhooks(configuration.webhooks).items():
         try:
-            is_mail = not isinstance(load_endpoint(webhook), Endpoint)
+            endpoint = load_endpoint(webhook)
         except WebhookError as error:
             yield strict_warning(f"the webhook {name} cannot be used here: {error}")
-            if webhook.faults:  # its URL may be for e-mail. Other webhooks keep their released warnings
+            if webhook.faults:  # its URL may be for email. Other webhooks keep their released warnings
                 continue
-            is_mail = False
-        if is_mail:
+            endpoint = None
+        if endpoint is not None and not isinstance(endpoint, Endpoint):
+            if endpoint.port in ((25, 587) if endpoint.is_implicit_tls else (465,)):
+                usual = "STARTTLS; use smtp://" if endpoint.is_implicit_tls else "TLS at once; use smtps://"
+                yield InputWarning(f"the webhook {name} has a port that usually expects {usual}")
             for key in keys_unused_by_mail(webhook):
                 yield InputWarning(f"the webhook {name} sends e-mail, which is plain text and not signed; remove {key}")
         elif webhook.secret is None and webhook.format is WebhookFormat.STANDARD:

@@ -33,7 +33,7 @@ _FILE: Final = FileName(path_type=Path, allow_dash=True, readable=False)
 @click.command("install")
 @click.argument("file", required=False, type=_FILE)
 @click.option("--user", metavar="NAME", help=f"The user of the jobs. By default a new one, '{DEFAULT_USER}'.")
-@click.option("--alert-url-file", type=_FILE, help="A file with the mail or webhook URL to which every fault is sent.")
+@click.option("--alert-url-file", type=_FILE, help="A file with the email or webhook URL to which every fault is sent.")
 @click.option("--separate-users", is_flag=True, help="Convert an installation of 0.6.0: give the node its own user.")
 @click.option("--dry-run", is_flag=True, help="Make the checks, and print the files and commands.")
 def install(

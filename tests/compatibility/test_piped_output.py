@@ -36,6 +36,9 @@ class Correction(NamedTuple):
 CORRECTIONS: dict[str, Correction] = {}
 """By the name of the step, such as "role trigger: diff jobs.json"."""
 
+IMPORTED_LOCALE = r" +# adapted: added from this machine's locale\n.*\n"
+"""A correction of `import crontab --adapt` that shows only on a machine with a locale. Remove it after a release."""
+
 NOT_COMPARED = {
     "serve": "it runs until it is stopped, and prints only log messages",
     "runner": "it runs until it is stopped, and prints only log messages",
@@ -93,6 +96,7 @@ def current(tmp_path_factory):
 
 def comparable(step, results):
     code, stdout = results[step]
+    stdout = re.sub(IMPORTED_LOCALE, "", stdout)
     for steps, pattern in VARYING:
         if re.search(steps, step):
             stdout = re.sub(pattern, "0", stdout)

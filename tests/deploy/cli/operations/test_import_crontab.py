@@ -39,8 +39,7 @@ def test_variables_zones_and_comments_apply_to_what_follows(convert):
     ("line", "reason"),
     [
         ("@reboot app start", "@reboot has no equivalent"),
-        ("@daily root clean", "runs as the user root, not as app; import the file as root, and use `slimjobs install"),
-        ("@daily www-data clean", "write `root /sbin/runuser -u www-data -- sh -c 'COMMAND'`, import the file as root"),
+        ("@daily root clean", "runs as the user root, not as app"),
         ("0 0 */2 * mon app a", "cron needs both"),
         ("0 0 * * 2#1 app a", "does not support '2#1'"),
         ("5/10 * * * * app a", "write 5-59/10"),
@@ -62,6 +61,13 @@ def test_line_is_commented_out_with_its_reason(convert, line, reason):
     assert all(f"# {each}\n" in result.stdout for each in line.split("\n"))
     assert reason in result.stdout
     assert reason in result.stderr
+
+
+def test_line_of_another_user_gets_its_remedy(convert):
+    result, _ = convert("@daily www-data a\n@daily root b", "--system", code=1)
+    other, root = (each for each in result.stderr.splitlines() if each.endswith("`slimjobs install --user root`"))
+    assert "root /sbin/runuser -u www-data -- sh -c 'COMMAND'" in other
+    assert root.startswith("line 2: to keep a line of root, import the file as root")
 
 
 def test_other_encodings_cost_only_the_commands_that_use_them(convert):

@@ -9,6 +9,7 @@ from typing import Final
 
 from slimjobs.core.configuration.cron.grammar import parse_cron
 from slimjobs.deploy.cli.operations.import_crontab.exit_codes import hides_failures, pipefail_obstacle
+from slimjobs.deploy.cli.operations.import_crontab.failure_edits import with_failures_shown
 from slimjobs.deploy.cli.operations.import_crontab.job import Assignment, ImportedJob
 from slimjobs.deploy.cli.operations.import_crontab.locks import Lock, find_lock
 from slimjobs.deploy.cli.operations.import_crontab.machine import CRON_PATH, CronDefaults
@@ -19,20 +20,22 @@ _OVERLAPPING_SLOTS: Final = 10
 
 
 def adapted_variables(defaults: CronDefaults) -> tuple[Assignment, ...]:
-    """The `PATH` and `USER` that other versions of cron provide.
+    """The `PATH` and `USER` that other versions of cron provide, and the machine's locale.
 
     The additional folders come last in `PATH`, so a command finds the same programs as before.
     """
     return (
         Assignment("PATH", f"{CRON_PATH}:{_USUAL_FOLDERS}", change=f"the usual folders follow cron's {CRON_PATH}"),
         Assignment("USER", defaults.user, change="added, as some versions of cron set it"),
+        *(Assignment(name, value, change="added from this machine's locale") for name, value in defaults.locale),
     )
 
 
 def adapt_job(job: ImportedJob, defaults: CronDefaults) -> ImportedJob:
     """The job with every change that applies to it."""
     script = parse_script(job.script)
-    return _with_overlap_rule(_with_output(_with_pipefail(job, script, defaults), script), script)
+    job = _with_output(_with_pipefail(job, script, defaults), script)
+    return _with_overlap_rule(with_failures_shown(job), script)
 
 
 def why_no_pipefail(shell: str, script: Script, defaults: CronDefaults) -> str | None:

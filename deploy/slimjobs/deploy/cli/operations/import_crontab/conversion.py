@@ -71,8 +71,8 @@ class Conversion:
         refuse_further_fields(entry, values["PATH"])
         schedule = convert_times(entry.times)
         if entry.user is not None and entry.user != self._defaults.user:
-            remedy = differences.other_user_remedy(entry.user)
-            raise NotImportable(f"it runs as the user {entry.user}, not as {self._defaults.user}; {remedy}")
+            self._note(number, [differences.other_user_remedy(entry.user)])
+            raise NotImportable(f"it runs as the user {entry.user}, not as {self._defaults.user}")
         if (zone := values.get("CRON_TZ") or self._defaults.zone) is None:
             raise NotImportable("this machine's time zone has no known name; set CRON_TZ above this line")
         if complaint := time_zone_complaint(zone):

@@ -13,6 +13,7 @@ from zoneinfo import ZoneInfo
 from slimjobs.core.configuration.cron.grammar import CronExpression
 from slimjobs.deploy.cli.operations.import_crontab import exit_codes
 from slimjobs.deploy.cli.operations.import_crontab.adaptation import why_no_pipefail
+from slimjobs.deploy.cli.operations.import_crontab.hidden_failures import hidden_failures
 from slimjobs.deploy.cli.operations.import_crontab.job import ImportedJob
 from slimjobs.deploy.cli.operations.import_crontab.locks import Lock, find_lock
 from slimjobs.deploy.cli.operations.import_crontab.machine import CronDefaults
@@ -27,9 +28,9 @@ ADAPT_NOTE: Final = (
 def general_notes(defaults: CronDefaults) -> Iterator[str]:
     """What differs for every crontab."""
     yield f"imported for the user {defaults.user}, but jobs run as the user of the service"
-    yield "output is stored, not mailed"
+    yield "output is stored, not emailed; a program that prints an error but exits with 0 causes no alert"
     yield "a server that a job starts or restarts is killed when the job ends; use systemctl for that"
-    yield "jobs do not get the variables of /etc/environment and /etc/default/locale"
+    yield "jobs do not get the variables of /etc/environment and /etc/default/locale, except those in Environments"
     if not os.path.isdir(defaults.home):
         yield _missing_home(defaults.home)
 
@@ -38,14 +39,14 @@ def other_user_remedy(user: str) -> str:
     """How to import a line of another user. Cron's `PATH` lacks the folder of `runuser`."""
     steps = "import the file as root, and use `slimjobs install --user root`"
     if user == "root":
-        return steps
-    return f"after its times, write `root /sbin/runuser -u {user} -- sh -c 'COMMAND'`, {steps}"
+        return f"to keep a line of root, {steps}"
+    return f"to keep a line of {user}, write `TIMES root /sbin/runuser -u {user} -- sh -c 'COMMAND'`, {steps}"
 
 
 def variable_notes(name: str, value: str) -> Iterator[str]:
     """What differs for an assignment."""
     if name in ("MAILTO", "MAILFROM") and value:
-        yield f"{name} has no effect; for e-mail on failure, add a webhook with an smtp:// URL and 'Faults: true'"
+        yield f"{name} has no effect; for email on failure, add a webhook with an smtp:// URL and 'Faults: true'"
     elif name == "RANDOM_DELAY":
         yield "RANDOM_DELAY has no effect; runs start on time"
     elif name == "CRON_TZ":
@@ -90,6 +91,8 @@ def command_notes(job: ImportedJob, defaults: CronDefaults) -> Iterator[str]:
             yield "Forbid also skips its commands outside the lock; if they must run, give them a line of their own"
     if exit_codes.hides_failures(script):
         yield from _pipe_notes(job, script, defaults)
+    if not (script.is_malformed and job.stdin is not None):
+        yield from hidden_failures(script)
     if test := exit_codes.final_condition(script):
         yield (
             f"the exit code of '{test}' now counts, so a false condition fails the run; "
@@ -100,8 +103,6 @@ def command_notes(job: ImportedJob, defaults: CronDefaults) -> Iterator[str]:
 def _pipe_notes(job: ImportedJob, script: Script, defaults: CronDefaults) -> Iterator[str]:
     hidden = "only the last program of a pipe can fail the run"
     if "pipefail" in job.shell:
-        if exit_codes.ignores_pipe(script):
-            yield "the command after ';' decides whether the run fails, and the pipe does not; write && instead"
         if exit_codes.has_inner_pipe(script):
             yield "a failure can go unnoticed in the pipe that is in a substitution or in another shell's script"
     elif reason := why_no_pipefail(job.shell[0], script, defaults):

@@ -14,6 +14,7 @@ from slimjobs.core.configuration.cron.grammar import parse_cron
 from slimjobs.deploy.cli.operations.import_crontab.job import ImportedJob
 from slimjobs.deploy.cli.operations.import_crontab.names import free_name, program_name
 from slimjobs.deploy.cli.operations.import_crontab.shell import Command, parse_script
+from slimjobs.deploy.cli.sources.adapted_lines import without_adaptations
 
 _MAX_CHARACTERS: Final = 46  # leaves room for a number
 _MAX_ADDITIONS: Final = 3
@@ -27,9 +28,12 @@ _FILLERS: Final = frozenset(
 
 def with_distinct_names(jobs: Sequence[ImportedJob]) -> dict[str, ImportedJob]:
     """The jobs by their new names, in order. A name ends in a number only if no word tells its job from another."""
-    programs = [program_name(job.script) for job in jobs]
+    programs = [program_name(without_adaptations(job.script)) for job in jobs]
     names = list(programs)
-    terms = [[*_terms(job.script, program), _frequency(job)] for job, program in zip(jobs, programs, strict=True)]
+    terms = [
+        [*_terms(without_adaptations(job.script), program), _frequency(job)]
+        for job, program in zip(jobs, programs, strict=True)
+    ]
     for _ in range(_MAX_ADDITIONS):
         namesakes = defaultdict[str, list[int]](list)
         for index, name in enumerate(names):

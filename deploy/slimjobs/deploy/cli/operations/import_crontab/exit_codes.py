@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from itertools import dropwhile, pairwise
 from typing import Final
 
 from slimjobs.deploy.cli.operations.import_crontab.shell import Command, Script, base_name
@@ -42,18 +41,11 @@ def has_inner_pipe(script: Script) -> bool:
     return any(each.has_pipe for each in script.with_inner_scripts() if each is not script)
 
 
-def ignores_pipe(script: Script) -> bool:
-    """Whether a command follows a pipe after `;`, so that the pipe's exit code is lost."""
-    from_pipe = list(dropwhile(lambda each: not each.is_piped, script.commands))
-    successors = (after for before, after in pairwise(from_pipe) if before.operator == ";")
-    return any(_program(each)[0] not in ("", "}", "fi", "done") for each in successors)
-
-
 def pipefail_obstacle(script: Script) -> str | None:
     """A program because of which `pipefail` could fail a healthy run, or change what it does."""
     for each in script.with_substitutions():
         for command in _in_pipes(each):
-            name, *arguments = _program(command)
+            name, *arguments = program_words(command)
             is_quiet = any((one.operator, one.target) == ("2>", "/dev/null") for one in command.redirections)
             if _CONDITIONS.fullmatch(name) or _STOPS_EARLY.match(" ".join((name, *arguments))):
                 return name
@@ -88,14 +80,17 @@ def _final_conditions(script: Script) -> Iterator[str]:
         replaces_code = command.operator in ("||", "&") or (command.operator == ";" and has_successor)
         if hidden is None and replaces_code:
             hidden = command.depth
-        name, *arguments = _program(command)
-        is_test = _CONDITIONS.fullmatch(name) or "is-active" in arguments
-        if hidden is None and not command.is_piped:
-            if command.words[:2] == ["command", "-v"]:
-                yield "command -v"
-            elif is_test:
-                yield name
-        has_successor = name not in ("", "}", "fi", "done") or command.operator == "("
+        if hidden is None and not command.is_piped and (name := condition_name(command)):
+            yield name
+        has_successor = program_words(command)[0] not in ("", "}", "fi", "done") or command.operator == "("
+
+
+def condition_name(command: Command) -> str | None:
+    """The name of the test, if the command answers a question with its exit code."""
+    if command.words[:2] == ["command", "-v"]:
+        return "command -v"
+    name, *arguments = program_words(command)
+    return name if _CONDITIONS.fullmatch(name) or "is-active" in arguments else None
 
 
 def _in_pipes(script: Script) -> Iterator[Command]:
@@ -110,7 +105,7 @@ def _in_pipes(script: Script) -> Iterator[Command]:
         follows_pipe = command.is_piped
 
 
-def _program(command: Command) -> list[str]:
+def program_words(command: Command) -> list[str]:
     """The program's name and its arguments, without wrappers such as `nice`. The name is empty if there is none."""
     for index, word in enumerate(command.words):
         is_user = command.words[index - 1] == "-u" and index > 0

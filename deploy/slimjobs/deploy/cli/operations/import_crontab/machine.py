@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import re
 import shutil
 import zoneinfo
 from contextlib import suppress
@@ -15,6 +16,8 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 
 CRON_PATH: Final = "/usr/bin:/bin"
 
+_LOCALE_VARIABLE: Final = re.compile(r"""(?m)^[ \t]*(?:export )?(LANG|LANGUAGE|LC_[A-Z]+)=["']?([\w.@:-]+)""")
+
 
 class CronDefaults(NamedTuple):
     """What holds for a crontab that sets no variables."""
@@ -23,6 +26,7 @@ class CronDefaults(NamedTuple):
     home: str
     zone: str | None  # None if the machine's zone has no known name
     bash: str | None  # its path, if it is installed
+    locale: tuple[tuple[str, str], ...] = ()  # `LANG` and the like, with their values
 
 
 def cron_defaults() -> CronDefaults:
@@ -34,7 +38,17 @@ def cron_defaults() -> CronDefaults:
             ExitCode.USAGE, f"the user id {os.getuid()} has no account; run this as the crontab's owner"
         ) from None
     bash = shutil.which("bash", path="/bin:/usr/bin:/usr/local/bin")
-    return CronDefaults(account.pw_name, account.pw_dir, machine_zone(Path("/etc")), bash)
+    etc = Path("/etc")
+    return CronDefaults(account.pw_name, account.pw_dir, machine_zone(etc), bash, machine_locale(etc))
+
+
+def machine_locale(etc: Path) -> tuple[tuple[str, str], ...]:
+    """The variables of the locale. The first file is systemd's, and Debian's cron reads the others in this order."""
+    variables: dict[str, str] = {}
+    for name in ("locale.conf", "environment", "default/locale"):
+        with suppress(OSError):
+            variables.update(_LOCALE_VARIABLE.findall((etc / name).read_text(errors="replace")))
+    return tuple(variables.items())
 
 
 def machine_zone(etc: Path) -> str | None:

@@ -46,7 +46,9 @@ class Command:
 
     depth: int  # how many parentheses and braces enclose it
     words: list[str] = field(default_factory=list)  # without their quotes
+    starts: list[int] = field(default_factory=list)  # the offset of each word
     redirections: list[Redirection] = field(default_factory=list)
+    substitutions: list[Script] = field(default_factory=list)  # `$(...)`, `<(...)` and backticks
     operator: str = ""  # the one after it, such as `&&`
     end: int = 0  # the offset after its last word or redirection
 
@@ -61,9 +63,13 @@ class Script:
     """The commands of a line, or of a substitution in it."""
 
     commands: list[Command] = field(default_factory=list)
-    substitutions: list[Script] = field(default_factory=list)  # `$(...)`, `<(...)` and backticks
     is_malformed: bool = False  # then `commands` may have only the first ones
     has_brace_list: bool = False  # `{a,b}` or `{1..3}` outside quotes, which bash expands and dash does not
+
+    @property
+    def substitutions(self) -> list[Script]:
+        """Those of all its commands."""
+        return [each for command in self.commands for each in command.substitutions]
 
     @property
     def has_pipe(self) -> bool:
@@ -142,6 +148,7 @@ class _Reader:
                 braces += 1 if word == "{" else -1
                 command.depth = parentheses + braces
             command.words.append(word)
+            command.starts.append(token.end())
         if closer or parentheses:
             raise _Malformed
 
@@ -154,10 +161,10 @@ class _Reader:
             if kind == "quote":
                 is_quoted = not is_quoted
             elif kind == "substitution":
-                script.substitutions.append(inner := Script())
+                script.commands[-1].substitutions.append(inner := Script())
                 self.read_commands(inner, nesting + 1, closer=")")
             elif kind == "backticks":
-                script.substitutions.append(inner := Script())
+                script.commands[-1].substitutions.append(inner := Script())
                 _Reader(part[kind]).read_commands(inner, nesting + 1)
             if kind in ("substitution", "backticks"):
                 parts.append("$()")

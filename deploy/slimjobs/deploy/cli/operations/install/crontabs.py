@@ -14,6 +14,7 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.deploy.cli.operations.install.accounts import find_account
 from slimjobs.deploy.cli.operations.install.layout import Layout
 from slimjobs.deploy.cli.operations.install.steps import call
+from slimjobs.deploy.cli.sources.adapted_lines import without_adaptations
 from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.projections.runs.effective import effective
 
@@ -117,7 +118,7 @@ def _forms_of_job(command: Sequence[str]) -> Iterator[tuple[str, ...]]:
 def _words(script: str) -> tuple[str, ...]:
     if uncommented := re.match(_BEFORE_COMMENT, script):
         script = uncommented[0]
-    script = re.sub(_DISCARDED_OUTPUT, "", script)
+    script = re.sub(_DISCARDED_OUTPUT, "", without_adaptations(script))
     try:
         return tuple(shlex.split(script))
     except ValueError:  # an unmatched quote

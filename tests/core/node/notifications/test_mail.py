@@ -1,7 +1,6 @@
 """Mails to real servers: their content, TLS, logins, refused recipients, and servers that misbehave."""
 
 import json
-import select
 import socket
 import threading
 import time
@@ -216,17 +215,19 @@ async def test_smtps_at_a_port_with_starttls_gets_a_hint():
 
 
 async def test_smtp_at_a_port_that_awaits_a_handshake_gets_a_hint():
-    hint, pass_time = "; if this port expects TLS at once, as 465 does, use smtps://", clock_for_threads()
+    hint, sender = "; if this port expects TLS at once, as 465 does, use smtps://", Sender()
     with scripted_server(closing()) as server:
         assert await error_of(mail_url(server.port)) == f"it closed the connection without a response{hint}"
 
-    def silent(client):
-        while not select.select([client], [], [], 0.01)[0]:
-            pass_time(1)
+    async def pass_time_once_connected():
+        await until(lambda: server.opened and sender._threads["ops"].borrowed_tokens)
+        advance(31)
 
-    with scripted_server(silent) as server:
-        error = await error_of(mail_url(server.port))
-        await until(lambda: server.closed)
+    with scripted_server(lambda _: None) as server:
+        await sender.configure(mail_url(server.port))
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(pass_time_once_connected)
+            error = await sender.error()
     assert error == f"no response within 30 s{hint}"
 
 

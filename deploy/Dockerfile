@@ -17,7 +17,7 @@ COPY projections projections
 COPY core core
 COPY http http
 COPY deploy/slimjobs deploy/slimjobs
-# Removes the build tools, and the parts of the Kubernetes client that are never loaded, which is nearly all of it.
+# Removes the build tools, libraries' own tests, and the Kubernetes client's unused parts, which are nearly all of it.
 # Of the descriptions of AWS services, the archiver needs only S3 and those that issue credentials.
 # `AsyncClient` goes too, since the image lacks its extra.
 RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
@@ -25,6 +25,7 @@ RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
  && cd /slimjobs/lib/python*/site-packages/kubernetes \
  && rm -r aio client/api client/models/[!_]* \
  && rm -f */*_test.py */test_*.py \
+ && rm -r ../trio/_tests ../trio/_core/_tests ../websocket/tests \
  && rm -r ../slimjobs/client/async* \
  && for service in ../botocore/data/*/ ../boto3/data/*/; do \
       case $service in */s3/ | */sts/ | */sso*/ | */signin/) ;; *) rm -r "$service" ;; esac; \

@@ -59,7 +59,7 @@ groups:
           description: "GET /jobs/status lists the problems, for internal callers."
 
       - alert: SlimjobsHasFaults
-        # For example work that is a day late, a schedule that an outage has skipped, or a node that is unreachable.
+        # For example late work, a schedule that an outage has skipped, or a node that is unreachable.
         expr: max by (job) (slimfaas_jobs_faults) > 0
         for: 5m
         labels:

@@ -37,8 +37,8 @@ _WITHOUT_REMEDY: Final = (
 def status(url: str, as_json: bool) -> None:
     """Show what needs attention, and exit with 1 if there is a fault.
 
-    Faults include failed runs, work that is a day late for any cause, skipped schedules, pauses and limits of queues,
-    and problems of the service, such as an invalid configuration. Notices, such as work that is an hour late, do not
+    Faults include failed runs, work that is late for any cause, skipped schedules, pauses and limits of queues,
+    and problems of the service, such as an invalid configuration. Notices, such as a paused schedule, do not
     change the exit code. In a pipe and with --json, they go to stderr.
 
     Also exits with 1 if the private jobs are hidden because a token was refused, or because the service that is

@@ -74,6 +74,7 @@ def test_hung_run_is_a_notice_after_an_hour_and_a_fault_after_a_day(policy):
         ("0 3,15 * * *", 0, DAY),
     ],
 )
+@pytest.mark.slow_after(3)
 def test_grace_lasts_until_the_schedule_was_due_three_more_times(expression, takes, threshold, policy):
     assert_fault_after(after_a_success(plan(expression, concurrency=policy), takes=takes), threshold)
 
@@ -267,6 +268,7 @@ def upgraded(takes):
 
 
 @pytest.mark.parametrize(("successes", "grace"), [(0, DAY), (42, DAY), (43, 12 * HOUR)])
+@pytest.mark.slow_after(1)
 def test_upgrade_keeps_the_durations_and_for_a_week_the_long_grace(successes, grace):
     scene = upgraded(takes=8 * HOUR)
     for _ in range(successes):
@@ -340,6 +342,16 @@ def test_group_is_fine_while_its_items_make_progress():
         assert scene.entries() == ()
         scene.succeed(job="part")
     assert_fault_after(scene, 50 * MINUTE + DAY, [*LATE, ("WorkLate", "part")])
+
+
+def test_first_group_may_take_as_long_as_its_item():
+    scene = Scene(jobs={"dump": replace(JOB, group_of=("part",)), "part": JOB})
+    alone = scene.trigger(job="part")
+    scene.wait(2 * DAY)
+    scene.succeed(alone)
+    scene.trigger(items=(commands.ItemRequest(),))
+    scene.wait(2 * DAY)
+    assert scene.entries() == ()
 
 
 def test_schedule_that_falls_ever_further_behind_is_a_fault():

@@ -17,7 +17,7 @@ PACKED_BYTES: Final = 48
 
 # The month of the last success. Then, in seconds: that success, the longest of its month, and of the month before.
 _PACKED: Final = struct.Struct("<HIII")
-_MAX_MONTH: Final = 2**16 - 1
+_MAX_AT: Final = 10**14  # in the year 5138. A wrong clock must not break a fold
 _MAX_SECONDS: Final = 2**32 - 1
 
 
@@ -51,5 +51,5 @@ def _longest(packed: bytes, month: int) -> tuple[int, int]:
 
 
 def _month(at: int) -> int:
-    date = utc_datetime(at)
-    return min(12 * date.year + date.month, _MAX_MONTH)
+    date = utc_datetime(min(at, _MAX_AT))
+    return 12 * date.year + date.month

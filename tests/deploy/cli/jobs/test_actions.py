@@ -74,7 +74,7 @@ def test_retry_waits_for_a_cancelled_run_to_stop(tmp_path):
         job.ready()
         running.client.cancel(run)
         job.ready("cleanup")
-        arguments = [SLIMJOBS, "retry", str(run), "--wait", "--url", running.url]
+        arguments = [*SLIMJOBS, "retry", str(run), "--wait", "--url", running.url]
         with subprocess.Popen(arguments, env=environment({}), stderr=subprocess.PIPE, text=True) as retry:
             first_line = retry.stderr.readline()
             job.release("cleanup")

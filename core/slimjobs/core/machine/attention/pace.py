@@ -41,7 +41,8 @@ class Pace:
 
     def usual_ms(self, queue: Queue, schedule: Schedule | None, since: int) -> int:
         """The usual time of work that began then, or the declared deadlines if they are longer."""
-        return max(self._measured_ms(queue, schedule, since), *map(self._declared_ms, self.with_items(queue)))
+        jobs = self.with_items(queue)
+        return max(max(self._measured_ms(job, schedule, since), self._declared_ms(job)) for job in jobs)
 
     def delay_ms(self, queue: Queue) -> int:
         """What tries add to the usual time, however many there are."""

@@ -365,6 +365,7 @@ def test_schedule_that_falls_ever_further_behind_is_a_fault():
     assert late(scene)[0].remedy == f"slimjobs show dump/{run_id_text(scene.active()[0])}"  # that run is healthy
 
 
+@pytest.mark.slow
 def test_schedule_that_is_far_behind_is_a_fault_unless_it_is_catching_up():
     scene = Scene((HOURLY,))
     scene.wait(HOUR)

@@ -48,7 +48,10 @@ class HoldupTracker:
 
         A checkpoint shows that the service was up. This looks at most once a minute.
         """
-        outage = self._outage(self._journal.state.at, now_ms)
+        state = self._journal.state
+        if not (state.active or state.queued or state.owed.by_id):
+            return False
+        outage = self._outage(state.at, now_ms)
         if min(now_ms - outage[0], abs(now_ms - self._looked_at)) < LOOK_MS:
             return False
         late, self._looked_at = self._late_work(self._outages, now_ms), now_ms

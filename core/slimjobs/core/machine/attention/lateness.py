@@ -204,7 +204,7 @@ class Lateness:
         return None if schedule is None else self._state.schedules.by_id[schedule]
 
     def _pauses(self, schedule: Schedule | None, queue: Queue | None) -> list[Interval]:
-        own = schedule and self._state.owed.by_id[schedule.schedule].last_pause
+        own = self._state.owed.by_id[schedule.schedule].last_pause if schedule else None
         queues = self._pace.with_items(queue) if queue else ()
         return [*filter(None, (own,)), *(pause for each in queues for pause in self._state.work.of(each.name).pauses)]
 

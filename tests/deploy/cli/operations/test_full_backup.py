@@ -319,3 +319,12 @@ def test_root_writes_through_no_link_of_the_owner(backup, home, link, target):
     done = slimjobs("cluster", "recover", "--from", str(backup), "--directory", str(home / "data"))
     assert (done.returncode, "Permission denied" in done.stderr) == (2, True)
     assert (os.listdir(home.parent / "empty"), (home.parent / "file").read_text()) == ([], "kept")
+
+
+@as_root
+@pytest.mark.slow
+def test_root_follows_no_link_of_the_owner_into_a_closed_folder(backup, home):
+    (closed := home.parent / "closed").mkdir(0o700)
+    subprocess.run(["ln", "-s", closed, home / "link"], user="nobody", check=True)
+    done = slimjobs("cluster", "recover", "--from", str(backup), "--directory", str(home / "link/data"))
+    assert (done.returncode, "Permission denied" in done.stderr, os.listdir(closed)) == (2, True, [])

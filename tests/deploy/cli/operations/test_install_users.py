@@ -261,3 +261,25 @@ def test_conversion_names_the_files_that_would_be_out_of_reach(machine):
     assert "tmp/hook (the node has temporary folders of its own)" in problems
     assert f"{NODE_USER} cannot write in {machine.jobs.parent}" in problems
     assert "is the user of the node" in machine.refusal(None, NODE_USER)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", [0o644, 0o600])
+def test_originals_with_secrets_get_a_warning_if_jobs_can_read_them(mode):
+    with temporary_machine() as machine:
+        machine.jobs.write_text("Webhooks: {own: {Url: 'https://example.com/hunter2'}}")
+        files = [machine.jobs, machine.alert_url]
+        for each in files:
+            each.chmod(mode)
+        problems, warnings = probe_services(machine.plan(machine.jobs, JOBS_USER, machine.alert_url))
+    expected = [f"jobs can read {each}" for each in files if mode == 0o644]
+    assert (problems, [each.partition(",")[0] for each in warnings]) == ([], expected)
+
+
+@pytest.mark.slow
+def test_conversion_names_a_private_ca_and_a_relative_file_that_the_node_would_lose(machine):
+    authority = machine.write("var/lib/slimjobs/ca.pem", "")
+    add_settings(machine, f"SSL_CERT_FILE={authority}", "SlimFaas__AccessTokenFile=tokens")
+    problems = "\n".join(probe_services(machine.plan(*CONVERT)).problems)
+    assert f"{NODE_USER} cannot read {authority}" in problems
+    assert "name them by their absolute paths" in problems

@@ -26,7 +26,8 @@ def as_owner_of(directory: Path) -> Iterator[None]:
             except OSError:  # in a container without the capabilities
                 undo.close()
             closed = next((each for each in reversed(above) if not os.access(each, os.X_OK, effective_ids=True)), None)
-            if closed and above[closed] != owner.st_uid:  # for example, a copy in /root, which its owner cannot reach
+            # The owner may be unable to reach the directory, as with a copy in /root. Their own link is no such case.
+            if closed and above[closed] != owner.st_uid and not stat.S_ISLNK(owner.st_mode):
                 undo.close()
         yield
 

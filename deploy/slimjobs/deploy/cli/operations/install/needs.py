@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -46,10 +46,29 @@ def job_needs(configuration: Configuration, settings: Settings, layout: Layout) 
 
 def configuration_needs(configuration: Configuration, names: Iterable[str], layout: Layout) -> Iterator[Need]:
     """The installed files of the configuration, and their folder."""
-    has_secrets = any(each.key in ("Url", "Secret") for _, each in _credentials(configuration))
+    has_secrets = _has_secrets(configuration)
     yield Need("list", layout.jobs, "the folder of the configuration")
     for name in names:
         yield Need("read", layout.jobs / name, "a file of the configuration", is_private=has_secrets)
+
+
+def originals(configuration: Configuration, source: Path, alert_url: Path | None, layout: Layout) -> Iterator[Need]:
+    """The user's files with secrets of the node, of which the installation gets copies."""
+    if source != layout.jobs and _has_secrets(configuration):
+        yield Need("list" if source.is_dir() else "read", source.absolute(), "the URL or secret of a webhook")
+    if alert_url is not None and alert_url.is_file() and alert_url.resolve() != layout.alert_url:
+        yield Need("read", alert_url.resolve(), "the alert URL")
+
+
+def _has_secrets(configuration: Configuration) -> bool:
+    return any(each.key in ("Url", "Secret") for _, each in _credentials(configuration))
+
+
+def trusted_certificates(variables: Mapping[str, str]) -> Iterator[Need]:
+    """The private CAs with which the node verifies its webhooks. OpenSSL ignores a path that does not exist."""
+    for name in ("SSL_CERT_FILE", "SSL_CERT_DIR"):
+        if (path := Path(variables.get(name, ""))).is_absolute() and path.exists():
+            yield Need("enter" if path.is_dir() else "read", path, name)
 
 
 def node_needs(configuration: Configuration, settings: Settings, home: Path) -> Iterator[Need]:

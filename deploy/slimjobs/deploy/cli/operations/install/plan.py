@@ -64,6 +64,8 @@ class Plan(NamedTuple):
     """The paths that the runner and the jobs open."""
     node_needs: tuple[Need, ...]
     """The paths that the node opens."""
+    originals: tuple[Need, ...]
+    """The user's own files with secrets of the node. Each `purpose` names the secret."""
 
     @property
     def is_separated(self) -> bool:
@@ -96,7 +98,8 @@ def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
         variables = settings_file.variables_in(old_settings, layout)
         existing.refuse_foreign_data(layout, variables)
         added_settings = settings_file.missing_defaults(variables, layout)
-    settings = settings_file.node_settings(settings_file.variables_in(old_settings + added_settings, layout), layout)
+    variables = settings_file.variables_in(old_settings + added_settings, layout)
+    settings = settings_file.node_settings(variables, layout)
 
     source, files = _configuration_files(request.file, layout, uid)
     configuration = inputs.parse_configuration(source, files)
@@ -120,6 +123,7 @@ def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
     of_node = (
         *(needs.configuration_needs(configuration, files, layout) if source == layout.jobs else ()),
         *needs.node_needs(configuration, settings, home_of(node_user, layout)),
+        *needs.trusted_certificates(variables),
     )
     if not is_first and layout.runner.exists():
         of_jobs += (Need("write in", layout.runner, "the runner's directory"),)
@@ -136,6 +140,7 @@ def make_plan(request: Request, layout: Layout, package: Package) -> Plan:
         node_user=node_user,
         job_needs=of_jobs,
         node_needs=of_node,
+        originals=tuple(needs.originals(configuration, source, request.alert_url_file, layout)),
     )
     return _with_separate_users(plan, old_settings + added_settings) if is_separated else _with_single_user(plan)
 
@@ -207,6 +212,7 @@ def _user(given: str | None, installed: str | None, layout: Layout) -> str:
             f"  sudo systemctl disable --now {NODE} {RUNNER}",
             f"  sudo rm {layout.units / NODE} {layout.units / RUNNER}",
             f"  sudo slimjobs install {layout.jobs} --user {user}",
+            *(["These steps also do what --separate-users does."] if existing.has_single_user(layout) else ()),
         )
     return user
 

@@ -61,7 +61,8 @@ def probe_services(plan: Plan) -> Findings:
     jobs = _identity(plan.user, [layout.group, *existing.added_groups(RUNNER, layout)])
     own_group = [layout.node_user] if plan.is_separated else []
     node = _identity(plan.node_user, [*own_group, layout.group, *existing.added_groups(NODE, layout)])
-    secrets = [each for each in plan.node_needs if each.is_private and plan.is_separated and jobs.uid != 0]
+    private = (*(each for each in plan.node_needs if each.is_private), *plan.originals)
+    secrets = private if plan.is_separated and jobs.uid != 0 else ()
     program = Need("execute", plan.package.program, "the program of the services")
     try:
         of_jobs = _errors(plan, jobs, [program, *plan.job_needs, *secrets])
@@ -76,12 +77,15 @@ def probe_services(plan: Plan) -> Findings:
             *_denials(plan, jobs, {need: error for need, error in of_jobs.items() if need not in secrets}),
             *_denials(plan, node, of_node),
         ],
-        [
-            f"jobs can read {each.path}, which is {each.purpose}; keep it in {layout.etc}, and name it in no job"
-            for each in secrets
-            if of_jobs.get(each) == ""
-        ],
+        [_exposure(plan, each) for each in secrets if of_jobs.get(each) == ""],
     )
+
+
+def _exposure(plan: Plan, secret: Need) -> str:
+    if secret in plan.originals:
+        return f"jobs can read {secret.path}, which has {secret.purpose}; the node gets a copy, so remove it afterwards"
+    advice = f"keep it in {plan.layout.etc}, and name it in no job"
+    return f"jobs can read {secret.path}, which is {secret.purpose}; {advice}"
 
 
 def _identity(user: str, groups: list[str]) -> _Identity:
@@ -170,6 +174,8 @@ def _denials(plan: Plan, who: _Identity, errors: Mapping[Need, str]) -> Iterator
         if error:
             yield f"the user {who.user} cannot {need.verb} {need.path} ({error}), which is {need.purpose}"
     yield from dict.fromkeys(_remedy(plan, who, need) for need, error in errors.items() if _DENIED in error)
+    if any(os.strerror(errno.ENOENT) in errors[need] for need in errors if plan.layout.node_state in need.path.parents):
+        yield f"copy the node's files to {plan.layout.etc}, and name them by their absolute paths"
 
 
 def _remedy(plan: Plan, who: _Identity, need: Need) -> str:
@@ -184,6 +190,8 @@ def _remedy(plan: Plan, who: _Identity, need: Need) -> str:
     create = f"`sudo useradd --system --home-dir {home_of(who.user, layout)} {who.user}`"
     access = "give that user access" if find_account(who.user) else f"create that user with {create} and give it access"
     if need.verb == "write in":
+        if is_node:
+            access = f"if jobs write there too, name another folder. Otherwise {access}"
         return f"{access}: sudo chown -R {who.user}: {shlex.quote(str(need.path))}"
     if is_node:
         return f"copy the node's files to {layout.etc} and name them there, or {access}"

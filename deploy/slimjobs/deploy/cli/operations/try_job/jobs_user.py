@@ -40,7 +40,7 @@ def _is_installed(installation: InstalledService, file: Path, job: str) -> bool:
     if file.resolve().is_relative_to(installation.jobs.resolve()):
         return True
     installed = load_path(installation.jobs).configuration
-    return installed is not None and lower_case(job) in installed.definitions
+    return installed is None or lower_case(job) in installed.definitions  # a draft may be the repair of invalid files
 
 
 def _become(runner: InstalledUnit) -> None:
@@ -53,7 +53,7 @@ def _become(runner: InstalledUnit) -> None:
     os.chdir(runner.directory)
     if not (os.access(sys.executable, os.X_OK) and os.access(__file__, os.R_OK)):
         raise PermissionError("that user may not run this copy of slimjobs; use the installed one")
-    of_runner = {name: variables[name] for name in ("PATH", "HOME", "DOCKER_HOST") if name in variables}
+    of_runner: dict[str, str] = {key: variables[key] for key in ("PATH", "HOME", "DOCKER_HOST") if key in variables}
     of_caller = {name: os.environ[name] for name in _KEPT_VARIABLES if name in os.environ}
     os.environ.clear()
     os.environ.update({"HOME": account.pw_dir, **of_runner, **of_caller})

@@ -170,7 +170,7 @@ def test_released_installation_is_upgraded_and_then_converted(host, alice):
     assert not re.search("outdated|--separate-users|warning", alice.sh(convert))
     assert alice.sh(f"slimjobs logs {run}") == "before\nafter"
     alice.sh("slimjobs queue resume backup; slimjobs queue resume tidy")
-    until(lambda: re.search("tidy .*Succeeded", alice.sh("slimjobs history")), "the queued run has succeeded")
+    until(lambda: re.search(r"tidy/\w+ +Succeeded", alice.sh("slimjobs history")), "the queued run has succeeded")
     assert_works_and_is_separated(host, alice, "slimjobs")
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from hashlib import sha256
 from typing import NamedTuple
 
 import msgspec
@@ -28,6 +29,9 @@ class SnapshotFile(msgspec.Struct, frozen=True):
 
     header: requests.SnapshotHeader
     frames: tuple[bytes, ...]
+
+    def digest(self) -> bytes:
+        return sha256(_encode(self)).digest()
 
 
 _encode = msgspec.msgpack.Encoder().encode

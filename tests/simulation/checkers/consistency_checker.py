@@ -55,7 +55,8 @@ class ConsistencyChecker:
         self._statuses: dict[RunId, tuple[list[Index], list[RunStatus | None]]] = {}
         self._chains: dict[Index, bytes] = {Index(0): CHAIN_START}
         self._commits: dict[tuple[NodeId, int], Index] = {}
-        self._written: dict[tuple[Index, Term], SnapshotFile] = {}
+        self._written: dict[tuple[Index, Term], bytes] = {}
+        """The digest of each snapshot. A seed with large triggers writes too many megabytes to keep them whole."""
 
     @property
     def last_index(self) -> Index:
@@ -145,8 +146,8 @@ class ConsistencyChecker:
         if node in self.corrupt:
             return
         self.checked.count(Invariant.SAME_STATE)
-        at = snapshot.header.index, snapshot.header.term
-        assert self._written.setdefault(at, snapshot) == snapshot, f"two snapshots of {at} differ"
+        at, digest = (snapshot.header.index, snapshot.header.term), snapshot.digest()
+        assert self._written.setdefault(at, digest) == digest, f"two snapshots of {at} differ"
 
     def snapshot_kept(self, node: NodeId, snapshot: SnapshotFile) -> None:
         """A snapshot from which a node would start must be of committed entries."""
@@ -156,7 +157,7 @@ class ConsistencyChecker:
         assert header.index <= self.last_index, f"a snapshot of {header.index} is published before that is committed"
         entry = self.entries[header.index - 1]
         assert (entry.term, self._chains[header.index]) == (header.term, header.chain)
-        assert self._written[header.index, header.term] == snapshot
+        assert self._written[header.index, header.term] == snapshot.digest()
 
     # The end ----------------------------------------------------------------------------------------------------------
 

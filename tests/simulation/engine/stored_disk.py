@@ -73,6 +73,7 @@ class StoredDisk(SimulatedDisk):
         """
         assert self._work is not None, "the disk is not open"
         requests = [self.pending.popleft() for _ in range(min(limit, len(self.pending)))]
+        self.published.clear()  # those of the last batch have been checked, and may be large
         self._work.serve(requests)
         self._work.run_background()
         responses, self._responses = self._responses, []

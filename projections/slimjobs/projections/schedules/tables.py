@@ -140,6 +140,11 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
         return self._latest()[0]
 
     @property
+    def latest_instant(self) -> int:
+        """When it was last due; -1 if the ledger does not have that."""
+        return self._latest()[1]
+
+    @property
     def skipped_at(self) -> int:
         """The latest instant, if it was skipped outside a pause and has not been run since; otherwise -1."""
         if self.missed_at != NEVER or self.was_run_by_hand:

@@ -2,11 +2,12 @@
 
 import json
 import re
+from contextlib import nullcontext
 
 import pytest
 
 from tests.e2e.host.support.host import NODE, RUNNER, job, until
-from tests.e2e.host.support.installed import ALERT_URL, Login, await_mail, manual_blocks, prepare
+from tests.e2e.host.support.installed import ALERT_URL, Login, await_mail, manual_blocks, prepare, released_package
 
 SECRET_FILE = {"name": "PASSWORD", "valueFrom": {"file": "/etc/slimjobs/password"}}
 DUMP = 'set -e; date >> dumped; id -un; id -Gn | xargs -n1 | sort; pwd; umask; echo "$HOME $PATH $PASSWORD"'
@@ -45,11 +46,15 @@ def alice(host):
     host.sh("rm -rf ~alice/* ~bob/* /var/mail/ops /var/www /etc/cron.d/shop* /var/spool/cron/crontabs/*")
 
 
-@pytest.fixture
-def installed(host, alice):
-    """The jobs run as bob. Nobody has exported a token."""
+@pytest.fixture(params=["current", "0.6.0"])
+def installed(request, host, alice):
+    """An installation by the given version, whose jobs run as bob. Nobody has exported a token."""
     alice.write("jobs.json", json.dumps(JOBS))
-    alice.sh("sudo slimjobs install jobs.json --user bob")
+    with nullcontext() if request.param == "current" else released_package(host.guest):
+        alice.sh("sudo slimjobs install jobs.json --user bob")
+    if request.param != "current":  # the node must not load modules of two versions
+        host.sh(f"systemctl restart {RUNNER} {NODE}")
+        host.until_ready()
 
 
 @pytest.mark.usefixtures("installed")

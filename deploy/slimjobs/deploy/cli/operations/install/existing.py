@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from slimjobs.deploy.cli.installed.installation import MARK
 from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
 from slimjobs.deploy.cli.operations.install.root_files import path_weakness
-from slimjobs.deploy.cli.operations.install.units import MARK
 from slimjobs.deploy.exits import CommandError, ExitCode
 
 _MOVE_OVER: Final = 'follow "Move over from your own units" in docs/operations/install.md'

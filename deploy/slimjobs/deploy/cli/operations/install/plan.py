@@ -15,6 +15,7 @@ import msgspec
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.webhooks import Webhook
 from slimjobs.core.configuration.settings.settings import Settings
+from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR
 from slimjobs.deploy.cli.operations.install import existing, inputs, needs, permissions, settings_file, units
 from slimjobs.deploy.cli.operations.install.accounts import account_steps, find_account, find_uid, home_of
 from slimjobs.deploy.cli.operations.install.alert_webhook import plan_alerts
@@ -27,8 +28,6 @@ from slimjobs.deploy.cli.operations.install.steps import CopyConfiguration, Make
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
 from slimjobs.eventlog.storage.identity import IDENTITY
-
-ADMINISTRATOR: Final = "admin"
 
 _PLAIN_WORD: Final = r"[A-Za-z0-9_/][A-Za-z0-9_./@+-]*"
 """A word that needs no quotes or escapes in a systemd unit."""

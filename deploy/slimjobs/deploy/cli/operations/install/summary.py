@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 from slimjobs.core.configuration.fields.webhooks import http_webhooks
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
-from slimjobs.deploy.cli.operations.install.plan import ADMINISTRATOR, Plan
+from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR
+from slimjobs.deploy.cli.operations.install.plan import Plan
 from slimjobs.deploy.cli.operations.install.services import url_of
 from slimjobs.deploy.cli.operations.install.settings_file import can_enforce_resources
 

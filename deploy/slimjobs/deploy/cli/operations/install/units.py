@@ -11,10 +11,8 @@ from pathlib import Path
 from typing import Final
 
 from slimjobs.core.configuration.settings.settings import Settings
+from slimjobs.deploy.cli.installed.installation import MARK
 from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
-
-MARK: Final = "# Written by `slimjobs install`"
-"""How our units begin. Later versions recognise them by it."""
 
 NEEDRESTART: Final = rf"""{MARK}. A restart of the runner would end the jobs that are running.
 $nrconf{{override_rc}}{{qr(^slimjobs-runner\.service$)}} = 0;

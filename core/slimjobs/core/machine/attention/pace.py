@@ -53,7 +53,7 @@ class Pace:
         if schedule is None or not HOUR_MS <= at - began < DAY_MS or not self._state.work.of(queue.name).is_measured:
             return at - began >= DAY_MS
         if 0 <= schedule.latest_instant <= began and at < schedule.next_due:
-            return False  # it has not been due since. Parsing 10,000 daily expressions would outlast an election timeout
+            return False  # it was not due since. Parsing 10,000 daily expressions would outlast an election timeout
         next_minute = began - began % 60_000 + 60_000
         return self._count(schedule.plan.expression, schedule.plan.time_zone, next_minute, at) >= GRACE_INSTANTS
 

@@ -103,7 +103,7 @@ def test_try_runs_an_installed_job_as_the_service_does(host, alice):
     drafts = {"dump": job("tr '\\0' ' ' < /proc/$(pgrep -f 'try_job[.]node_program')/environ"), "other": job("id -un")}
     alice.write("drafts.json", json.dumps({"Configurations": drafts}))
     of_node = alice.sh("sudo SLIMJOBS_TOKEN=of-root slimjobs try drafts.json dump")
-    assert "HOME=/home/bob" in of_node
+    assert host.sh("echo HOME=$(echo ~bob)") in of_node
     assert "of-root" not in of_node
     assert alice.sh("sudo slimjobs try drafts.json other 2> /dev/null") == "root"
     assert host.sh("find /tmp -name 'slimjobs-try-*'") == ""

@@ -28,9 +28,20 @@ class Span:
 
     start: float
     end: float = inf
+    is_planned: bool = False
+    """Whether the pause has declared its end."""
 
     def __contains__(self, time):
         return self.start <= time < self.end
+
+
+def covered(spans, start, end):
+    """How much of the time from `start` to `end` lies in any of the spans."""
+    total = 0
+    for span in sorted(spans, key=lambda each: each.start):
+        total += max(0, min(span.end, end) - max(span.start, start))
+        start = max(start, span.end)
+    return total
 
 
 @dataclass(eq=False)
@@ -50,6 +61,9 @@ class Schedule:
         keys = {"ConcurrencyPolicy": self.policy, "StartingDeadlineSeconds": self.starting_deadline}
         return {"Schedule": self.expression, **keys, **({"Args": [self.name]} if self.name else {})}
 
+    def is_paused(self, now):
+        return any(now in each for each in self.pauses)
+
     def times(self, now):
         """Its due times so far, without the paused ones."""
         for expression, period in (*self.earlier, (self.expression, Span(self.since))):
@@ -68,6 +82,7 @@ class Job:
     schedules: list[Schedule] = field(default_factory=list)
     members: list["Job"] = field(default_factory=list)
     since: float = inf
+    removed_at: float = inf
     triggers: dict[str, float] = field(default_factory=dict)
     """When each triggered piece of work was due."""
     pauses: list[Span] = field(default_factory=list)
@@ -98,3 +113,12 @@ class Facts:
     """The ids, whoever has cancelled them."""
     made_up_runs: set[str] = field(default_factory=set)
     """The ids of the runs that an operator has started for a scheduled time."""
+    hung_runs: set[str] = field(default_factory=set)
+    """The ids of the runs that would never end by themselves."""
+
+    def after_outages(self, due, delay):
+        """When something that takes `delay` from `due` is over. An outage that interrupts it starts it again."""
+        for outage in self.outages:
+            if outage.start <= due + delay:
+                due = max(due, outage.end)
+        return due + delay

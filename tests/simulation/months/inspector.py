@@ -5,13 +5,15 @@ from collections import Counter
 from random import Random
 
 from tests.simulation.months.facts import DAY, HOUR, MINUTE, text
-from tests.simulation.months.judge import Fault, Judge, runs_of
+from tests.simulation.months.judge import Judge
+from tests.simulation.months.ledger import runs_of
 from tests.simulation.months.recipient import Recipient
 from tests.simulation.months.stories import BUSY_DAYS
+from tests.simulation.months.verdicts import Fault
 
 VIEWERS = ("admin", "reader")
 MAX_REMEDIES = 12
-COMMAND = re.compile(r"slimjobs (show|cancel|retry|run|schedule run)\b[^;,`]*")
+COMMAND = re.compile(r"slimjobs (show|cancel|retry|run|schedule run)\b[^;,`&']*")
 
 
 class Inspector:
@@ -47,12 +49,12 @@ class Inspector:
         runs = runs_of(world.simulation.attempts)
         lists = {viewer: world.clients[viewer].attention() for viewer in VIEWERS}
         for job in world.facts.jobs:
-            verdict = Judge(world.facts, job, runs, world.now).verdict()
+            judge = Judge(world.facts, job, runs, world.now)
+            verdict = judge.verdict()
             self.verdicts[job.name, verdict.fault] += 1
-            self.recipient.compare(job, verdict, lists["admin"])
+            self.recipient.compare(judge, lists["admin"])
             for viewer, entries in lists.items():
                 self._compare(job, verdict, viewer, [each for each in entries if each.job in job.names])
-        self.recipient.compare(None, None, lists["admin"])
         paused = {
             pool for job in world.facts.jobs if any(world.now in s for s in job.pool_pauses) for pool in job.pools
         }
@@ -91,9 +93,11 @@ class Inspector:
 
     def repair(self, job):
         """A story in which an operator follows remedies until the job has no fault."""
+        closed = self.recipient.closed(job)
         for _ in range(MAX_REMEDIES):
             self.look()
             if not (faults := self._faults(job)):
+                yield from self._follow_closures(job, closed)
                 return
             entry = self._choose(job, faults)
             if problem := (yield from self._follow(job, entry)):
@@ -108,7 +112,7 @@ class Inspector:
             return "it has no command"
         line, verb = found[0].strip(), found[1]
         label, target = verb + " --for" * ("--for" in line), line.split()[-1]
-        if verb == "cancel" and admin.get(target).id not in world.hung_runs and not admin.get(target).progress:
+        if verb == "cancel" and admin.get(target).id not in world.facts.hung_runs and not admin.get(target).progress:
             yield from self._until_ended(target)  # the advice is only for a run that hangs
             return None
         before = world.judge(job)
@@ -121,22 +125,58 @@ class Inspector:
             if (result := world.command(job, f"slimjobs retry {target}")).returncode:
                 return f"the retry exits with {result.returncode}"
         if verb == "cancel":
-            owner = next(each for each in world.facts.jobs if admin.get(target).job in each.names)
-            world.record_cancellation(owner, target)
-            yield 1
-        else:
-            run = admin.get(result.stdout.split()[0])
-            world.facts.made_up_runs.add(run.id)
-            if not before.is_late or before.has_fresh_try:  # so no entry had to name a hang yet
-                self._cancel_hung_runs(job)
-            if not (yield from self._until_ended(run.id)):
-                return f"its run {run.id} does not end"
-            run = admin.get(run.id)
-            is_killed = not run.succeeded and any(each.start >= before.now for each in world.facts.outages)
-            if is_killed or run.status == "Deleted":  # by an outage, or by `Replace`
-                return None
-            if problem := self._wrong_work(before, run, label):
-                return problem
+            return (yield from self._retry_cancelled(job, entry, target))
+        run = admin.get(result.stdout.split()[0])
+        world.facts.made_up_runs.add(run.id)
+        if not before.is_late:  # so no entry had to name a hang yet
+            self._cancel_hung_runs(job)
+        if not (yield from self._until_ended(run.id)):
+            return f"its run {run.id} does not end"
+        run = admin.get(run.id)
+        is_killed = not run.succeeded and any(each.start >= before.now for each in world.facts.outages)
+        if is_killed or run.status == "Deleted":  # by an outage, or by `Replace`
+            return None
+        if problem := self._wrong_work(before, run, label):
+            return problem
+        return self._count_if_gone(job, entry, label)
+
+    def _retry_cancelled(self, job, entry, target):
+        """The second half of the remedy for a hung run, which may belong to another job."""
+        world = self.world
+        cancelled = world.clients["admin"].get(target)
+        owner = next(each for each in world.facts.jobs if cancelled.job in each.names)
+        world.record_cancellation(owner, target)
+        _, *further = COMMAND.finditer(entry.remedy)
+        if not further:
+            return "it drops the work"
+        missing = {each.piece for each in world.judge(owner).runs if each.id == cancelled.id}
+        problem = yield from self._make_up(owner, further[0][0], missing)
+        return problem or self._count_if_gone(job, entry, "cancel")
+
+    def _make_up(self, job, line, missing):
+        """Run a command that must start one of the missing pieces of work. Returns what is wrong, if anything is."""
+        world = self.world
+        if (result := world.command(job, line)).returncode:
+            return f"'{line}' exits with {result.returncode}"
+        run = world.clients["admin"].get(result.stdout.split()[0])
+        world.facts.made_up_runs.add(run.id)
+        self._cancel_hung_runs(job)
+        if not (yield from self._until_ended(run.id)):
+            return f"its run {run.id} does not end"
+        started = {each.piece for each in world.judge(job).runs if each.id == run.id}
+        return None if started <= missing else f"'{line}' has started {started}, but missing was {missing}"
+
+    def _follow_closures(self, job, closed):
+        """The commands of a closed fault are all that is left of its work."""
+        for entry in closed:
+            for found in COMMAND.finditer(entry["Remedy"]):
+                judge = self.world.judge(job)
+                missing = {run.piece for run in judge.runs} - {run.piece for run in judge.successes}
+                if problem := (yield from self._make_up(job, found[0], missing)):
+                    self._violation(job, "bad remedy", f"{problem}: {entry}")
+                self.remedies["Closed", found[1]] += 1
+
+    def _count_if_gone(self, job, entry, label):
         if any((each.kind, each.remedy) == (entry.kind, entry.remedy) for each in self._faults(job)):
             return "the entry stays"
         self.remedies[entry.kind, label] += 1
@@ -147,7 +187,7 @@ class Inspector:
         judge = self.world.judge(job)
         for each in (judge, *judge.neighbours):
             for run in each.running:
-                if run.id in self.world.hung_runs:
+                if run.id in self.world.facts.hung_runs:
                     self.world.cancel(each.job, run.id)
 
     def _until_ended(self, run):

@@ -4,18 +4,23 @@ A message may lag behind its fault. So a difference that the inspector sees star
 minutes, and it is a violation only if it outlasts the promised delay.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from math import inf
 
-from tests.simulation.fault_receiver import LISTS, MAX_LISTED, FaultReceiver, described, time_of
+from tests.simulation.fault_receiver import MAX_LISTED, FaultReceiver, described, time_of
 from tests.simulation.months.facts import DAY, HOUR, MINUTE, text
-from tests.simulation.months.judge import Fault, Judge, runs_of
+from tests.simulation.months.judge import Judge
+from tests.simulation.months.ledger import runs_of
+from tests.simulation.months.outcomes import wrong_outcome
+from tests.simulation.months.silences import due_stops, may_have_notice, silence
+from tests.simulation.months.verdicts import SLACK, Fault
 
 DELAY = 18 * MINUTE
 """A simulation looks at least every 15 minutes. A fault must then last a minute, and wait a minute for its message."""
 
-LOOK_AGAIN = 5 * MINUTE
+LOOK_AGAIN = 10 * MINUTE
 PAUSES = ("QueuePaused", "PoolPaused")
+LISTS = ("Began", "Ended", "Ongoing", "Notices")
 
 
 class Recipient:
@@ -28,10 +33,26 @@ class Recipient:
         """How often each check had something to check."""
         self._jobs = {}
         """By each of their names, also after their removal."""
+        self._entries = defaultdict(list)
+        """What messages have said about each job: the time, the list and the entry."""
+        self._cut_at = {name: [] for name in LISTS}
+        """When each list was too long to name all its entries."""
+        self._beginnings = {}
+        """The judge of the time at which each open fault began, by its key."""
         self._followed = set()
-        self._read_at = self._reminded_at = -inf
-        self._reminder_due = inf
-        self._may_lack_failures = set()
+        self._read_at = -inf
+
+    def closed(self, job):
+        return [entry for _, _, entry in self._entries[job] if entry.get("Outcome") == "Closed"]
+
+    def most_messages_a_day(self):
+        times = [time_of(each) for each in self.receiver.payloads]
+        return max((sum(start <= each < start + DAY for each in times) for start in times), default=0)
+
+    def check_messages_a_day(self, limit):
+        if (most := self.most_messages_a_day()) > limit:
+            messages = "\n  ".join(map(described, self.receiver.payloads))
+            self._violation(None, "too many messages", f"{most} within 24 hours:\n  {messages}")
 
     # Each message ---------------------------------------------------------------------------------------------------
 
@@ -41,90 +62,112 @@ class Recipient:
         self._jobs |= {name: job for job in world.facts.jobs for name in job.names}
         if world.now > self._read_at:
             self._read_at = world.now
-            for each in world.simulation.notifications[len(self.receiver.payloads) :]:
-                self._receive(each.body)
-            self._check_reminder(world.now)
+            if new := world.simulation.notifications[len(self.receiver.payloads) :]:
+                attempts = world.simulation.attempts
+                for each in new:
+                    self._receive(each.body, runs_of(attempts, until=time_of(each.body)))
 
-    def _receive(self, payload):
+    def _receive(self, payload, runs):
         data, at = payload["data"], time_of(payload)
-        self._check_reminder(at)
         for rule in self.receiver.receive(payload):
             self._violation(None, "wrong message", f"{rule}: {described(payload)}")
-        for name in LISTS:
-            self.counts.update((name, each["Kind"]) for each in data[name])
-            for each in data[name]:
-                self.world.diary.append((at, each["Job"], f"{name}: {each['Key']}, {each['Failures']} failures"))
-        if any(MAX_LISTED == len(data[name]) < data[f"{name}Count"] for name in LISTS):
-            self._may_lack_failures |= {name for job in self.world.facts.jobs for name in job.names}
-        if data["Began"]:
-            self._check_beginnings(data["Began"], at)
-        for entry in (each for each in data["Ended"] if each["Kind"] == "WorkLate"):
-            self._check_end_of_lateness(entry, at)
-        if data["Ongoing"]:
-            if at - self._reminded_at < DAY:
-                self._violation(None, "early reminder", described(payload))
-            self._reminded_at, self._reminder_due = at, inf
-        elif not (data["BeganCount"] or data["EndedCount"]):
+        if not any(data[name] for name in LISTS):
             self._violation(None, "empty message", described(payload))
-        known = self.receiver.open.keys() - self.receiver.doubtful
-        if known <= {each["Key"] for each in data["Began"]}:  # the day starts again once no earlier fault is left
-            self._reminder_due = inf
-        if known:
-            self._reminder_due = min(self._reminder_due, at + DAY)
+        elif self._only_repeats(data, at):
+            self._violation(None, "early reminder", described(payload))
+        checks = {"Began": self._check_beginning, "Ended": self._check_end, "Notices": self._check_notice}
+        for name in LISTS:
+            for entry in data[name]:
+                job, label = self._job_of(entry), entry.get("Outcome", name)
+                self.counts[label, entry["Kind"]] += 1
+                self.world.diary.append(
+                    (at, job and job.name, f"{label}: {entry['Key']}, {entry['Failures']} failures")
+                )
+                if job is None:
+                    self._violation(None, "false message", f"at {text(at)}: {entry}")
+                elif name in checks:
+                    for rule, detail in checks[name](entry, Judge(self.world.facts, job, runs, at)):
+                        self._violation(job, rule, f"at {text(at)}: {detail}: {entry}")
+                self._entries[job].append((at, name, entry))
+            if MAX_LISTED == len(data[name]) < data[f"{name}Count"]:
+                self._cut_at[name].append(at)
 
-    def _check_beginnings(self, entries, at):
-        facts, runs = self.world.facts, runs_of(self.world.simulation.attempts, until=at)
-        for entry in entries:
-            job = self._jobs.get(entry["Job"])
-            if entry["Kind"] in PAUSES:
-                pauses = job.pauses if job else [span for each in facts.jobs for span in each.pool_pauses]
-                is_false = not any(at in each and at - each.start >= HOUR for each in pauses)
-            else:
-                is_false = job not in facts.jobs or Judge(facts, job, runs, at).verdict().fault is Fault.FORBIDDEN
-            if is_false:
-                self._violation(job, "false message", f"at {text(at)}: {entry}")
+    def _job_of(self, entry):
+        """A paused pool has one job, whose name it bears."""
+        return self._jobs.get(entry["Key"].partition("/")[2] if entry["Kind"] == "PoolPaused" else entry["Job"])
 
-    def _check_end_of_lateness(self, entry, at):
-        """Another fault of the job may hide late work in the list, but it does not end it."""
-        facts, job = self.world.facts, self._jobs[entry["Job"]]
-        if job not in facts.jobs or entry["Job"] != job.name:  # an item's lateness may end while its group is behind
+    def _only_repeats(self, data, at):
+        """Whether a message says nothing that the last one with repetitions did not say less than a day before."""
+        if data["Began"] or data["Ended"] or data["NoticesCount"] > MAX_LISTED:
+            return False
+        recent = (each["data"] for each in self.receiver.payloads[:-1] if at - time_of(each) < DAY - SLACK)
+        return any(_repeated_keys(data) <= _repeated_keys(each) for each in recent)
+
+    def _last_end(self, job, key=None):
+        """The last time at which a message has ended, or may have ended, this fault or any fault of the job."""
+        ends = (at for at, name, each in self._entries[job] if name == "Ended" and key in (None, each["Key"]))
+        return max([*ends, *self._cut_at["Ended"]], default=-inf)
+
+    def _check_beginning(self, entry, judge):
+        job, at = judge.job, judge.now
+        if entry["Kind"] in PAUSES:
+            pauses = (each for each in (*job.pauses, *job.pool_pauses) if not each.is_planned)
+            if not any(at in each and at - each.start >= HOUR for each in pauses):
+                yield "false message", "no pause without an end has lasted an hour"
             return
-        is_hidden = any(each["Job"] == job.name for each in self.receiver.open.values())
-        if is_hidden and Judge(facts, job, runs_of(self.world.simulation.attempts, until=at), at).is_behind:
-            self._violation(job, "false end", f"at {text(at)}: {entry}")
+        self._beginnings[entry["Key"]] = judge
+        verdict = judge.verdict_on_work()
+        has_failed = entry["Kind"] == "RunFailed" and entry["Failures"] and any(map(judge.has_failed, judge.runs))
+        if not has_failed and (verdict.fault is Fault.FORBIDDEN or job.removed_at < at):
+            yield "false message", verdict.reason
 
-    def _check_reminder(self, now):
-        if self._reminder_due < now and self._is_overdue(self._reminder_due, now):
-            self._violation(None, "no reminder", f"it was due at {text(self._reminder_due)}")
+    def _check_end(self, entry, judge):
+        job, at_beginning = judge.job, self._beginnings.pop(entry["Key"], None)
+        if entry["Kind"] in PAUSES:
+            if entry["Outcome"] != "Resolved" or any(judge.now in each for each in (*job.pauses, *job.pool_pauses)):
+                yield "wrong outcome", "a pause is resolved when it is gone"
+            return
+        if problem := wrong_outcome(entry, judge, at_beginning, self._last_end(job, entry["Key"])):
+            yield "wrong outcome", problem
+        is_last = not (self._open(job) or self.receiver.unnamed) and judge.now < job.removed_at
+        if at_beginning and is_last and (verdict := judge.verdict_on_work()).fault is Fault.REQUIRED:
+            yield "false end", verdict.reason
 
-    def _is_overdue(self, due, now):
-        """An outage that interrupts the delay starts it again."""
-        for outage in self.world.facts.outages:
-            if outage.start <= due + DELAY:
-                due = max(due, outage.end)
-        return now > due + DELAY
+    def _check_notice(self, entry, judge):
+        if not may_have_notice(judge, entry["Kind"]):
+            yield "false notice", "it is not a day old, or it was dismissed"
 
     # What is open ---------------------------------------------------------------------------------------------------
 
-    def compare(self, job, verdict, entries):
-        """`entries`: an administrator's list. `job` and `verdict` are None for the faults of the service."""
+    def _open(self, job):
+        return {key: each for key, each in self.receiver.open.items() if self._job_of(each) is job}
+
+    def compare(self, judge, entries):
+        """`entries`: an administrator's list."""
         self.read()
+        job = judge.job
         if self.receiver.knows_all:
-            self.counts["compared", verdict and verdict.fault] += 1
-        if job not in self._followed and self._differences(job, verdict, entries):
+            self.counts["compared", judge.verdict().fault] += 1
+        named_at = [at for at, _, _ in self._entries[job]]
+        perhaps_named_at = sorted([*named_at, *(at for times in self._cut_at.values() for at in times)])
+        for stop in due_stops(judge):
+            self.counts["named", stop.cause] += not silence(judge, stop, named_at)
+            if problem := silence(judge, stop, perhaps_named_at):
+                self._violation(job, "stopped work is not named", problem)
+        if job not in self._followed and self._differences(judge, entries):
             self._followed.add(job)
             self.world.start(self._follow(job))
 
     def _follow(self, job):
         world, since = self.world, {}
-        while job is None or job in world.facts.jobs:
-            verdict, entries = job and world.judge(job).verdict(), world.clients["admin"].attention()
-            differences = self._differences(job, verdict, entries)
+        while job in world.facts.jobs:
+            judge, entries = world.judge(job), world.clients["admin"].attention()
+            differences = self._differences(judge, entries)
             since = {each: since.get(each, world.now) for each in differences}
-            for difference, held_until in differences.items():
-                if self._is_overdue(max(since[difference], held_until), world.now):
-                    listed = [each for each in entries if not job or each.job in job.names]
-                    detail = f"since {text(since[difference])}; {verdict and verdict.reason}; listed are {listed}"
+            for difference, hold in differences.items():
+                if world.now > world.facts.after_outages(since[difference], hold + DELAY):
+                    listed = [each for each in entries if each.job in job.names]
+                    detail = f"since {text(since[difference])}; {judge.verdict().reason}; listed are {listed}"
                     self._violation(job, difference, detail)
                     return  # the job stays followed, so that no further story starts for it
             if not differences:
@@ -133,69 +176,60 @@ class Recipient:
             yield LOOK_AGAIN
         self._followed.remove(job)
 
-    def _differences(self, job, verdict, entries):
-        """What the receiver has yet to learn, each with the time until which the service may hold it back."""
-        receiver, names = self.receiver, job.names if job else {None}
-        entries = [each for each in entries if each.job in names]
-        listed = {(each.kind, each.job) for each in entries if each.is_fault}
-        known = {key: each for key, each in receiver.open.items() if each["Job"] in names}
-        found = {}
-        if not receiver.unnamed:
-            if verdict and verdict.fault is Fault.REQUIRED and not known and not self.world.judge(job).has_fresh_try:
-                found["a required fault is not sent"] = min(
-                    (self._held_until(job, *each) for each in listed), default=0
-                )
-            for kind, name in listed - {(each["Kind"], each["Job"]) for each in known.values()}:
-                if kind != "RunFailed" or "Requeue" not in job.keys:  # the list also has tries that are not final
-                    found[f"the listed {kind} of {name} is not sent"] = self._held_until(job, kind, name)
-        for key, entry in known.items():
-            if key in receiver.doubtful or self._may_be_hidden(job, entry["Kind"], entries):
-                continue
-            if verdict and verdict.fault is Fault.FORBIDDEN:
-                found["a forbidden fault does not end"] = 0
-            if (entry["Kind"], entry["Job"]) not in listed:
-                found[f"the unlisted {entry['Kind']} of {entry['Job']} does not end"] = 0
+    def _differences(self, judge, entries):
+        """What the receiver has yet to learn, each with how long the service may hold it back."""
+        job, receiver, found = judge.job, self.receiver, {}
+        known = self._open(job)
+        listed = {each.kind for each in entries if each.is_fault and each.job in job.names} - {*PAUSES}
+        pauses = [each for each in (*job.pauses, *job.pool_pauses) if judge.now in each]
+        if not (known or receiver.unnamed):
+            hold = HOUR if judge.now - self._last_end(job) < DAY + HOUR + DELAY else 0
+            if judge.verdict_on_work().fault is Fault.REQUIRED:
+                found["a required fault is not sent"] = hold
+            if listed - ({"RunFailed"} if "Requeue" in job.keys else set()):  # the list has tries that are not final
+                found["a listed fault is not sent"] = hold
+            if not all(each.is_planned for each in pauses):
+                found["a pause is not sent"] = HOUR
+        has_work = judge.running or judge.has_queue or any(map(judge.perhaps_owed, job.schedules))
+        if known.keys() - receiver.doubtful and not (listed or pauses or has_work):
+            if known == receiver.open and not receiver.unnamed and not any(each.is_fault for each in entries):
+                found["the last fault does not end"] = 0
+            found["a fault does not end"] = HOUR
         return found
-
-    def _held_until(self, job, kind, name):
-        """A pause is sent after an hour, and so is a job's fault that has ended."""
-        times = [
-            time_of(payload)
-            for payload in self.receiver.payloads
-            if payload["data"]["EndedCount"] > len(ended := payload["data"]["Ended"])
-            or any((each["Kind"], each["Job"]) == (kind, name) for each in ended)
-        ]
-        if kind in PAUSES:
-            jobs = [job] if job else self.world.facts.jobs
-            times += [span.start for each in jobs for span in (*each.pauses, *each.pool_pauses)]
-        return max(times, default=-inf) + HOUR
-
-    def _may_be_hidden(self, job, kind, entries):
-        """Whether late or skipped work may still be undone, although it is no fault in the list now."""
-        if kind != "WorkLate":
-            return kind == "ScheduleSkipped" and self.world.judge(job).owes_skipped_time
-        pauses = [*job.pauses, *job.pool_pauses, *(span for each in job.schedules for span in each.pauses)]
-        if any(self.world.now in each for each in pauses):
-            return True
-        resumed_at = max((each.end for each in (*pauses, *self.world.facts.outages)), default=-inf)
-        return any(each.is_fault or (each.kind == "WorkLate" and each.at.timestamp() < resumed_at) for each in entries)
 
     # After the last story -------------------------------------------------------------------------------------------
 
     def finish(self):
         """All jobs are removed, so every fault must end, and every failure must have been counted."""
         world, receiver = self.world, self.receiver
-        world.advance(HOUR + DELAY)
+        world.advance(DAY + DELAY)
         self.read()
         if receiver.open or receiver.unnamed:
             self._violation(None, "faults never end", f"{sorted(receiver.open)} and {receiver.unnamed} more")
         runs = runs_of(world.simulation.attempts)
         for name, job in self._jobs.items():
-            if name == job.name and job.members:  # a group has no attempts
-                continue
-            least, most = Judge(world.facts, job, runs, world.now).final_failures(name)
-            least = 0 if name in self._may_lack_failures else least
-            self.counts["exact failures"] += most if least == most else 0
-            if not least <= receiver.failures[name] <= most:
-                detail = f"{name} has had {least} to {most}, but the messages count {receiver.failures[name]}"
-                self._violation(job, "wrong number of failures", detail)
+            for rule, detail in self._check_failures(name, Judge(world.facts, job, runs, world.now)):
+                self._violation(job, rule, detail)
+
+    def _check_failures(self, name, judge):
+        job, facts = judge.job, judge.facts
+        if name == job.name and job.members:  # a group has no attempts
+            return
+        sure, unsure = judge.final_failures(name)
+        entries = [each for each in self._entries[job] if each[2]["Job"] == name]
+        cut_at = [at for each in ("Began", "Ended", "Ongoing") for at in self._cut_at[each] if at > job.since]
+        if (total := self.receiver.failures[name]) > len(sure) + len(unsure):
+            yield "too many failures", f"{name} has had {len(sure) + len(unsure)}, but the messages count {total}"
+        for number, end in enumerate(sorted(run.end for run in sure), 1):
+            is_first = number == 1 and not any(at < end for at, _, _ in entries)
+            due = facts.after_outages(end if is_first else end + DAY, DELAY)
+            if any(at <= due for at in cut_at):
+                return
+            self.counts["first failures" if is_first else "further failures"] += 1
+            sent = (each for at, part, each in entries if at <= due and (part == "Began" or not is_first))
+            if sum(each["Failures"] for each in sent) < number:
+                yield "a failure is not sent", f"failure {number} of {name} at {text(end)} was due at {text(due)}"
+
+
+def _repeated_keys(data):
+    return {each["Key"] for each in (*data["Ongoing"], *data["Notices"])}

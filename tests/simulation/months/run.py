@@ -1,13 +1,32 @@
-"""Plays and judges seeds: `python -m tests.simulation.months.run --first 1000 --seeds 20`."""
+"""Plays and judges seeds: `python -m tests.simulation.months.run --first 1000 --seeds 20`.
+
+Each seed plays about 40 overlapping `stories` on the users' simulation: healthy work, mishaps and outages, over three
+or four months. The `judge` sees only the configuration, the callers' actions and the attempts, and shares no code with
+the service. It says whether a job must, may or must not have a fault. The `inspector` compares that with `/attention`,
+and runs the printed remedies, which must do the missing work. The `recipient` reads a webhook with `Faults`:
+
+- Stopped work is named within its own or its blocker's usual time plus 25 hours, and then daily (`silences`).
+- "Resolved" and "Closed" agree with the attempts (`outcomes`).
+- Work that succeeds within its usual time plus the grace is in no message (`lateness`).
+- A job's first failure is sent at once, and each further one is counted once, within a day.
+- A five-minute job that fails one run in twenty causes at most four messages in any 24 hours. It plays alone.
+
+A list in a message names at most ten entries, so checks that depend on a further one are skipped. A violation comes
+with the diary of its job. `--stories falls_behind outages` plays only these stories, with the same draws.
+`false_faults` measures how often healthy work exceeds its usual time plus the grace.
+"""
 
 import argparse
 import sys
 
 from tests.simulation.months.facts import DAY
 from tests.simulation.months.inspector import Inspector
-from tests.simulation.months.judge import Fault
 from tests.simulation.months.stories import all_stories, start_of, stories_of
+from tests.simulation.months.verdicts import Fault
 from tests.simulation.months.world import World
+
+FLAKY = ("fails_one_in_twenty",)
+MAX_FLAKY_MESSAGES = 4
 
 
 def inspected(seed, only=None):
@@ -17,6 +36,12 @@ def inspected(seed, only=None):
         inspector = Inspector(world, seed)
         world.play(stories_of(seed, world, inspector.repair, only), [inspector.watch()], inspector.recipient.read)
         inspector.recipient.finish()
+    return inspector
+
+
+def inspected_flaky_job(seed):
+    inspector = inspected(seed, FLAKY)
+    inspector.recipient.check_messages_a_day(MAX_FLAKY_MESSAGES)
     return inspector
 
 
@@ -30,20 +55,22 @@ def _summary(seed, inspector):
     shares = ", ".join(f"{share(inspector, each):.1%} {each.value}" for each in Fault)
     verdicts, remedies = inspector.verdicts.total(), inspector.remedies.total()
     counts = f"{days:.0f} days, {remedies} remedies, {len(inspector.recipient.receiver.payloads)} messages"
+    counts += f" (at most {inspector.recipient.most_messages_a_day()} a day)"
     return f"seed {seed}: {counts}, {verdicts} verdicts on a fault: {shares}"
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--first", type=int, default=0)
     parser.add_argument("--seeds", type=int, default=1)
     parser.add_argument("--stories", nargs="+", choices=[each.__name__ for each in all_stories()], metavar="NAME")
     options, has_failed = parser.parse_args(), False
     for seed in range(options.first, options.first + options.seeds):
-        inspector = inspected(seed, options.stories)
-        sys.stdout.write("\n".join([_summary(seed, inspector), *inspector.violations.values(), ""]))
-        sys.stdout.flush()
-        has_failed |= bool(inspector.violations)
+        for only in [tuple(options.stories)] if options.stories else [None, FLAKY]:
+            inspector = inspected_flaky_job(seed) if only == FLAKY else inspected(seed, only)
+            sys.stdout.write("\n".join([_summary(seed, inspector), *inspector.violations.values(), ""]))
+            sys.stdout.flush()
+            has_failed |= bool(inspector.violations)
     return int(has_failed)
 
 

@@ -22,6 +22,8 @@ class Cadence(NamedTuple):
     period: int
 
 
+FIVE_MINUTES = Cadence("*/5 * * * *", 5 * MINUTE)
+HALF_HOURLY = Cadence("*/30 * * * *", 30 * MINUTE)
 HOURLY = Cadence("{minute} * * * *", HOUR)
 FOUR_A_DAY = Cadence("{minute} */6 * * *", 6 * HOUR)
 NIGHTLY = Cadence("{minute} {hour} * * *", DAY)
@@ -43,7 +45,7 @@ def mishap(story):
 
 
 def all_stories():
-    return [outages, *HEALTHY, *MISHAPS]
+    return [outages, *HEALTHY, *MISHAPS, fails_one_in_twenty]
 
 
 def job_name(story):
@@ -59,12 +61,14 @@ def stories_of(seed, world, repair, only=None):
 
     def start(function):
         author = Author(Random(f"{seed} {function.__name__}"), job_name(function), world, repair)
-        yield author.days(0, BUSY_DAYS - 10)
+        yield 0 if function is fails_one_in_twenty else author.days(0, BUSY_DAYS - 10)
         yield from function(author, world)
         if author.jobs:
             world.remove(*author.jobs)
 
-    return [start(each) for each in all_stories() if only is None or each.__name__ in only]
+    if only is None:
+        return [start(each) for each in (outages, *HEALTHY, *MISHAPS)]
+    return [start(each) for each in all_stories() if each.__name__ in only]
 
 
 class Author:
@@ -128,13 +132,13 @@ class Author:
         yield self.until_due(schedule, -5 * MINUTE)
         self._world.outage(schedule.starting_deadline + 10 * MINUTE)
 
-    def recover(self, *jobs):
+    def recover(self, *jobs, watch=DAY):
         """Remove the cause, let an operator look after the jobs, and watch them a little longer."""
         for job in jobs:
             self._world.heal(job, SHORT)
         for job in jobs:
             yield from self._repair(job)
-        yield self.days(1, 1.5)
+        yield watch * self.random.uniform(1, 1.5)
 
 
 # The service ----------------------------------------------------------------------------------------------------------
@@ -174,6 +178,29 @@ def long_runs(author, world):
 
 
 @healthy
+def nearly_late(author, world):
+    """One run takes its usual time and nearly all of the grace."""
+    limits = {FIVE_MINUTES: 61 * MINUTE, HOURLY: 3 * HOUR, FOUR_A_DAY: 18 * HOUR, NIGHTLY: 32 * HOUR}
+    cadence, limit = author.choose(*limits.items())
+    schedule, usual = author.schedule(cadence, author.choose("Allow", "Forbid")), cadence.period // 3
+    job = author.job(schedule, takes=usual, Image="work")
+    yield author.until_due(schedule, usual + MINUTE)
+    world.behave(job, limit - 3 * MINUTE, once=True)
+    yield 2 * (cadence.period + limit)
+
+
+@healthy
+def full_backup(author, world):
+    """The weekly run grows to more than a day, and the job's short nightly runs wait for it."""
+    full = author.schedule(WEEKLY, name="full")
+    job = author.job(author.schedule(NIGHTLY, "Allow"), full, Image="work")
+    world.behave(job, 20 * HOUR, work="full")
+    yield author.until_due(full, DAY)
+    world.behave(job, (30 * HOUR, 40 * HOUR), work="full")
+    yield 9 * DAY
+
+
+@healthy
 def waits_for_long_runs(author, world):
     """A nightly job shares a pool with a weekly one that takes over a day."""
     slow = author.job(author.schedule(WEEKLY), suffix="-slow", takes=20 * HOUR, Image="work", Pool=author.name)
@@ -194,6 +221,18 @@ def workers(author, world):
     kept = author.schedule(author.choose(FOUR_A_DAY, NIGHTLY), author.choose("Forbid", "Replace"))
     author.job(kept, suffix="-kept", takes=FOR_EVER, Image="work")
     yield author.days(5, 8)
+
+
+@healthy
+def dismissed_notices(author, world):
+    worker, paused = author.job(takes=FOR_EVER, Image="work"), author.job(author.schedule(NIGHTLY), suffix="-paused")
+    world.trigger(worker)
+    world.pause_schedule(paused, paused.schedules[0], True)
+    yield author.days(1.5, 3)
+    world.dismiss(worker)
+    world.dismiss(paused)
+    yield 3 * DAY
+    world.pause_schedule(paused, paused.schedules[0], False)
 
 
 @healthy
@@ -237,6 +276,23 @@ def paused_queue(author, world):
     yield author.days(2, 3)
     pause(job, False)
     yield 2 * DAY
+
+
+def _planned_pause(author, world, cadence, seconds):
+    job = author.job(author.schedule(cadence), takes=cadence.period // 3, Image="work", Pool=author.name)
+    yield author.random.randint(2 * cadence.period, 3 * cadence.period)
+    author.choose(world.plan_queue_pause, world.plan_pool_pause)(job, seconds)
+    yield 1.7 * seconds
+
+
+@healthy
+def short_planned_pause(author, world):
+    yield from _planned_pause(author, world, HOURLY, author.hours(4, 12))
+
+
+@healthy
+def long_planned_pause(author, world):
+    yield from _planned_pause(author, world, FOUR_A_DAY, author.hours(36, 80))
 
 
 @healthy
@@ -301,6 +357,40 @@ def hangs_under_replace(author, world):
 @mishap
 def hangs_with_other_keys(author, world):
     yield from _hangs(author, world, author.schedule(author.choose(NIGHTLY, WEEKLY)), **author.extras())
+
+
+@mishap
+def frequent_job_hangs(author, world):
+    cadence = author.choose(HALF_HOURLY, HOURLY)
+    job = author.job(author.schedule(cadence, author.choose("Allow", "Forbid")), Image="work")
+    yield 2 * cadence.period
+    world.behave(job, FOR_EVER, once=True)
+    yield author.hours(6, 10)
+    yield from author.recover(job, watch=3 * HOUR)
+
+
+@mishap
+def first_run_hangs(author, world):
+    """Under `Forbid` nothing waits for it, so it could be a permanent worker."""
+    jobs = [
+        author.job(author.schedule(NIGHTLY, policy), suffix=suffix, takes=FOR_EVER, Image="work")
+        for policy, suffix in (("Allow", ""), ("Forbid", "-forbid"))
+    ]
+    yield author.days(3, 5)
+    yield from author.recover(*jobs)
+
+
+@mishap
+def hang_is_only_cancelled(author, world):
+    job = author.job(author.schedule(WEEKLY), Image="work")
+    world.trigger(job)
+    yield HOUR
+    world.behave(job, FOR_EVER, once=True)
+    yield author.until_due(job.schedules[0], author.days(1.5, 3))
+    for run in world.judge(job).running:
+        world.cancel(job, run.id)
+    yield 2 * HOUR
+    yield from author.recover(job)
 
 
 @mishap
@@ -378,6 +468,57 @@ def triggered_run_fails(author, world):
     world.trigger(job)
     yield author.days(1, 5)
     yield from author.recover(job)
+
+
+@mishap
+def bad_input(author, world):
+    """Some customers' runs fail, and the others' succeed. The last failure comes after a silence."""
+    job = author.job(takes=1)
+    bad = author.random.sample(range(7), author.choose(1, 3))
+    for customer in range(8):
+        world.behave(job, 1, int(customer in bad), work=f"customer-{customer}")
+        world.trigger(job, work=f"customer-{customer}")
+        yield author.choose(0, 0, author.hours(0, 3))
+    yield author.days(0.5, 2.5)
+    world.behave(job, 1, 1)
+    world.trigger(job)
+    yield author.hours(2, 20)
+    yield from author.recover(job)
+
+
+def _flaky(author, world, cadence, one_in):
+    job, random = author.job(author.schedule(cadence), BackoffLimit=0), Random(author.random.random())
+    world.behave_by(job, lambda: ((1, MINUTE), int(random.randrange(one_in) == 0)))
+
+
+@mishap
+def flaky(author, world):
+    _flaky(author, world, author.choose(HALF_HOURLY, HOURLY), 3)
+    yield author.days(1.2, 1.6)
+
+
+def fails_one_in_twenty(author, world):
+    """It is played alone, so that it is the cause of every message."""
+    _flaky(author, world, FIVE_MINUTES, 20)
+    yield author.days(2, 2.2)
+
+
+@mishap
+def tries_keep_failing(author, world):
+    job = author.job(author.schedule(WEEKLY), Requeue={"Times": 8, "DelaySeconds": author.hours(6, 10)})
+    world.trigger(job)
+    yield HOUR
+    world.behave(job, SHORT, 1)
+    yield author.until_due(job.schedules[0], author.days(2, 3))
+
+
+@mishap
+def fails_and_is_renamed(author, world):
+    job = author.job(author.schedule(NIGHTLY))
+    world.behave(job, SHORT, 1)
+    yield author.until_due(job.schedules[0], author.hours(10, 20))
+    author.jobs = [world.rename(job, f"{job.name}-new")]
+    yield from author.recover(*author.jobs)
 
 
 @mishap

@@ -1,22 +1,24 @@
 """Over simulated months, stopped work is a fault in time, healthy work never is, and the remedies do the work.
 
-A webhook with `Faults` hears of each fault and of its end, and of nothing else.
+`run` describes the method, and what is required of the messages of a webhook with `Faults`.
 """
 
 from collections import Counter
 from functools import cache
+from itertools import product
 
 import pytest
 
-from tests.simulation.fault_receiver import LISTS
 from tests.simulation.months.facts import MINUTE, Job
-from tests.simulation.months.judge import Fault
-from tests.simulation.months.run import inspected, share
+from tests.simulation.months.run import inspected, inspected_flaky_job, share
 from tests.simulation.months.stories import HEALTHY, MISHAPS, job_name, start_of, stories_of
+from tests.simulation.months.verdicts import Fault
 from tests.simulation.months.world import World
 
 SEEDS = range(2)
 FURTHER_SEEDS = range(2, 30)
+ONE_OF_TEN = [0, *(pytest.param(n, marks=pytest.mark.release_check) for n in range(1, 10))]
+WITH_NOTICES = {"long_runs", "workers", "dismissed_notices", "long_planned_pause", "paused_and_edited"}
 
 inspected_once = cache(inspected)
 
@@ -35,6 +37,7 @@ def test_seeds_have_every_mishap_and_remedy():
     assert [each.__name__ for each in MISHAPS if not verdicts[job_name(each), Fault.REQUIRED]] == []
     assert [each.__name__ for each in (*HEALTHY, *MISHAPS) if not verdicts[job_name(each), Fault.FORBIDDEN]] == []
     assert {remedy for each in inspectors for remedy in each.remedies} >= {
+        ("Closed", "retry"),
         ("RunFailed", "show"),
         ("ScheduleSkipped", "schedule run --for"),
         ("WorkLate", "cancel"),
@@ -50,9 +53,15 @@ def test_seeds_have_every_kind_of_message():
     inspectors = [inspected_once(seed) for seed in SEEDS]
     counts = sum((each.recipient.counts for each in inspectors), Counter())
     kinds = ("RunFailed", "ScheduleSkipped", "JobOverdue", "WorkLate")
-    assert [(name, kind) for name in LISTS for kind in kinds if not counts[name, kind]] == []
+    expected = [
+        *product(("Began", "Ongoing", "Resolved"), kinds),
+        *product(["Closed"], ("RunFailed", "WorkLate")),
+        *product(["Notices"], ("WorkLate", "SchedulePaused")),
+        *product(["named"], ("pause", "planned pause", "hang", "first hang", "blocked", "undone")),
+        *("caught up", "first failures", "further failures"),
+    ]
+    assert [each for each in expected if not counts[each]] == []
     assert counts["Began", "QueuePaused"] + counts["Began", "PoolPaused"] == len(SEEDS)
-    assert min(counts["caught up"], counts["exact failures"]) > 0
     required = sum(
         count for each in inspectors for (_, fault), count in each.verdicts.items() if fault is Fault.REQUIRED
     )
@@ -60,10 +69,18 @@ def test_seeds_have_every_kind_of_message():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.release_check) for n in range(1, 10))])
+@pytest.mark.parametrize("seed", ONE_OF_TEN)
+def test_flaky_job_causes_at_most_four_messages_a_day(seed):
+    inspector = inspected_flaky_job(seed)
+    assert list(inspector.violations.values()) == []
+    assert inspector.recipient.counts["further failures"] > 10
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", ONE_OF_TEN)
 def test_healthy_months_send_nothing(seed):
     """A long pause is a fault, and so is the failure of a stranger's run. The last lines show that it can send."""
-    names = {each.__name__ for each in HEALTHY} - {"paused_queue", "strangers_schedule"}
+    names = {each.__name__ for each in HEALTHY} - {"paused_queue", "strangers_schedule"} - WITH_NOTICES
     if seed == 0:  # it alone would triple the time in CI
         names.remove("steady")
     world = World(seed, start_of(seed))

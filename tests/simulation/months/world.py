@@ -2,14 +2,16 @@
 
 import heapq
 import shlex
+from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import count
 
 from slimjobs.client import Client
 from slimjobs.testing import AttemptOutcome, Simulation
 from tests.deploy.cli.support.commands import slimjobs_in_process
-from tests.simulation.months.facts import DAY, Facts, Span, text
-from tests.simulation.months.judge import Judge, runs_of
+from tests.simulation.months.facts import DAY, Facts, Job, Span, text
+from tests.simulation.months.judge import Judge
+from tests.simulation.months.ledger import runs_of
 
 FOR_EVER = 1000 * DAY
 TOKENS = {"admin": "admin", "operator": "operate", "reader": "read"}
@@ -27,7 +29,6 @@ class World:
         self.now, self.facts = start, Facts()
         self.diary = []
         """What has happened, as the time, the job and a text."""
-        self.hung_runs = set()
         self._outcomes, self._next_outcomes, self._numbers = {}, {}, count()
         self._stories, self._story_numbers = [], count()
 
@@ -72,6 +73,8 @@ class World:
     def remove(self, *jobs):
         admin = self.clients["admin"]
         for job in jobs:
+            self.note(job, "removed")
+            job.removed_at = self.now
             for schedule in (each for each in job.schedules if each.is_strangers):
                 admin.request("DELETE", self._path(job, schedule))
         self.facts.cancelled_runs |= {run.id for job in jobs for run in self.judge(job).running}
@@ -79,6 +82,14 @@ class World:
         self.reload()
         for name in sorted(name for job in jobs for name in job.names):
             admin.cancel_runs(job=name)
+
+    def rename(self, job, name):
+        """Returns the job with the new name, which one reload puts in place of the old one."""
+        self.note(job, f"renamed to {name}")
+        job.removed_at = self.now
+        self.facts.jobs.remove(job)
+        self.add(renamed := Job(name, job.keys, [replace(each, earlier=[], pauses=[]) for each in job.schedules]))
+        return renamed
 
     def edit(self, job, schedule, expression):
         self.note(job, f"{schedule.name} is moved to {expression}")
@@ -102,7 +113,12 @@ class World:
     def behave(self, job, takes, exit_code=0, *, work=None, once=False):
         """Set what the attempts of a job, or those of one `work`, do from now on. `once` sets only the next one."""
         self.note(job, f"{'the next attempt' if once else 'attempts'} of {work or 'any work'}: {takes} s, {exit_code}")
-        (self._next_outcomes if once else self._outcomes)[job.name, work] = AttemptOutcome(takes, exit_code)
+        (self._next_outcomes if once else self._outcomes)[job.name, work] = lambda: AttemptOutcome(takes, exit_code)
+
+    def behave_by(self, job, draw):
+        """From now on, `draw()` gives the duration and the exit code of each attempt."""
+        self.note(job, "its attempts vary")
+        self._outcomes[job.name, None] = lambda: AttemptOutcome(*draw())
 
     def heal(self, job, takes):
         for outcomes in (self._outcomes, self._next_outcomes):
@@ -114,9 +130,9 @@ class World:
     def _outcome(self, attempt):
         own, common = (attempt.job, next(iter(attempt.args), None)), (attempt.job, None)
         once = self._next_outcomes.pop(own, None) or self._next_outcomes.pop(common, None)
-        outcome = once or self._outcomes.get(own) or self._outcomes[common]
+        outcome = (once or self._outcomes.get(own) or self._outcomes[common])()
         if outcome.takes == FOR_EVER:
-            self.hung_runs.add(attempt.run_id)
+            self.facts.hung_runs.add(attempt.run_id)
         return outcome
 
     # What happens to the service ------------------------------------------------------------------------------------
@@ -127,8 +143,8 @@ class World:
         self.facts.outages.append(Span(self.now, self.now + seconds))
         self.now += seconds
 
-    def trigger(self, job, *, delay=0, items=0):
-        works = [f"piece-{next(self._numbers)}" for _ in range(items or 1)]
+    def trigger(self, job, *, delay=0, items=0, work=None):
+        works = [work or f"piece-{next(self._numbers)}" for _ in range(items or 1)]
         self.note(job, f"triggered: {works}, with a delay of {delay} s")
         job.triggers |= dict.fromkeys(works, self.now + delay)
         keys = {"items": works} if items else {"args": works}
@@ -174,6 +190,18 @@ class World:
     def pause_pool(self, job, is_paused):
         """The job must be alone in its pool."""
         self._pause(job, f"/pools/{job.keys['Pool']}", job.pool_pauses, is_paused)
+
+    def plan_queue_pause(self, job, seconds):
+        self._plan_pause(job, f"/queues/{job.name}", job.pauses, seconds)
+
+    def plan_pool_pause(self, job, seconds):
+        self._plan_pause(job, f"/pools/{job.keys['Pool']}", job.pool_pauses, seconds)
+
+    def _plan_pause(self, job, path, pauses, seconds):
+        until = self.now + seconds
+        self.note(job, f"{path} is paused until {text(until)}")
+        self.clients["admin"].request("POST", f"{path}/pause", {"Until": text(until)})
+        pauses.append(Span(self.now, until, is_planned=True))
 
     def _pause(self, job, path, pauses, is_paused):
         path += "/pause" if is_paused else "/resume"

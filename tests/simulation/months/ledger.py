@@ -1,0 +1,174 @@
+"""Works out from the facts and the attempts which work of a job is done, owed, queued or has failed."""
+
+from collections import Counter
+from dataclasses import dataclass
+from functools import cached_property
+from math import inf
+
+from tests.simulation.months.verdicts import SLACK, Piece
+
+TERMINATED = 143
+
+
+@dataclass
+class Run:
+    """The attempts of one run. `end` is infinite while one of them runs."""
+
+    id: str
+    job: str
+    work: str | None
+    time: float | None
+    start: float
+    last_start: float = 0
+    end: float = inf
+    exit_code: int | None = None
+    attempts: int = 0
+
+    @property
+    def succeeded(self):
+        return self.exit_code == 0
+
+    @property
+    def piece(self):
+        return Piece(self.work, self.time)
+
+
+def runs_of(attempts, until=inf):
+    """The runs that have started, in that order, as they were at the time `until`."""
+    runs = {}
+    for each in attempts:
+        time, start = each.scheduled_at and each.scheduled_at.timestamp(), each.started_at.timestamp()
+        if start > until:
+            break
+        run = runs.setdefault(each.run_id, Run(each.run_id, each.job, next(iter(each.args), None), time, start))
+        run.last_start, run.exit_code, run.attempts = start, each.exit_code, each.number
+        run.end = each.finished_at.timestamp() if each.finished_at else inf
+        if run.end > until:
+            run.end, run.exit_code = inf, None
+    return list(runs.values())
+
+
+class Ledger:
+    """One job at one instant."""
+
+    def __init__(self, facts, job, all_runs, now):
+        self.facts, self.job, self.all_runs, self.now = facts, job, all_runs, now
+        names = job.names
+        self.runs = [run for run in all_runs if run.job in names]
+        self.running = [run for run in self.runs if run.end == inf]
+        self.successes = sorted((run for run in self.runs if run.succeeded), key=lambda run: run.end)
+        self.keys = job.programs[0].keys
+        self.schedules = [each for each in job.schedules if not each.is_strangers]
+
+    # What is owed ---------------------------------------------------------------------------------------------------
+
+    def owed(self, schedule):
+        """The schedule's due times that nothing has settled, oldest first."""
+        return self._unsettled(schedule, schedule.policy == "Forbid")
+
+    def perhaps_owed(self, schedule):
+        """Also the times during an outage that `Forbid` would have skipped anyway. The manual leaves those open."""
+        missed = (time for time in self._unsettled(schedule, False) if self.was_missed(schedule, time))
+        return sorted({*self.owed(schedule), *missed})
+
+    def _unsettled(self, schedule, blocks):
+        done = min(self._done_until(schedule, each, blocks) for each in self.job.programs)
+        times = (time for time in schedule.times(self.now) if time > max(done, self.job.dismissed_at))
+        return [time for time in times if (self.job.name, schedule.name, time) not in self.job.cancelled]
+
+    def _done_until(self, schedule, program, blocks):
+        def reach(run):
+            if run.time is None:  # by hand
+                return run.start
+            return run.end if blocks and run.id not in self.facts.made_up_runs else run.time
+
+        runs = (run for run in self.runs_for(schedule) if run.succeeded and run.job == program.name)
+        return max(map(reach, runs), default=-inf)
+
+    def is_done(self, piece, name):
+        """Whether a success has done this work of the job, or of its member with this name."""
+        if piece.time is None:
+            return any(run.work == piece.work for run in self.successes)
+        schedule = self.schedule_of(piece)
+        programs = (each for each in self.job.programs if name in (each.name, self.job.name))
+        return all(self._done_until(schedule, each, schedule.policy == "Forbid") >= piece.time for each in programs)
+
+    def schedule_of(self, piece):
+        return next((each for each in self.job.schedules if each.name == piece.work and piece.time), None)
+
+    def runs_for(self, schedule, time=None):
+        return [run for run in self.runs if run.work == schedule.name and time in (None, run.time)]
+
+    def was_missed(self, schedule, time):
+        """After an outage only the latest time fires, and only within its deadline."""
+        for outage in self.facts.outages:
+            if time in outage:
+                return max(schedule.times(outage.end)) > time or outage.end - time > schedule.starting_deadline
+        return False
+
+    def not_hidden(self, schedule, owed):
+        """A skip is hidden while a run that would settle it is under way."""
+        runs, queued = self.runs_for(schedule), self.queued(schedule)
+        under_way = max([*queued, *(run.time or run.start for run in runs if run.end == inf)], default=-inf)
+        return [time for time in owed if time > under_way or not self._was_skipped(schedule, time)]
+
+    def _was_skipped(self, schedule, time):
+        runs = self.runs_for(schedule) if schedule.policy == "Forbid" else ()
+        return any(min(run.time or inf, run.start) < time < run.end for run in runs) or self.was_missed(schedule, time)
+
+    def queued(self, schedule):
+        """The times whose runs wait for a slot. With `Forbid` and `Replace`, a schedule has one unfinished run."""
+        started = (run.time for run in self.runs_for(schedule) if run.time and run.id not in self.facts.made_up_runs)
+        latest = max(started, default=-inf)
+        times = [time for time in self.owed(schedule) if time > latest and not self._was_skipped(schedule, time)]
+        return {"Allow": times, "Forbid": times[:1], "Replace": times[-1:]}[schedule.policy]
+
+    @cached_property
+    def waiting_triggers(self):
+        """The due times of the triggered runs that have not started, by their work."""
+        over = {run.work for run in self.runs} | {work for _, work, _ in self.job.cancelled}
+        return {work: due for work, due in self.job.triggers.items() if work not in over and due <= self.now}
+
+    @cached_property
+    def has_queue(self):
+        return bool(self.waiting_triggers) or any(map(self.queued, self.schedules))
+
+    @cached_property
+    def neighbours(self):
+        """The ledgers of the other jobs in its pool."""
+        jobs = (each for each in self.facts.jobs if each is not self.job and each.pools & self.job.pools)
+        return [Ledger(self.facts, each, self.all_runs, self.now) for each in jobs]
+
+    # Failures ---------------------------------------------------------------------------------------------------------
+
+    def has_failed(self, run):
+        """Whether its last attempt has failed, and neither a caller nor `Replace` has stopped it."""
+        if run.end == inf or run.succeeded or run.id in self.facts.cancelled_runs:
+            return False
+        replaces = any(each.name == run.work and each.policy == "Replace" for each in self.job.schedules)
+        is_within_deadline = run.end - run.start < self.keys.get("ActiveDeadlineSeconds", inf) - SLACK
+        return not (run.exit_code == TERMINATED and replaces and is_within_deadline)
+
+    def has_no_try_left(self, runs):
+        attempts = self.keys.get("BackoffLimit", 0) + 1
+        over = [run for run in runs if run.attempts == attempts or run.exit_code == TERMINATED]
+        tries = 1 + self.keys.get("Requeue", {}).get("Times", 0)
+        return len(over) == len(runs) >= tries and all(map(self.has_failed, runs))
+
+    def final_failures(self, name):
+        """The runs of one of its programs that have failed with no try left, and those that may count as such.
+
+        The latter were stopped between two attempts, or their next try has not started.
+        """
+        tries = 1 + self.keys.get("Requeue", {}).get("Times", 0)
+        failed_tries, latest, sure, unsure = Counter(), {}, [], []
+        for run in (each for each in self.runs if each.job == name):
+            if not self.has_failed(run):
+                del failed_tries[run.piece]
+            elif run.attempts <= self.keys.get("BackoffLimit", 0) and run.exit_code != TERMINATED and tries == 1:
+                unsure.append(run)
+            else:
+                failed_tries[run.piece], latest[run.piece] = (failed_tries[run.piece] + 1) % tries, run
+                if not failed_tries[run.piece]:
+                    sure.append(run)
+        return sure, unsure + [latest[piece] for piece in +failed_tries]

@@ -1,0 +1,76 @@
+"""Judges the rule that nothing is silent for more than a day.
+
+It does not ask whether something is a fault or a notice. It knows which runs hang, which the service can only guess.
+"""
+
+from typing import NamedTuple
+
+from tests.simulation.months.facts import DAY, HOUR, covered, text
+from tests.simulation.months.verdicts import SLACK, Fault
+
+
+class Stop(NamedTuple):
+    """Work that has not moved since a time. `usual` is its own usual time or its blocker's."""
+
+    cause: str
+    since: float
+    usual: float = 0
+
+
+def stops(judge):
+    job, lateness, now = judge.job, judge.lateness, judge.now
+    for pause in (*job.pauses, *job.pool_pauses, *(span for each in judge.schedules for span in each.pauses)):
+        if now in pause:
+            yield Stop("planned pause" if pause.is_planned else "pause", pause.start)
+    waiting = [(None, due) for due in judge.waiting_triggers.values()]
+    waiting += [(each, time) for each in judge.schedules for time in judge.queued(each)[:1]]
+    for rival in lateness.rivals:
+        for run in (each for each in rival.ledger.running if each.id in judge.facts.hung_runs):
+            schedule = rival.ledger.schedule_of(run.piece)
+            usual = rival.usual(schedule).upper + rival.delay
+            if rival is lateness and schedule in (None, *judge.schedules):
+                yield Stop("hang" if judge.successes else "first hang", run.start, usual)
+            for own, due in waiting:
+                yield Stop("blocked", max(due, run.start), max(usual, lateness.usual(own).upper))
+    for verdict in (each for found in judge.findings.values() for each in found if each.fault is Fault.REQUIRED):
+        if verdict.piece and (schedule := judge.schedule_of(verdict.piece)) and not judge.has_queue:
+            since = min((run.start for run in judge.runs if run.piece == verdict.piece), default=verdict.piece.time)
+            paused = covered(lateness.pauses(schedule), since, now)
+            yield Stop("undone", since, lateness.usual(schedule).upper + lateness.delay + paused)
+
+
+def due_stops(judge):
+    """The stops that a message must have named by now. An operator has accepted those before a dismissal."""
+    found = (each for each in stops(judge) if each.since > judge.job.dismissed_at)
+    return [each for each in found if judge.now > _deadline(judge, each.since + each.usual)]
+
+
+def silence(judge, stop, named_at):
+    """Describes the first time that messages left the stop out for too long. `named_at`: when they named its job."""
+    since = stop.since + stop.usual
+    for time in (*named_at, judge.now):
+        if time > _deadline(judge, since):
+            return f"{stop.cause} since {text(stop.since)}, but no word from {text(since)} to {text(time)}"
+        since = max(since, time)
+    return None
+
+
+def _deadline(judge, since):
+    """25 hours later. After a start of the service, work has an hour before anything is due."""
+    due = judge.facts.after_outages(since + DAY, HOUR)
+    return due if due == since + DAY + HOUR else judge.facts.after_outages(since + DAY, 1.5 * HOUR)
+
+
+def may_have_notice(judge, kind):
+    """Whether the job has a day-old notice of this kind, which nobody has dismissed."""
+    job = judge.job
+    pauses = {
+        "SchedulePaused": [span for each in judge.schedules for span in each.pauses],
+        "QueuePaused": [each for each in job.pauses if each.is_planned],
+        "PoolPaused": [each for each in job.pool_pauses if each.is_planned],
+    }
+    if kind == "WorkLate":
+        times = judge.lateness.possible_workers()
+    else:
+        times = (each.start + DAY for each in pauses.get(kind, ()) if judge.now in each)
+    return any(job.dismissed_at - SLACK < time < judge.now + SLACK for time in times)

@@ -7,6 +7,7 @@ from typing import Final
 
 from tests.mutants import (
     access,
+    alerts,
     application,
     cluster,
     consensus,
@@ -46,6 +47,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     *groups.MUTANTS,
     *interruptions.MUTANTS,
     *notifications.MUTANTS,
+    *alerts.MUTANTS,
     *requeues.MUTANTS,
     *run_actions.MUTANTS,
     *rest.MUTANTS,

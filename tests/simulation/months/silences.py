@@ -70,6 +70,8 @@ def may_have_notice(judge, kind):
         "PoolPaused": [each for each in job.pool_pauses if each.is_planned],
     }
     if kind == "WorkLate":
+        if judge.findings[kind] and not judge.successes:  # it may be a worker that has just stopped
+            return True
         times = judge.lateness.possible_workers()
     else:
         times = (each.start + DAY for each in pauses.get(kind, ()) if judge.now in each)

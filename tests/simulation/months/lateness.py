@@ -103,7 +103,8 @@ class Lateness:
         latest = earliest = self.now
         if outage := self._recent_start:
             earliest = outage.start - RECORDED_WITHIN
-            latest = outage.start if self.now < outage.end + HOUR - SLACK else self.now
+            recent = (each.start for each in self.ledger.facts.outages if self.now < each.end + HOUR - SLACK)
+            latest = min([self.now, *recent])
         least, most = covered(excused, since, latest), covered([*pauses, *perhaps_excused], since, earliest)
         late_at = self._late_at(piece, Bounds(since + least, since + most))
         if latest > late_at.lower:
@@ -134,9 +135,10 @@ class Lateness:
 
     @cached_property
     def _progress(self):
+        """When a run last ended. If its container exits during an outage, it ends at the start of the service."""
         runs = (run for each in self.rivals for run in each.ledger.runs)
         ends = (run.end for run in runs if run.end < inf and run.id not in self.ledger.facts.cancelled_runs)
-        return max(ends, default=-inf)
+        return self.ledger.facts.after_outages(max(ends, default=-inf), 0)
 
     def _owed(self, schedule):
         ledger, owed = self.ledger, self.ledger.owed(schedule)

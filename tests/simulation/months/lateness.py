@@ -157,15 +157,16 @@ class Lateness:
             yield from self._late(piece, since, f"{schedule.name} is owed", is_sure, excused, possible)
 
     def _falling_behind(self, schedule):
-        """A schedule is not catching up while its runs take longer than its period."""
+        """A schedule is not catching up while its runs take longer than its period, and each starts further behind."""
         if schedule.policy != "Allow" or not (queued := self.ledger.queued(schedule)):
             return
         oldest, period = self.ledger.owed(schedule)[0], next_time(schedule.expression, queued[0]) - queued[0]
         slow = [min(run.end, self.now) - run.start > period for run in self.ledger.runs_for(schedule)[-4:]]
         if self.now - oldest > DAY - SLACK and sum(slow) > 1:
             behind = self.now - oldest - covered([*self.pauses(schedule), *self.ledger.facts.outages], oldest, self.now)
-            is_steady = all(each.end < oldest - DAY for each in self.ledger.facts.outages)
-            is_sure = sum(slow[:3]) == 3 and is_steady and behind > DAY + self.usual(schedule).upper + SLACK
+            lags = [run.start - run.time for run in self.ledger.runs_for(schedule)[-7:] if run.time]
+            is_sure = all(slow[:3]) and lags == sorted(lags) and not self._recent_start
+            is_sure &= behind > DAY + self.usual(schedule).upper + SLACK
             yield fault_verdict(is_sure, f"{schedule.name} is back at {text(oldest)}", Piece(schedule.name, oldest))
 
     def _waiting_triggers(self):

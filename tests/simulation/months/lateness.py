@@ -163,7 +163,9 @@ class Lateness:
         oldest, period = self.ledger.owed(schedule)[0], next_time(schedule.expression, queued[0]) - queued[0]
         slow = [min(run.end, self.now) - run.start > period for run in self.ledger.runs_for(schedule)[-4:]]
         if self.now - oldest > DAY - SLACK and sum(slow) > 1:
-            behind = self.now - oldest - covered([*self.pauses(schedule), *self.ledger.facts.outages], oldest, self.now)
+            # For the service, an outage begins at its last record. The schedule writes one in each period.
+            outages = (Span(each.start - period, each.end) for each in self.ledger.facts.outages)
+            behind = self.now - oldest - covered([*self.pauses(schedule), *outages], oldest, self.now)
             lags = [run.start - run.time for run in self.ledger.runs_for(schedule)[-7:] if run.time]
             is_sure = all(slow[:3]) and lags == sorted(lags) and not self._recent_start
             is_sure &= behind > DAY + self.usual(schedule).upper + SLACK

@@ -194,12 +194,12 @@ def test_failure_that_cancels_out_an_end_in_the_count_is_named_within_an_hour():
 
 def test_more_flapping_jobs_than_are_remembered_add_a_pair_of_messages_an_hour():
     scene, received = AlertScene(jobs=many_jobs(110)), []
-    for job in [*scene.jobs, *list(scene.jobs)[100:] * 3]:
+    for job in [*scene.jobs, *list(scene.jobs)[:10] * 3]:  # the first ten get no row
         scene.fail_once(job)
         scene.succeed_once(job)
         received += scene.wait(0 if len(scene.state.faults.failures) < 110 else 10)
-    assert counts(received) == [(110, 0, 0), (0, 110, 0)]
-    assert counts(scene.wait(3 * HOUR)) == [(10, 0, 0), (0, 10, 0)]
+    assert counts(received) == [(110, 0, 0)]
+    assert counts(scene.wait(3 * HOUR)) == [(10, 110, 0), (0, 10, 0)]
 
 
 # Skips and late work ------------------------------------------------------------------------------------------------

@@ -159,8 +159,8 @@ def test_new_notice_brings_the_daily_message_forward_and_a_restart_does_not_repe
     assert (following.summary, round(following.second - daily.second)) == (daily.summary, DAY)
 
 
-def test_older_event_level_sends_no_notice_and_writes_no_record():
+def test_older_event_level_sends_no_notice_and_writes_only_the_checkpoint_of_late_work():
     scene = AlertScene(event_level=6)
     scene.trigger()
     index = scene.state.index
-    assert (scene.wait(3 * DAY), scene.state.index) == ([], index)
+    assert (scene.wait(3 * DAY), scene.state.index) == ([], index + 1)

@@ -167,6 +167,7 @@ def test_released_installation_is_upgraded_and_then_converted(host, alice):
     assert_finishes_undisturbed(host, alice, run)
 
     alice.sh("slimjobs queue pause backup; slimjobs queue pause tidy; slimjobs run tidy")
+    until(lambda: not re.search("Pending|Running", alice.sh("slimjobs list backup")), "no hourly backup is active")
     assert not re.search("outdated|--separate-users|warning", alice.sh(convert))
     assert alice.sh(f"slimjobs logs {run}") == "before\nafter"
     alice.sh("slimjobs queue resume backup; slimjobs queue resume tidy")

@@ -131,14 +131,14 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.ended_at is None or self.is_held_back
 
 
-@event_part(archive="key job run schedule scheduled_at")
+@event_part(archive="key job id schedule scheduled_at")
 @added(OUTCOMES_LEVEL)
 class AffectedWork(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The run or the scheduled time that a fault is about. An overdue job has neither."""
 
     key: str
     job: str
-    run: str = ""
+    id: str = ""
     """The run's id, as text for the same reason as `FailedRun.id`."""
     schedule: ScheduleId | None = None
     scheduled_at: int | None = None

@@ -111,7 +111,7 @@ def note_report(state: State, event: FaultsChanged) -> None:
 
 
 def _add_affected(state: State, work: FaultWork, affected: AffectedWork) -> None:
-    run = parse_run_id(affected.run)
+    run = parse_run_id(affected.id)
     if run is not None and (candidate := candidate_of(state, run, state.owed.schedule_of(run) or affected.schedule)):
         new = candidate.work
         _add_run(state, work, candidate)

@@ -65,10 +65,10 @@ class Outcomes:
         first, noted = self._affected(fault), work.undone if work else ()
         if work is not None and fault.kind == AttentionKind.RUN_FAILED:  # the fold notes every final failure
             failures = self._state.faults.failures.get(fault.job)
-            if noted or (failures is not None and failures.last.id == first.run):
+            if noted or (failures is not None and failures.last.id == first.id):
                 return []
         further = (AffectedWork(fault.key, fault.job, run_id_text(run)) for run in fault.late_runs[:MAX_LATE_RUNS])
-        affected = dict.fromkeys((first, *(further if first.run else ())))
+        affected = dict.fromkeys((first, *(further if first.id else ())))
         return [each for each in affected if not any(_includes(undone, each) for undone in noted)]
 
     def _affected(self, fault: Sighting) -> AffectedWork:
@@ -188,7 +188,7 @@ def _is_of_work(fault: AnyFault) -> bool:
 
 
 def _includes(undone: Undone, affected: AffectedWork) -> bool:
-    if (run := parse_run_id(affected.run)) is not None:
+    if (run := parse_run_id(affected.id)) is not None:
         return run in (undone.run, undone.next_run)
     return undone.schedule == affected.schedule and (undone.scheduled_at or 0) >= (affected.scheduled_at or 0)
 

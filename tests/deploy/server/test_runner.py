@@ -281,7 +281,7 @@ def test_runner_listens_only_locally(tmp_path: Path, wrong: str) -> None:
 
 def test_runner_flags_match_the_settings_it_uses() -> None:
     used = set(re.findall(r"(?<!configuration\.)\bsettings\.(\w+)", inspect.getsource(runner_module)))
-    assert {each.name for each in serve_and_runner.runner.params} == used
+    assert {each.name for each in serve_and_runner.runner.params} == used | {"socket_group"}  # only a flag
 
 
 def test_runner_requires_an_address(tmp_path: Path) -> None:

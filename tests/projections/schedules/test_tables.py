@@ -134,17 +134,17 @@ def test_unfinished_runs_are_tracked(policy: schedules.ConcurrencyPolicy) -> Non
     for number in range(3):
         log.write(*fired(number))
     log.write(RunAdmitted(run(0)), RunBound(run(0), "uid"))
-    assert log.schedule().unfinished == [run(0), run(1), run(2)]
+    assert log.schedule().unfinished == (run(0), run(1), run(2))
     log.write(RunSucceeded(run(0)))
     log.write(RunDeleted(run(2)))
-    assert log.schedule().unfinished == [run(1)]
+    assert log.schedule().unfinished == (run(1),)
     log.write(schedules.ScheduleRemoved(FIRST))
     log.write(RunDeleted(run(1)))
     assert log.state.schedules.by_job == {}
 
 
 def test_allow_policy_tracks_no_runs() -> None:
-    assert Log().write(added()).write(*fired(0)).schedule().unfinished == []
+    assert Log().write(added()).write(*fired(0)).schedule().unfinished == ()
 
 
 def test_schedules_keep_insertion_order() -> None:
@@ -165,7 +165,7 @@ def test_snapshot_restores_schedules() -> None:
         assert each.due == (AT + 2 * MINUTE, FIRST)
         assert each.state.schedules.restored
         each.write(RunDeleted(run(1)))
-        assert each.schedule().unfinished == []
+        assert each.schedule().unfinished == ()
 
 
 def test_unknown_schedule_breaks_log() -> None:

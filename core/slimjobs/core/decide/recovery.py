@@ -102,7 +102,7 @@ def _past_instants(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[
         yield skip_until_restore(schedule.schedule, schedule.job, timetable, due, at)
     elif blocked_instant(schedule) is not None:
         # The old cluster may have made up for the blocked instant. Adding the schedule again clears that instant.
-        progress = schedule.last_fired, schedule.paused_since, tuple(schedule.unfinished), schedule.author
+        progress = schedule.last_fired, schedule.paused_since, schedule.unfinished, schedule.author
         yield ScheduleAdded(
             schedule.schedule,
             schedule.job,

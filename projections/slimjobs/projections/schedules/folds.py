@@ -27,7 +27,7 @@ def _added(state: State, event: schedules.ScheduleAdded) -> None:
         next_due=event.next_due,
         last_fired=event.last_fired,
         paused_since=event.paused_since,
-        unfinished=list(event.unfinished),
+        unfinished=event.unfinished,
         author=event.author,
         owner=event.owner,
         administrator=event.administrator,

@@ -107,7 +107,7 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     last_fired: int = NEVER
     paused_since: int = NEVER
     ledger: bytes = b""
-    unfinished: list[RunId] = []
+    unfinished: tuple[RunId, ...] = ()  # 10,000 empty lists would take 640 KB
     private: bool = False
     author: schedules.Author | None = None
     needs_retiming: bool = False
@@ -435,7 +435,7 @@ class Schedules:
 
     def add_unfinished(self, schedule: Schedule, run: RunId) -> None:
         """Tracks an unfinished run of a schedule whose concurrency policy needs that."""
-        schedule.unfinished.append(run)
+        schedule.unfinished += (run,)
         self._unfinished[run] = schedule.schedule
 
     def waiting_for(self, run: RunId) -> Schedule | None:
@@ -445,9 +445,11 @@ class Schedules:
     def finished(self, run: RunId, next_try: RunId | None = None) -> None:
         """Stops tracking a run that ended or was deleted, if it came from a schedule. Its next try takes over."""
         if (schedule := self._unfinished.pop(run, None)) is not None:
-            self.by_id[schedule].unfinished.remove(run)
+            owner = self.by_id[schedule]
+            at = owner.unfinished.index(run)
+            owner.unfinished = owner.unfinished[:at] + owner.unfinished[at + 1 :]
             if next_try is not None:
-                self.add_unfinished(self.by_id[schedule], next_try)
+                self.add_unfinished(owner, next_try)
 
 
 def _ledger_growth(schedule: Schedule) -> int:

@@ -394,7 +394,7 @@ def test_replace_deletes_active_run_and_fires(clock: Clock) -> None:
     assert isinstance(fired, ScheduleFired)
     assert fired.replaced == (management.run_id_for_instant(CLUSTER, ID, NOON + HOUR),)
     assert clock.log.state.job_of(management.run_id_for_instant(CLUSTER, ID, NOON + HOUR)) is None
-    assert clock.schedule.unfinished == [management.run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR)]
+    assert clock.schedule.unfinished == (management.run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR),)
     assert management.run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR) in clock.log.state.active, (
         "the slot that was given back is its own"
     )

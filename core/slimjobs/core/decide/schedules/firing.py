@@ -63,7 +63,7 @@ def runs_to_replace(
     request = _run_request(schedule, timetable, latest, context)
     if _is_too_late(schedule, latest, context) or not isinstance(decide_run(request), Decision):
         return ()
-    return tuple(schedule.unfinished)
+    return schedule.unfinished
 
 
 def decide_due(

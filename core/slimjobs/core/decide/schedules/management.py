@@ -297,7 +297,7 @@ def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
         added,
         last_fired=previous.last_fired,
         paused_since=previous.paused_since,
-        unfinished=tuple(previous.unfinished) if tracks_runs else (),
+        unfinished=previous.unfinished if tracks_runs else (),
         missed_at=previous.missed_at if has_same_times and previous.missed_at != NEVER else None,
     )
 

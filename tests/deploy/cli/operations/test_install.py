@@ -110,6 +110,7 @@ def test_all_failed_checks_are_listed_together(machine, listener):
         f"cannot read {secret} .Permission denied., which is a secret file of other",
         "give that user access",
         "the user bin cannot read .*/var/lib/slimjobs-node/url .No such file",
+        "name them by their absolute paths",
         "nothing was changed",
     ]
     assert done.returncode == 2

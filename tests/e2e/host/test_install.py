@@ -46,7 +46,7 @@ def alice(host):
     login = Login(host, "alice")
     login.write("jobs.json", JOBS)
     yield login
-    host.sh("rm -rf ~alice/* ~root/* /var/mail/ops /var/spool/cron/crontabs/*")
+    host.sh("rm -rf ~alice/* ~root/* /var/mail/ops /var/spool/cron/crontabs/* /mnt/backups")
 
 
 def traces(host):

@@ -34,7 +34,8 @@ RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
 FROM python:3.12-slim
 COPY --from=build /slimjobs /slimjobs
 # MALLOC_ARENA_MAX: otherwise each thread that waits for the API server would keep memory of its own.
-ENV PATH=/slimjobs/bin:$PATH PYTHONDONTWRITEBYTECODE=1 MALLOC_ARENA_MAX=2 SlimData__Directory=/database
+# PYTHONNODEBUGRANGES: tracebacks name lines but no columns, which saves a third of a MiB.
+ENV PATH=/slimjobs/bin:$PATH PYTHONDONTWRITEBYTECODE=1 MALLOC_ARENA_MAX=2 PYTHONNODEBUGRANGES=1 SlimData__Directory=/database
 # The base image has no bytecode of its standard library. Without this, each start would mostly compile.
 RUN python -m compileall -q --invalidation-mode unchecked-hash -x '/(idlelib|lib2to3|pip|test|tkinter|turtledemo)/' \
     "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')" /slimjobs/lib \

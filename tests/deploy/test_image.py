@@ -66,6 +66,7 @@ def test_image_runs_unprivileged() -> None:
     assert "RUN" not in names[names.index("USER") :]
     variables = " ".join(arguments_of(final, "ENV")).split()
     assert {"PYTHONDONTWRITEBYTECODE=1", "MALLOC_ARENA_MAX=2", "SlimData__Directory=/database"} <= set(variables)
+    assert "PYTHONNODEBUGRANGES=1" in variables
     assert arguments_of(final, "ENTRYPOINT") == ['["slimjobs"]']
     assert arguments_of(final, "CMD") == ['["serve"]']
 

@@ -10,7 +10,7 @@ from tests.e2e.support.node_pods import PODS, three_pods
 from tests.eventlog.transport.support.certificates import Authority
 from tests.support.nodes import node
 
-AS_IN_THE_IMAGE = {"MALLOC_ARENA_MAX": "2"}
+AS_IN_THE_IMAGE = {"MALLOC_ARENA_MAX": "2", "PYTHONNODEBUGRANGES": "1"}
 LEADER, FOLLOWER, _ = PODS
 SNAPSHOT_ENTRIES = 400
 SETTLE_SECONDS = 120

@@ -34,7 +34,7 @@ class Recipient:
         self._jobs = {}
         """By each of their names, also after their removal."""
         self._entries = defaultdict(list)
-        """What messages have said about each job: the time, the list and the entry."""
+        """The entries of each job in the received messages, each with its time and its list."""
         self._cut_at = {name: [] for name in LISTS}
         """When each list was too long to name all its entries."""
         self._beginnings = {}

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.definitions import Overrides, Requeue
 from slimjobs.eventlog.events.runs import run_id_text
-from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from slimjobs.projections.notifications.undone import MAX_PER_FAULT, MAX_ROWS
 from tests.core.machine.support.alert_scene import AlertScene, many_jobs, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
@@ -168,6 +168,23 @@ def test_closed_skip_names_the_latest_time():
     scene.send(commands.DismissJob("dump", True))
     command = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-15T03:00:00Z"
     assert ends(scene) == closed("it was dismissed", command)
+
+
+@pytest.mark.parametrize("is_made_up", [True, False])
+def test_skip_is_not_about_the_later_times_that_a_blocking_run_settles(is_made_up):
+    scene = AlertScene([plan("0 * * * *", concurrency=ConcurrencyPolicy.FORBID)])
+    scene.wait(HOUR + 30 * MINUTE)
+    scene.outage(HOUR)
+    assert summaries(scene.wait(2 * HOUR)) == [{"Began": [("ScheduleSkipped", "dump")]}]
+    scene.succeed()
+    if is_made_up:
+        scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), True, instant=AT + 1000 * HOUR))
+        scene.succeed()
+        assert ends(scene) == RESOLVED
+    else:
+        scene.send(commands.DismissJob("dump", True))
+        command = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-15T02:00:00Z"
+        assert ends(scene) == closed("it was dismissed", command)
 
 
 def test_cancellation_closes_late_work():

@@ -77,7 +77,8 @@ class Outcomes:
             for each, failure in failed_schedules(state, job):
                 return AffectedWork(key, job, subject, each.schedule, failure.instant)
         if (schedule := ScheduleId(parse_run_id(subject) or b"")) in state.schedules.by_id:
-            unmet = state.owed.latest_unmet(schedule)
+            # A skip is only about its own time. The success of a run that blocks later times settles those, but not it.
+            unmet = None if fault.kind == AttentionKind.SCHEDULE_SKIPPED else state.owed.latest_unmet(schedule)
             return AffectedWork(key, job, "", schedule, fault.at if unmet is None else unmet.instant)
         return AffectedWork(key, job, subject)
 

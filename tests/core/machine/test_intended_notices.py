@@ -75,6 +75,18 @@ def test_dismissal_of_a_failure_does_not_hide_a_run_that_has_just_begun_to_hang(
     assert lasting(scene) == WORKER
 
 
+@pytest.mark.parametrize("policy", [None, ConcurrencyPolicy.FORBID])
+def test_worker_that_became_a_day_old_during_an_outage_can_be_dismissed_at_once(policy):
+    scene = Scene((plan("0 1 15 * *", concurrency=policy),) if policy else ())
+    if policy is None:
+        scene.trigger()
+    scene.wait(2 * HOUR)
+    scene.outage(2 * DAY)
+    assert dismiss(scene) == WORKER
+    scene.wait(2 * HOUR)
+    assert lasting(scene) == []
+
+
 def test_intended_worker_is_a_fault_when_another_run_waits_for_its_slot():
     scene = Scene()
     scene.trigger()

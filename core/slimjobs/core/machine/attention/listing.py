@@ -54,7 +54,10 @@ def count_late_jobs(state: State, holdups: Holdups, findings: Iterable[Attention
 def notices_to_dismiss(
     state: State, command: DismissJob, holdups: Holdups | None, now_ms: int, kept_since: int
 ) -> tuple[AttentionEntry, ...]:
-    """The job's day-old notices that are not yet marked as intended, as the caller sees them."""
+    """The job's day-old notices that are not yet marked as intended, as the caller sees them.
+
+    They include those that alerts still hold back for the hour after an outage.
+    """
 
     def is_lasting(item: AttentionItem) -> bool:
         since = lasting_since(state, item)
@@ -62,7 +65,7 @@ def notices_to_dismiss(
 
     work = WorkList(state, command.rights, now_ms, kept_since)
     paused = (each for each in state.schedules.of(command.job) if each.is_paused)
-    items = work.items(paused, holdups or Holdups(), (), ())
+    items = work.items(paused, Holdups(holdups.reasons if holdups else ()), (), ())
     return tuple(_capped(each for each in items if each.job == command.job and is_lasting(each)))
 
 

@@ -130,6 +130,19 @@ def test_hung_run_that_holds_a_pool_makes_the_waiting_job_late():
     assert holder not in entry.remedy
 
 
+@pytest.mark.parametrize("policy", ConcurrencyPolicy)
+def test_wait_behind_a_late_run_counts_whatever_the_policy(policy):
+    scene = Scene(jobs={"dump": POOLED, "report": POOLED}, pools=[("db", 1)])
+    scene.succeed(scene.trigger(job="report"))
+    scene.trigger()
+    scene.wait(2 * DAY + 30 * MINUTE)
+    scene.declare({"report": (replace(HOURLY, concurrency=policy),)})
+    scene.wait(30 * MINUTE + 3 * HOUR - 1)
+    assert scene.faults(reader_of("report")) == []
+    scene.wait(1)
+    assert scene.faults(reader_of("report")) == [("WorkLate", "report")]
+
+
 def observe(scene, **changes):
     (job,) = scene.world.orchestrator.objects.values()
     scene.world.turn(inputs.JobObserved(scene.world.watch_number, Changed(replace(job, **changes))))
@@ -288,12 +301,13 @@ def test_jump_of_the_clock_does_not_count_as_the_duration_of_a_run():
     assert_fault_after(scene, DAY)
 
 
-def test_schedule_may_wait_for_a_slow_job_in_its_pool_and_then_catch_up():
+@pytest.mark.parametrize("policy", [ConcurrencyPolicy.ALLOW, ConcurrencyPolicy.REPLACE])
+def test_schedule_may_wait_for_a_slow_job_in_its_pool_and_then_catch_up(policy):
     scene = Scene(jobs={"dump": POOLED, "slow": POOLED}, pools=[("db", 1)])
     first = scene.trigger(job="slow")
     scene.wait(40 * HOUR)
     scene.succeed(first)
-    scene.declare((plan("0 * * * *"),))
+    scene.declare((replace(HOURLY, concurrency=policy),))
     second = scene.trigger(job="slow")
     scene.wait(40 * HOUR)
     assert scene.entries() == ()

@@ -25,7 +25,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy
 from slimjobs.projections.queues.restrictions import is_halted
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import Queue, QueuedRun, Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.state import Queue, QueuedRun, Run, State, queued_numbers, unpack_queued, waiting_since
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work.folds import owing
 from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval
@@ -145,16 +145,19 @@ class Lateness:
         runs = map(queue.order.run_at, islice(places, MAX_EXAMINED))
         return (run for run in runs if not _is_exempt(self._schedule(run)))
 
-    def _of_queued(self, queue: Queue, run: RunId) -> Iterator[Late]:
+    def _of_queued(self, queue: Queue, run: RunId, due_at: int | None = None) -> Iterator[Late]:
         queued = unpack_queued(self._state.queued[run])
-        for late in self._of_run(queue, run, queued, self._queued_since(run)):
+        for late in self._of_run(queue, run, queued, self._queued_since(run, due_at)):
             yield _as_worker(late) if queued.is_delayed and self._may_be_worker(queue, run, queued) else late
 
-    def _queued_since(self, run: RunId) -> int:
+    def _queued_since(self, run: RunId, due_at: int | None = None) -> int:
+        """`due_at` is when its work was due, if that was before the run: under `Replace`, others have waited for it."""
         numbers, queued = queued_numbers(packed := self._state.queued[run]), unpack_queued(packed)
         if self._is_restricted(self._state.queue_of(numbers.definition)) or (queued.is_delayed and not queued.requeues):
             return self._now_ms
-        return numbers.at - queued.tried_ms if queued.is_delayed else self._waits.stalled_since(numbers, queued)
+        if queued.is_delayed:
+            return numbers.at - queued.tried_ms
+        return max(due_at or waiting_since(numbers, queued), self._waits.stalled_since(numbers, queued))
 
     def _of_schedule(self, schedule: Schedule, owed: Owed) -> Iterator[Late]:
         state = self._state
@@ -186,7 +189,7 @@ class Lateness:
     ) -> Iterator[Late]:
         late, usual_ms = Late(schedule.job, since, True, run, schedule), self._pace.usual_ms(queue, schedule, since)
         pauses, lag = self._pauses(schedule, queue), self._state.owed.by_id[schedule.schedule].lag
-        if not (has_waited and run and self._is_on_time(queue, run)):
+        if not (has_waited and run and self._is_on_time(queue, run, since)):
             yield from self._judge(late, queue, usual_ms, schedule, pauses)
             return
         # The backlog moves. Unless it is catching up, it gets a day more than a single run explains.
@@ -194,9 +197,9 @@ class Lateness:
         if not (lag and lag.shrank_at and self._now_ms - lag.shrank_at < usual_ms + DAY_MS):
             yield from self._judge(late, queue, usual_ms, None, (*pauses, *self._outages))
 
-    def _is_on_time(self, queue: Queue, run: RunId) -> bool:
+    def _is_on_time(self, queue: Queue, run: RunId, due_at: int) -> bool:
         if run in self._state.queued:
-            return not any(late.is_fault for late in self._of_queued(queue, run))
+            return not any(late.is_fault for late in self._of_queued(queue, run, due_at))
         return run not in self._waits.overdue
 
     def _schedule(self, run: RunId) -> Schedule | None:

@@ -10,7 +10,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues.holds import count_holds
 from slimjobs.projections.queues.slots import is_pool_full, pool_holders
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import Queue, QueuedNumbers, QueuedRun, Run, State, unpack_tombstone, waiting_since
+from slimjobs.projections.state import Queue, QueuedNumbers, QueuedRun, Run, State, unpack_tombstone
 
 
 class Waits:
@@ -26,7 +26,7 @@ class Waits:
         self._slow_jobs = cache(self._find_slow_jobs)
 
     def stalled_since(self, numbers: QueuedNumbers, queued: QueuedRun) -> int:
-        """Since when a due run has waited without progress. Of several reasons to wait, the oldest counts."""
+        """Since when nothing has brought a due run closer to its start. Of several reasons, the oldest counts."""
         state, queue, key = self._state, self._state.queue_of(numbers.definition), queued.overrides.concurrency_key
         full = [self._moved_at(queue)] if queue.free <= 0 else []
         if queue.keys.is_full(key):
@@ -35,7 +35,7 @@ class Waits:
             full += (self._moved_at(pool) for pool in queue.pools if is_pool_full(state, pool))
         missing = not_ready(state, state.depends_on(numbers.definition, queued.overrides), state.dependencies)
         changes = (state.dependencies[name].since if name in state.dependencies else 0 for name in missing)
-        return max(waiting_since(numbers, queued), min([min(full, default=self._ended_at(queue)), *changes]))
+        return min([min(full, default=self._ended_at(queue)), *changes])
 
     def is_awaited(self, run: Run) -> bool:
         """Whether other runs are stalled behind this one. Call `stalled_since` for the first of each lane before."""

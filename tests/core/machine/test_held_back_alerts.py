@@ -92,6 +92,15 @@ def test_skip_that_returned_and_was_dismissed_is_in_the_daily_message():
     assert daily.data["Ended"][0]["Remedy"].endswith("--for 2023-11-15T03:00:00Z")
 
 
+def test_skip_of_a_schedule_that_is_paused_before_its_message_is_sent_when_it_is_resumed():
+    scene = AlertScene([plan("0 1 15 * *")])
+    scene.outage(2 * HOUR)
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    assert summaries(scene.wait(DAY + HOUR)) == [{"Notices": [("SchedulePaused", "dump")]}]
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=False, internal=True))
+    assert summaries(scene.wait(MINUTE)) == [{"Began": [SKIPPED]}]
+
+
 def test_end_goes_with_the_next_message_or_after_an_hour_and_the_last_one_at_once():
     scene = AlertScene(jobs=many_jobs(3))
     scene.fail_once("job-0")

@@ -154,8 +154,9 @@ class Inspector:
         return problem or self._count_if_gone(job, entry, "cancel")
 
     def _make_up(self, job, line, missing):
-        """Run a command that must start one of the missing pieces of work. Returns what is wrong, if anything is."""
+        """Run a command that may start only a missing piece of work. Returns what is wrong, if anything is."""
         world = self.world
+        earlier = {each.id for each in world.judge(job).runs if each.succeeded}
         if (result := world.command(job, line)).returncode:
             return f"'{line}' exits with {result.returncode}"
         run = world.clients["admin"].get(result.stdout.split()[0])
@@ -163,7 +164,7 @@ class Inspector:
         self._cancel_hung_runs(job)
         if not (yield from self._until_ended(run.id)):
             return f"its run {run.id} does not end"
-        started = {each.piece for each in world.judge(job).runs if each.id == run.id}
+        started = {each.piece for each in world.judge(job).runs if each.id == run.id and each.id not in earlier}
         return None if started <= missing else f"'{line}' has started {started}, but missing was {missing}"
 
     def _follow_closures(self, job, closed):
@@ -171,7 +172,8 @@ class Inspector:
         for entry in closed:
             for found in COMMAND.finditer(entry["Remedy"]):
                 judge = self.world.judge(job)
-                missing = {run.piece for run in judge.runs} - {run.piece for run in judge.successes}
+                missing = {run.piece for run in judge.runs} | judge.skipped
+                missing -= {run.piece for run in judge.successes}
                 if problem := (yield from self._make_up(job, found[0], missing)):
                     self._violation(job, "bad remedy", f"{problem}: {entry}")
                 self.remedies["Closed", found[1]] += 1

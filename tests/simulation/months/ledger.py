@@ -106,6 +106,12 @@ class Ledger:
                 return max(schedule.times(outage.end)) > time or outage.end - time > schedule.starting_deadline
         return False
 
+    @property
+    def skipped(self):
+        """The pieces of work that an outage or `Forbid` has skipped."""
+        times = ((each, time) for each in self.schedules for time in each.times(self.now))
+        return {Piece(each.name, time) for each, time in times if self._was_skipped(each, time)}
+
     def not_hidden(self, schedule, owed):
         """A skip is hidden while a run that would settle it is under way."""
         runs, queued = self.runs_for(schedule), self.queued(schedule)

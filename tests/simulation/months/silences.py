@@ -3,18 +3,23 @@
 It does not ask whether something is a fault or a notice. It knows which runs hang, which the service can only guess.
 """
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
-from tests.simulation.months.facts import DAY, HOUR, covered, text
+from tests.simulation.months.facts import DAY, HOUR, Span, text
 from tests.simulation.months.verdicts import SLACK, Fault
 
 
 class Stop(NamedTuple):
-    """Work that has not moved since a time. `usual` is its own usual time or its blocker's."""
+    """Work that has not moved since a time. `usual` is its own usual time or its blocker's.
+
+    The time in `pauses` does not count. Each of them is a stop of its own.
+    """
 
     cause: str
     since: float
     usual: float = 0
+    pauses: Sequence[Span] = ()
 
 
 def stops(judge):
@@ -35,30 +40,41 @@ def stops(judge):
     for verdict in (each for found in judge.findings.values() for each in found if each.fault is Fault.REQUIRED):
         if verdict.piece and (schedule := judge.schedule_of(verdict.piece)) and not judge.has_queue:
             since = min((run.start for run in judge.runs if run.piece == verdict.piece), default=verdict.piece.time)
-            paused = covered(lateness.pauses(schedule), since, now)
-            yield Stop("undone", since, lateness.usual(schedule).upper + lateness.delay + paused)
+            yield Stop("undone", since, lateness.usual(schedule).upper + lateness.delay, lateness.pauses(schedule))
 
 
 def due_stops(judge):
     """The stops that a message must have named by now. An operator has accepted those before a dismissal."""
     found = (each for each in stops(judge) if each.since > judge.job.dismissed_at)
-    return [each for each in found if judge.now > _deadline(judge, each.since + each.usual)]
+    return [each for each in found if judge.now > _deadline(judge, each, _after(each.pauses, each.since, each.usual))]
 
 
 def silence(judge, stop, named_at):
     """Describes the first time that messages left the stop out for too long. `named_at`: when they named its job."""
-    since = stop.since + stop.usual
+    since = _after(stop.pauses, stop.since, stop.usual)
     for time in (*named_at, judge.now):
-        if time > _deadline(judge, since):
+        if time > _deadline(judge, stop, since):
             return f"{stop.cause} since {text(stop.since)}, but no word from {text(since)} to {text(time)}"
         since = max(since, time)
     return None
 
 
-def _deadline(judge, since):
+def _after(pauses, start, seconds):
+    """When this much time outside the pauses has passed."""
+    for pause in sorted(pauses, key=lambda each: each.start):
+        if pause.start <= start + seconds and pause.end > start:
+            start, seconds = pause.end, seconds - max(pause.start - start, 0)
+    return start + seconds
+
+
+def _deadline(judge, stop, since):
     """25 hours later. After a start of the service, work has an hour before anything is due."""
-    due = judge.facts.after_outages(since + DAY, HOUR)
-    return due if due == since + DAY + HOUR else judge.facts.after_outages(since + DAY, 1.5 * HOUR)
+    start = _after(stop.pauses, since, DAY)
+    due = _after(stop.pauses, start, HOUR)
+    for outage in judge.facts.outages:
+        if outage.start <= due and outage.end > start:
+            due = _after(stop.pauses, outage.end, 1.5 * HOUR)
+    return due
 
 
 def may_have_notice(judge, kind):

@@ -1,4 +1,4 @@
-"""The URLs of webhooks that send e-mail, as a configuration has them."""
+"""The URLs of webhooks that send email, as a configuration has them."""
 
 import json
 

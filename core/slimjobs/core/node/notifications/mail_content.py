@@ -1,4 +1,4 @@
-"""Writes a message as an e-mail (RFC 5322).
+"""Writes a message as an email (RFC 5322).
 
 The result is ASCII in short lines, whatever the message contains. So every server takes it, and no text of a job can
 add a header.

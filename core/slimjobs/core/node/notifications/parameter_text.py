@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Final
 
 _MARKUP: Final = re.compile(r"[<`*]|(?<=\])\(|@(?=everyone|here)|(?<![A-Za-z0-9])@")
-"""The start of a tag, of code, of bold text, of a link's target or of a mention. An e-mail address stays readable."""
+"""The start of a tag, of code, of bold text, of a link's target or of a mention. An email address stays readable."""
 
 
 def parameters_line(values: Mapping[str, str | None]) -> str:

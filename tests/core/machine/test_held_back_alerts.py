@@ -101,6 +101,17 @@ def test_skip_of_a_schedule_that_is_paused_before_its_message_is_sent_when_it_is
     assert summaries(scene.wait(MINUTE)) == [{"Began": [SKIPPED]}]
 
 
+@pytest.mark.parametrize("is_worker", [False, True])
+def test_hang_is_named_within_25_hours_although_the_service_starts_in_the_24th(is_worker):
+    scene = AlertScene([plan("0 1 15 * *")])
+    if not is_worker:
+        scene.succeed_once()
+    scene.wait(DAY + 50 * MINUTE)
+    scene.outage(5 * MINUTE)
+    assert scene.wait(HOUR - 1) == []
+    assert summaries(scene.wait(2)) == [{"Notices" if is_worker else "Began": [("WorkLate", "dump")]}]
+
+
 def test_end_goes_with_the_next_message_or_after_an_hour_and_the_last_one_at_once():
     scene = AlertScene(jobs=many_jobs(3))
     scene.fail_once("job-0")

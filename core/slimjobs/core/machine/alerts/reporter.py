@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.attention.findings import Findings
 from slimjobs.core.machine.attention.holdups import HoldupTracker
+from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.core.machine.inputs import Now, WebhooksLoaded
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.problems.known import KnownProblems
@@ -138,10 +139,12 @@ class FaultReporter:
         self._compared, self._compare_ms = inputs, now_ms
         if abs(wall_ms - state.faults.written_at) < MESSAGE_INTERVAL_MS:
             return
-        of_work = work.find(self._holdups.holdups(wall_ms) or Holdups(), findings, loaded.earlier_failures)
-        quiet_ms = self._compare(chain(conditions, of_work), loaded, now)
+        holdups = self._holdups.holdups(wall_ms) or Holdups()
+        quiet_ms = self._compare(chain(conditions, work.find(holdups, findings, loaded.earlier_failures)), loaded, now)
         if not awaits_end and self._may_end(None, now):
-            self._compare_ms += quiet_ms
+            # Work may be overdue by an hour when the hour after an outage ends, so it cannot wait for a later look.
+            catch_up_ms = (ended + HOUR_MS - wall_ms for _, ended in holdups.outages)
+            self._compare_ms += min([quiet_ms, *(each for each in catch_up_ms if each > 0)])
 
     def _compare(self, present: Iterable[Sighting], loaded: WebhooksLoaded, now: Now) -> int:
         """Record what has changed. Returns for how long time alone will change nothing."""

@@ -120,7 +120,10 @@ def test_remedy_runs_job_twice_if_machine_is_only_cut_off(cluster, tmp_path):
         cluster.taint_out_of_service(machine)
         scene.until_retried(runs)
         second = scene.ledger.attempts(runs.retried)[1]
-        eventually(lambda: scene.ledger.attempts(runs.retried)[0].last > second.first, "the first attempt works on")
+        eventually(
+            lambda: all(scene.ledger.attempts(run)[0].last > second.first for run in runs.active),
+            "the first attempts work on",
+        )
         cluster.switch_off(machine)
         assert_lost(scene.finish(runs))
         assert scene.violations().keys() == {

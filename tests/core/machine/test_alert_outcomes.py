@@ -193,6 +193,23 @@ def test_cancellation_closes_late_work():
     assert ends(scene) == closed("its run has ended without success", retry(run))
 
 
+@pytest.mark.parametrize(
+    ("expression", "hours"), [("0 1,2 15 * *", 2), ("0 1 15,17 * *", 49)], ids=["before", "during"]
+)
+def test_later_success_has_done_the_work_of_a_hung_run(expression, hours):
+    scene = AlertScene([plan(expression)], {"dump": replace(JOB, number_parallel_job=2)})
+    scene.succeed_once()
+    received = scene.wait(hours * HOUR)
+    hung, later = scene.active()
+    scene.succeed(later)
+    received += scene.wait((50 - hours) * HOUR)
+    assert summaries(received) == [{"Began": [("WorkLate", "dump")]}, {"Ongoing": [("WorkLate", "dump")]}]
+    index = scene.state.index
+    assert (ends(scene, HOUR), scene.state.index) == ([], index)
+    scene.send(commands.CancelRun(hung, True))
+    assert ends(scene) == RESOLVED
+
+
 def test_retry_of_a_cancelled_run_keeps_the_fault_open_and_resolves_it():
     scene, run = hung_schedule()
     scene.send(commands.CancelRun(run, True))

@@ -111,7 +111,8 @@ def note_report(state: State, event: FaultsChanged) -> None:
 
 
 def _add_affected(state: State, work: FaultWork, affected: AffectedWork) -> None:
-    run = parse_run_id(affected.id)
+    if state.owed.is_settled(run := parse_run_id(affected.id)):
+        return
     if run is not None and (candidate := candidate_of(state, run, state.owed.schedule_of(run) or affected.schedule)):
         new = candidate.work
         _add_run(state, work, candidate)

@@ -176,6 +176,12 @@ class OwedTable:
         """The schedule for which this run is pending."""
         return ScheduleId(self._schedule_of[run]) if run in self._schedule_of else None
 
+    def is_settled(self, run: RunId | None) -> bool:
+        """Whether this run is unfinished, but a later success has done its work."""
+        schedule = None if run is None else self.schedule_of(run)
+        pending = () if schedule is None else self.by_id[schedule].pending()
+        return any(each.run == run and each.claim == Claim.SETTLED for each in pending)
+
     def growth(self, schedules: int) -> int:
         """The bytes by which the table may still grow for this number of schedules.
 

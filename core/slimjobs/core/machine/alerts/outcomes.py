@@ -69,7 +69,9 @@ class Outcomes:
                 return []
         further = (AffectedWork(fault.key, fault.job, run_id_text(run)) for run in fault.late_runs[:MAX_LATE_RUNS])
         affected = dict.fromkeys((first, *(further if first.id else ())))
-        return [each for each in affected if not any(_includes(undone, each) for undone in noted)]
+        unnoted = [each for each in affected if not any(_includes(undone, each) for undone in noted)]
+        # Settled work only creates the fault's row, which then says that nothing is undone.
+        return [each for each in unnoted if work is None or not self._state.owed.is_settled(parse_run_id(each.id))]
 
     def _affected(self, fault: Sighting) -> AffectedWork:
         state, key, job, subject = self._state, fault.key, fault.job, fault.describe().subject

@@ -84,7 +84,9 @@ def test_text_of_a_tqdm_bar_has_its_description_and_counts():
 
 
 def test_variable_of_the_manual_makes_tqdm_end_its_lines():
-    program = "import os, tqdm; bar = tqdm.tqdm(total=5, mininterval=0); bar.update(2); bar.update(2); os._exit(0)"
+    # With tqdm's own lock, newer Pythons warn on stderr that the exit has leaked a semaphore.
+    program = "import os, threading, tqdm; tqdm.tqdm.set_lock(threading.RLock()); "
+    program += "bar = tqdm.tqdm(total=5, mininterval=0); bar.update(2); bar.update(2); os._exit(0)"
     environment = os.environ | {"TQDM_POSITION": "1"}
     written = subprocess.run([sys.executable, "-c", program], env=environment, capture_output=True, check=True).stderr
     assert last_report(written.rpartition(b"\n")[0]).percent == 40

@@ -126,7 +126,14 @@ def filter_failure(
         return not ("for" in case.query and _is_no_past_instant(response)) and not _needs_other_definition(response)
     if isinstance(failure, AcceptedNegativeData) and response.status_code == 413:
         return False  # too many Items make the body too large, which is a refusal as well
-    return not (isinstance(failure, AcceptedNegativeData) and _has_lenient_form(case.body))
+    is_lenient = _has_lenient_form(case.body) or _has_bare_switch(case)
+    return not (isinstance(failure, AcceptedNegativeData) and is_lenient)
+
+
+def _has_bare_switch(case: schemathesis.Case[Any]) -> bool:
+    """`?follow` means `?follow=true`. OpenAPI's `allowEmptyValue` would say that it is the same as no parameter."""
+    switches = (each.name for each in case.operation.query if each.definition["schema"].get("type") == "boolean")
+    return any(case.query.get(name) == "" for name in switches)
 
 
 def _is_no_past_instant(response: schemathesis.Response) -> bool:

@@ -27,12 +27,16 @@ class Lateness:
     # How long work may take -----------------------------------------------------------------------------------------
 
     def usual(self, schedule):
-        """A success counts at least from its last attempt, and at most from its first."""
+        """A success counts at least from its last attempt, and at most from its first.
+
+        Each member of a group has its own usual time, so the quickest one can be late first.
+        """
         ledger, since = self.ledger, start_of_previous_month(self.now)
         own = [run for run in ledger.successes if schedule and run.time and run.work == schedule.name]
         runs = own or ledger.successes
         runs = [run for run in runs if run.end >= since] or runs[-1:]
-        lower = max((run.end - run.last_start for run in runs), default=0)
+        by_program = ([run for run in runs if run.job == each.name] for each in self.job.programs)
+        lower = min(max((run.end - run.last_start for run in each), default=0) for each in by_program)
         upper = max((run.end - run.start for run in runs), default=0) * len(self.job.programs)
         expected = 0 if ledger.successes else self.job.keys.get("ExpectSuccessSeconds", 0)
         declared = max(ledger.keys.get("ActiveDeadlineSeconds", 0), expected)

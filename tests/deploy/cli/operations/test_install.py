@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import socket
+import sys
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from slimjobs.core.node.configuration.files import load_path
 from slimjobs.deploy.cli.operations.install import units
 from slimjobs.deploy.cli.operations.install.crontabs import duplicates
 from slimjobs.deploy.cli.operations.install.layout import NODE, RUNNER, Layout
+from slimjobs.deploy.cli.operations.install.package import Package
 from slimjobs.deploy.cli.operations.install.root_files import tree_weakness
 from slimjobs.deploy.cli.operations.install.settings_file import node_settings, variables_in
 from tests.deploy.cli.support.commands import slimjobs_in_process
@@ -116,6 +118,45 @@ def test_all_failed_checks_are_listed_together(machine, listener):
     assert done.returncode == 2
     for pattern, line in zip(expected, done.stderr.splitlines(), strict=True):
         assert re.search(pattern, line), done.stderr
+
+
+@as_root
+@pytest.mark.parametrize(
+    ("folder_mode", "script", "failure"),
+    [
+        (0o700, "echo []", "{python}: Permission denied"),
+        (0o755, "echo Traceback >&2; echo No module named trio >&2; exit 1", "No module named trio"),
+        (0o755, "exit 3", "exit code 3"),
+        (0o755, 'echo "$(id -un) in $(id -Gn | grep -ow -e daemon -e root)" >&2; exit 1', "nobody in daemon"),
+    ],
+    ids=["closed-folder", "missing-module", "no-message", "user-and-groups"],
+)
+def test_python_that_the_user_cannot_run_is_refused(machine, listener, folder_mode, script, failure):
+    listener.close()
+    python = machine.write_script("own/python", script)
+    python.parent.chmod(folder_mode)
+    machine.package = machine.package._replace(interpreter=python)
+    done = dry_run(machine.jobs, "--user", "nobody")
+    assert done.returncode == 2
+    assert f"the user nobody cannot run the package ({failure.format(python=python)}); as root and" in done.stderr
+
+
+@as_root
+def test_python_that_the_user_can_change_is_refused(machine, listener):
+    listener.close()
+    python = machine.write_script("own/python", "exit 1")
+    shutil.chown(python.parent, "nobody")
+    machine.package = machine.package._replace(interpreter=python)
+    done = dry_run(machine.jobs, "--user", "nobody")
+    assert done.returncode == 2
+    assert f"{python.parent} belongs to the user nobody, but only root may change the package" in done.stderr
+
+
+def test_running_package_has_this_python_and_all_code_that_it_imports():
+    package = Package.running()
+    assert (package.interpreter, package.program.is_file()) == (Path(sys.executable), True)
+    for module in (os, pytest, units):
+        assert any(map(Path(module.__file__).is_relative_to, package.folders)), module
 
 
 @as_root

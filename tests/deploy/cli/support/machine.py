@@ -1,13 +1,20 @@
-"""A temporary root for `slimjobs install`. The command must run in the test's process, and with `--dry-run`."""
+"""A temporary root for `slimjobs install`. The command must run in the test's process, and with `--dry-run`.
+
+The machine has a package and a Python of its own, so the owner and the modes of the real ones do not matter.
+"""
 
 import os
+import shlex
+import subprocess
+import sys
 import tempfile
 from contextlib import contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.deploy.cli.operations.install import command, steps
+from slimjobs.deploy.cli.operations.install import command, probes, steps
 from slimjobs.deploy.cli.operations.install.conversion import StopIdleServices
 from slimjobs.deploy.cli.operations.install.layout import Layout
 from slimjobs.deploy.cli.operations.install.package import Package
@@ -18,6 +25,7 @@ as_root = pytest.mark.skipif(os.geteuid() != 0, reason="it needs files of root a
 
 JOBS = "# my comment\nConfigurations:\n  dump: {Command: [/bin/true]}\n"
 URL = "smtp://me:hunter2@localhost?from=jobs@example.com&to=ops@example.com"
+LATE_USER = Path(__file__).with_name("late_user.py")
 
 
 class Machine:
@@ -28,9 +36,8 @@ class Machine:
         self.layout.group, self.layout.node_user = "daemon", "bin"  # accounts that every machine has
         (root / "etc").mkdir()
         self.layout.systemd_marker.mkdir(parents=True)
-        program = self.write("opt/bin/slimjobs", "#!/bin/sh\n")
-        program.chmod(0o755)
-        self.package = Package.running()._replace(program=program, folders=(root / "opt",))
+        self._python = self.write_script("opt/bin/python", f'exec {shlex.quote(sys.executable)} "$@"')
+        self.package = Package(self.write_script("opt/bin/slimjobs", ""), self._python, (root / "opt",))
         self.jobs, self.alert_url = self.write("home/jobs.yaml", JOBS), self.write("home/alert-url", URL)
 
     def write(self, name, text):
@@ -38,6 +45,18 @@ class Machine:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
         return path
+
+    def write_script(self, name, line):
+        path = self.write(name, f"#!/bin/sh\n{line}\n")
+        path.chmod(0o755)
+        return path
+
+    def run_probe(self, arguments, *, user, group, extra_groups, **options):
+        """Stands in for `subprocess.run`. Root's probe, and one with a test's own interpreter, start unchanged."""
+        if user == 0 or arguments[0] != self._python:
+            return subprocess.run(arguments, user=user, group=group, extra_groups=extra_groups, **options)
+        ids = map(str, (user, group, *extra_groups))
+        return subprocess.run([self._python, "-I", "-B", LATE_USER, *ids], **options)
 
     def plan(self, file=None, user=None, alert_url=None, separate_users=False):
         return make_plan(Request(file, user, alert_url, separate_users), self.layout, self.package)
@@ -67,6 +86,7 @@ def temporary_machine():
         made = Machine(Path(folder).resolve())
         monkeypatch.setattr(command, "Layout", lambda: made.layout)
         monkeypatch.setattr(Package, "running", lambda: made.package)
+        monkeypatch.setattr(probes, "subprocess", SimpleNamespace(**vars(subprocess) | {"run": made.run_probe}))
         try:
             yield made
         finally:

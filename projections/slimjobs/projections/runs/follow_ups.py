@@ -34,15 +34,27 @@ def next_try_id(cluster: str, failed: run_events.RunId) -> run_events.RunId:
     return follow_up_id(cluster, failed, target="")
 
 
-def parent_of(cluster: str, run: run_events.RunId, job: str, overrides: Overrides) -> str:
+def cluster_ids(state: State) -> tuple[str, ...]:
+    """The ids from which those of runs may be derived, oldest first: each recovery gives the cluster a new one.
+
+    A recovery below event level 4 leaves no former id, except as that of the last backup that was restored.
+    """
+    known, restored = (*state.former_clusters, state.cluster), state.schedules.restored
+    if restored is None or restored.cluster in known:
+        return known
+    return restored.cluster, *known
+
+
+def parent_of(clusters: Iterable[str], run: run_events.RunId, job: str, overrides: Overrides) -> str:
     """The id of a follow-up's parent; empty for other runs.
 
     The parent is read from `PARENT_VARIABLE`. A caller can set that too, so it counts only if the run's own id is
-    derived from it.
+    derived from it, in one of the `cluster_ids`.
     """
     text = next((each.value for each in overrides.environments or () if each.name == PARENT_VARIABLE), None) or ""
     parent = run_events.parse_run_id(text)
-    return text if parent is not None and follow_up_id(cluster, parent, job) == run else ""
+    is_follow_up = parent is not None and any(follow_up_id(cluster, parent, job) == run for cluster in clusters)
+    return text if is_follow_up else ""
 
 
 def follow_ups_of(events: Iterable[Event]) -> tuple[FollowUp, ...]:

@@ -23,7 +23,7 @@ from slimjobs.projections.queues.order import DEFAULT_BAND, ORDINAL_BITS, place_
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
-from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
+from slimjobs.projections.runs.follow_ups import cluster_ids, follow_ups_of, parent_of
 from slimjobs.projections.runs.groups import final_progress
 from slimjobs.projections.runs.parameters import parameter_values, shown_names
 from slimjobs.projections.runs.usage import usage_of
@@ -288,7 +288,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
             effective(version.definition, queued.overrides),
             tuple(map(_event_view, queued_events(run, numbers, queued))),
             why_queued(state, run, observed),
-            parent=parent_of(state.cluster, run, queued.job, queued.overrides),
+            parent=parent_of(cluster_ids(state), run, queued.job, queued.overrides),
             parameters=tuple(parameter_values(version.definition, queued.overrides).items()),
             shown=_shown(state, version, queued.overrides),
             scheduled_at=queued.scheduled_at,
@@ -307,7 +307,7 @@ def detail_of_run(state: State, run: runs.RunId, observed: Collection[str], now_
         definition,
         events,
         why_stopping(found),
-        parent=parent_of(state.cluster, run, found.job, found.overrides),
+        parent=parent_of(cluster_ids(state), run, found.job, found.overrides),
         parameters=tuple(parameter_values(definition, found.overrides).items()),
         shown=_shown(state, state.versions[found.definition], found.overrides),
         follow_ups=follow_ups_of(each.event for each in found.events),

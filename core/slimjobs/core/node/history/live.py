@@ -41,6 +41,7 @@ from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import HistoryCondition
+from slimjobs.projections.runs.follow_ups import cluster_ids
 from slimjobs.projections.state import State
 
 BATCH_SECONDS: Final = 0.2
@@ -175,7 +176,7 @@ class LiveHistory:
         meter = current_reservation().meter()
         generation, is_copying, is_cancelled = self._generation, self._awaits_rows, [False]
         groups = {run: group.progress for run, group in self._machine.state.groups.items()}
-        cluster = self._machine.state.cluster
+        clusters = cluster_ids(self._machine.state)
 
         locks = ExitStack()
 
@@ -189,7 +190,7 @@ class LiveHistory:
             with locks, self._connections.borrow() as connection:
                 return query(
                     HistoryReader(
-                        connection, scope, lambda: is_cancelled[0], index, is_copying, groups, take, cluster=cluster
+                        connection, scope, lambda: is_cancelled[0], index, is_copying, groups, take, clusters=clusters
                     )
                 )
 

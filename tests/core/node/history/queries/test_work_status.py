@@ -48,7 +48,7 @@ def run_with_gap(log, failures):
 
 def test_try_after_a_gap_is_found(log):
     run = run_with_gap(log, 3)
-    with log.history(cluster=log.builder.state.cluster) as history:
+    with log.history(clusters=[log.builder.state.cluster]) as history:
         assert history.row(run).value.reason == "OutcomeUnknown"
         assert summary(history, run) == ("Pending", False, 4, None)
 

@@ -68,7 +68,7 @@ class HistoryReader:
     A query is interrupted once `is_cancelled` says so, and refused while the store is before `min_index`. While
     the store `is_copying`, a selection of runs for an action is refused if the copy may still change it.
     `groups` has the progress of the unfinished groups in the node's state. `take_memory` is asked for the bytes
-    that rows will need, and says whether they are available.
+    that rows will need, and says whether they are available. `clusters` are the state's `cluster_ids`.
     """
 
     def __init__(
@@ -80,9 +80,9 @@ class HistoryReader:
         is_copying: bool = False,
         groups: Mapping[RunId, Progress] | None = None,
         take_memory: Callable[[int], bool] = lambda _: True,
-        cluster: str = "",
+        clusters: Sequence[str] = (),
     ) -> None:
-        self._take_memory, self._cluster = take_memory, cluster
+        self._take_memory, self._clusters = take_memory, clusters
         self.tables = Tables(connection)
         self._scope, self._is_cancelled, self._min_index = scope, is_cancelled, min_index
         self._is_copying, self._groups = is_copying, groups or {}
@@ -265,7 +265,7 @@ class HistoryReader:
     @_query
     def work_statuses(self, runs: Sequence[RunId]) -> views.HistoryResult[list[FoundWork]]:
         """See `HistoryQueries`."""
-        latest = work_status.latest_tries(self.tables, self._scope, runs, self._cluster)
+        latest = work_status.latest_tries(self.tables, self._scope, runs, self._clusters)
         lacks_outcomes = any(map(work_status.lacks_outcome, latest.values()))
         # A snapshot has the ends of its runs, but their results and expired retries come only with the copy.
         has_old_end = any(row.ended_at >= 0 and row.index < self.progress.start.index for row in latest.values())

@@ -6,7 +6,7 @@ has a gap or the record is stored in several transactions.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from slimjobs.core.node.history.queries.conditions import Scope, visible
@@ -27,7 +27,9 @@ _TRIES: Final = """WITH RECURSIVE tries (id, earlier) AS (
     WHERE runs.id = tries.id AND earlier > 0)"""
 
 
-def latest_tries(tables: Tables, scope: Scope, runs: Collection[RunId], cluster: str) -> dict[RunId, StoredRun]:
+def latest_tries(
+    tables: Tables, scope: Scope, runs: Collection[RunId], clusters: Sequence[str]
+) -> dict[RunId, StoredRun]:
     """The latest try that the history has of each run. Runs that the caller may not see are left out."""
     latest = {row.id: row for row in tables.runs(runs) if scope.includes_run(row)}
     following = latest
@@ -35,7 +37,7 @@ def latest_tries(tables: Tables, scope: Scope, runs: Collection[RunId], cluster:
         rows = {row.id: row for row in tables.runs(next_ids.values())}
         following = {run: rows[next_id] for run, next_id in next_ids.items() if next_id in rows}
         latest.update(following)
-    return {run: _after_gap(tables, row, cluster) if lacks_outcome(row) else row for run, row in latest.items()}
+    return {run: _after_gap(tables, row, clusters) if lacks_outcome(row) else row for run, row in latest.items()}
 
 
 def _requeued_as(row: StoredRun) -> RunId | None:
@@ -48,13 +50,15 @@ def lacks_outcome(latest: StoredRun) -> bool:
     return latest.reason == OUTCOME_UNKNOWN or _requeued_as(latest) is not None
 
 
-def _after_gap(tables: Tables, row: StoredRun, cluster: str) -> StoredRun:
+def _after_gap(tables: Tables, row: StoredRun, clusters: Sequence[str]) -> StoredRun:
     """The latest try after a gap, or else `row`. The ids of tries follow from each other, so none needs a link."""
     declared = tables.definition(row.definition)
     if declared is None or (policy := declared.definition.requeue) is None:
         return row
-    later = list(_later_ids(cluster, row.id, policy.times - row.requeues))
-    return max(tables.runs(later), key=lambda each: each.requeues, default=row)
+    for cluster in clusters:  # after a recovery, the ids continue from the try that was queued then
+        later = list(_later_ids(cluster, row.id, policy.times - row.requeues))
+        row = max(tables.runs(later), key=lambda each: each.requeues, default=row)
+    return row
 
 
 def _later_ids(cluster: str, run: RunId, count: int) -> Iterator[RunId]:

@@ -8,20 +8,31 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
-from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.runs import RunEnqueued, parse_run_id
 from slimjobs.projections.history.mapping import Located, NewRows, RowMapper
 from slimjobs.projections.history.merging import inherit_caller, merged_run
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, HistoryProgress, StoredRun, StoredTrigger
 from slimjobs.projections.history.rules import map_events
 from slimjobs.projections.history.views import HistoryOutput, HistoryStatus
+from slimjobs.projections.runs.follow_ups import parent_of
 
 _RETRIES_PER_STEP: Final = 100
 
 
-def save_snapshot_runs(tables: Tables, mapper: RowMapper, events: Sequence[Located], through: int) -> None:
-    """Store the runs of a snapshot, from their events up to `through`. A run's existing row keeps its details."""
+def save_snapshot_runs(
+    tables: Tables, mapper: RowMapper, events: Sequence[Located], through: int, clusters: Sequence[str]
+) -> None:
+    """Store the runs of a snapshot, from their events up to `through`. A run's existing row keeps its details.
+
+    `clusters` are the snapshot's `cluster_ids`.
+    """
     rows = map_events(mapper, events)
-    ids = [event.run for _, _, _, event in events if type(event) is RunEnqueued]
+    enqueued = [event for _, _, _, event in events if type(event) is RunEnqueued]
+    # `FollowUpEnqueued` is an event of the parent, which may have expired or be stored before its follow-up.
+    for event in enqueued:
+        if parent := parent_of(clusters, event.run, event.job, event.overrides):
+            rows.runs[event.run].parent = parse_run_id(parent)
+    ids = [event.run for event in enqueued]
     stored, positions = {row.id: row for row in tables.runs(ids)}, _Positions(tables, rows.runs.values())
     triggers, rows.triggers = {each.seq: each for each in rows.triggers}, []
     for run in ids:

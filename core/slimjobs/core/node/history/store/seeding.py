@@ -34,6 +34,7 @@ from slimjobs.projections.history.rows import (
 )
 from slimjobs.projections.history.seeding import rows_of_state, slices_before
 from slimjobs.projections.history.views import HistoryGap, HistoryStatus
+from slimjobs.projections.runs.follow_ups import cluster_ids
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import LoggedEvent, State
 
@@ -65,7 +66,7 @@ def seed(
 
     `state` lacks the schedules and runs. `first` follows the snapshot, except in a log that release 0.1.0 has left.
     """
-    ended_at, is_before_snapshot = progress.at, first <= state.index
+    ended_at, is_before_snapshot, clusters = progress.at, first <= state.index, cluster_ids(state)
     with transaction():
         _begin(tables, progress, state, first)
         for rows in rows_of_state(state, schedules, first):
@@ -79,7 +80,7 @@ def seed(
     progress.loads.clear()
     for events, override_bytes in slices_before(runs, first):
         with transaction() as mapper:
-            save_snapshot_runs(tables, mapper, events, first - 1)
+            save_snapshot_runs(tables, mapper, events, first - 1, clusters)
             progress.start = replace(progress.start, partial=progress.start.partial or progress.start.index == first)
         yield EVENT_BYTES * len(events) + override_bytes
     if is_before_snapshot:

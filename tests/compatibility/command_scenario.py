@@ -1,8 +1,8 @@
 """A script that uses the command line as users' scripts do, and records each exit code and piped stdout.
 
 It runs with the code of any build, so it imports only released names. The service is that build's `Simulation`, whose
-ids and times follow from a seed. The working directory has a release's data directory in `stored`, and
-its archive in `signed`.
+ids and times follow from a seed. The folders `varied` and `last` of the working directory each have a release's data
+directory in `stored`, and its archive in `signed`.
 """
 
 import json
@@ -182,21 +182,26 @@ def roles(sh, service):
 
 
 def stored_data(sh, _):
-    directory = "--directory stored/slimfaas-0"
-    sh.both(*(f"{command} {directory}" for command in ("log cat", "log stat", "log verify", "backup schedules.json")))
-    latest = {run["Job"]: run for run in reversed(json.loads(sh(f"history --json --limit 1000 {directory}")))}
-    end = max(run["FinishTimestamp"] for run in latest.values())
-    for source in (directory, "--archive signed/archive --public-key signed/test-only.key.pub"):
-        sh.both(f"history {source}", f"changes {source}")
-        sh.both(f"replay --at {{end}} {source}", f"schedule audit --to {{end}} {source}", end=end)
-    for job in latest:
-        sh(f"show {job} {directory}")
-    for job in ("lost", "wordy", "imports"):
-        sh(f"logs {job} {directory}")
-        sh(f"result {job} {directory}")
-    sh.both("audit verify signed/archive --key signed/test-only.key.pub")
-    sh("audit prove signed/archive {Job}/{Id} --output proof.json", **latest[min(latest)])
-    sh("audit verify proof.json --key signed/test-only.key.pub")
+    for folder, jobs_with_output in [("varied", ("lost", "wordy", "imports")), ("last", ())]:
+        directory, archive = f"--directory {folder}/stored/slimfaas-0", f"{folder}/signed/archive"
+        key = f"{folder}/signed/test-only.key.pub"
+        sh.both(*(f"{command} {directory}" for command in ("log cat", "log stat", "log verify")))
+        sh.both(f"backup {folder}/schedules.json {directory}")
+        latest = {run["Job"]: run for run in reversed(json.loads(sh(f"history --json --limit 1000 {directory}")))}
+        end = max(run["FinishTimestamp"] for run in latest.values())
+        for source in (directory, f"--archive {archive} --public-key {key}"):
+            sh.both(f"history {source}", f"changes {source}")
+            sh.both(f"replay --at {{end}} {source}", f"schedule audit --to {{end}} {source}", end=end)
+        for job in latest:
+            sh(f"show {job} {directory}")
+        for job in jobs_with_output:
+            sh(f"logs {job} {directory}")
+            sh(f"result {job} {directory}")
+        sh.both(f"audit verify {archive} --key {key}")
+        [newest] = json.loads(sh(f"history --json --limit 1 --archive {archive}"))
+        for number, run in enumerate((latest[min(latest)], newest)):
+            sh(f"audit prove {archive} {{Job}}/{{Id}} --output {folder}/proof-{number}.json", **run)
+            sh(f"audit verify {folder}/proof-{number}.json --key {key}")
     sh("log verify --directory missing")
 
 
@@ -223,6 +228,12 @@ def repeated_work(sh, service):
     sh("schedule remove {moved}", moved=moved)
 
 
+def single_retry(sh, service):
+    service.job("broken", exit_codes=[3])
+    run = json.loads(sh("run --wait --json broken"))["Id"]
+    sh.both("retry --skip-retried --wait {run}", run=run)
+
+
 def outage(sh, service):
     service.job("broken")
     sh("run --wait broken")
@@ -242,7 +253,7 @@ def items(sh, _):
 
 
 def restore(sh, _):
-    sh.both("restore schedules.json --dry-run", "restore schedules.json")
+    sh.both("restore varied/schedules.json --dry-run", "restore varied/schedules.json")
 
 
 # A correction that draws another id shifts all later ids, so its section belongs at the end.
@@ -263,6 +274,7 @@ SECTIONS = (
     archives,
     items,
     restore,
+    single_retry,
 )
 
 

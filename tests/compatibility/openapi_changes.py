@@ -78,11 +78,20 @@ class _Comparison:
             else:
                 yield f"{' '.join(key)}: removed"
         for name, item in self._old.get("webhooks", {}).items():
-            if name in self._new.get("webhooks", {}):  # the service sends this body, so it is judged like a response
-                pair = (each["post"]["requestBody"] for each in (item, self._new["webhooks"][name]))
-                yield from self._response(*pair, f"webhook {name}")
+            if name in self._new.get("webhooks", {}):
+                yield from self._webhook(item["post"], self._new["webhooks"][name]["post"], f"webhook {name}")
             else:
                 yield f"webhook {name}: removed"
+
+    def _webhook(self, old, new, where):
+        """The service sends this request, so its headers and its body are judged like those of a response."""
+        if old["operationId"] != new.get("operationId"):
+            yield f"{where}: operationId changed"
+        old_request = old["requestBody"] | {"headers": self._parameters(self._old, old)}
+        new_request = new["requestBody"] | {"headers": self._parameters(self._new, new)}
+        yield from self._response(old_request, new_request, where)
+        for status in old["responses"].keys() - new["responses"].keys():
+            yield f"{where} {status}: removed"
 
     def _operation(self, old, new, where):
         if old["operationId"] != new.get("operationId"):

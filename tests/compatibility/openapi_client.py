@@ -9,6 +9,14 @@ import jsonschema_rs
 from tests.compatibility.openapi_changes import operations, resolve
 
 
+def validate_notifications(release, bodies):
+    """Check the bodies as a receiver would that knows only the `webhooks` of this release's document."""
+    document = release.load("openapi.json")
+    for body in bodies:
+        schema = document["webhooks"][body["type"]]["post"]["requestBody"]["content"]["application/json"]["schema"]
+        jsonschema_rs.validate({**schema, "components": document["components"]}, body)
+
+
 class ReleasedClient:
     """A client that knows only a release's OpenAPI document. It checks each response and records what it used."""
 

@@ -28,6 +28,11 @@ class Release:
     def __str__(self):
         return self.folder.name
 
+    @property
+    def code(self):
+        [code] = [each for each in RELEASED_CODE if each.commit.startswith(self.folder.name)]
+        return code
+
     def load(self, name):
         return json.loads((self.folder / name).read_bytes())
 

@@ -96,6 +96,20 @@ def test_notification_may_not_shrink():
     assert breaking_changes(old, new) == ["RunNotificationData.Id: now optional", "webhook job.overdue: removed"]
 
 
+def test_notification_keeps_its_name_headers_and_responses():
+    old, new = json.loads(document()), json.loads(document())
+    failed = new["webhooks"]["run.failed"]["post"]
+    identifier, _, signature = failed["parameters"]
+    failed |= {"operationId": "onFailure", "parameters": [identifier | {"required": False}, signature]}
+    del failed["responses"]["410"]
+    assert breaking_changes(old, new) == [
+        "webhook run.failed 410: removed",
+        "webhook run.failed header webhook-id: now optional",
+        "webhook run.failed header webhook-timestamp: removed",
+        "webhook run.failed: operationId changed",
+    ]
+
+
 def test_request_pattern_may_gain_an_alternative():
     path = (*ARGS, "anyOf", 0, "items", "pattern")
     old = reduce(getitem, path, FIRST_RELEASE.load("openapi.json"))

@@ -16,13 +16,15 @@ import pytest
 
 from slimjobs.core.version import VERSION
 from tests.compatibility.releases import RELEASE_OF, differences
-from tests.support.builds import CURRENT, LAST_CODE, extract_release
+from tests.support.builds import CURRENT, LAST_CODE, SIXTH_CODE, extract_release
 from tests.support.processes import environment
 from tests.timing import HANG_SECONDS
 
 pytestmark = [pytest.mark.slow, pytest.mark.dated]
 
 LAST_RELEASE = RELEASE_OF[LAST_CODE]
+STORED = {"varied": RELEASE_OF[SIXTH_CODE], "last": LAST_RELEASE}
+"""The data that the scenario reads. The fixtures after 0.6.0 have only what was new in their release."""
 
 
 class Correction(NamedTuple):
@@ -35,9 +37,6 @@ class Correction(NamedTuple):
 
 CORRECTIONS: dict[str, Correction] = {}
 """By the name of the step, such as "role trigger: diff jobs.json"."""
-
-IMPORTED_LOCALE = r" +# adapted: added from this machine's locale\n.*\n"
-"""A correction of `import crontab --adapt` that shows only on a machine with a locale. Remove it after a release."""
 
 NOT_COMPARED = {
     "serve": "it runs until it is stopped, and prints only log messages",
@@ -64,8 +63,9 @@ VARYING = [
 
 
 def run_scenario(build, version, directory):
-    LAST_RELEASE.unpack("stopped.tar.gz", directory / "stored")
-    LAST_RELEASE.unpack("signed.tgz", directory / "signed")
+    for folder, release in STORED.items():
+        release.unpack(release.load("expected.json")["signed"]["signed.tgz"]["log"], directory / folder / "stored")
+        release.unpack("signed.tgz", directory / folder / "signed")
     roots = os.pathsep.join(str(portion.parent) for portion in build.tree.glob("*/slimjobs"))
     subprocess.run(
         [sys.executable, "-P", Path(__file__).with_name("command_scenario.py")],
@@ -96,7 +96,6 @@ def current(tmp_path_factory):
 
 def comparable(step, results):
     code, stdout = results[step]
-    stdout = re.sub(IMPORTED_LOCALE, "", stdout)
     for steps, pattern in VARYING:
         if re.search(steps, step):
             stdout = re.sub(pattern, "0", stdout)

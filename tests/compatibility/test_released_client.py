@@ -48,6 +48,13 @@ def test_released_calls_are_accepted(kind, released):
     assert [function for function, listed in calls if not accepts_released_calls(listed, parameters(function))] == []
 
 
+def test_only_the_released_coroutine_methods_are_awaited(kind, released):
+    methods = [member for member in released["members"] if not member.startswith("__")]
+    awaited = {member for member in methods if inspect.iscoroutinefunction(getattr(kind, member, None))}
+    assert awaited == set(released.get("awaited", ()))
+    assert released.keys() <= {"bases", "members", "parameters", "attributes", "awaited"}, "no test checks this key"
+
+
 def test_instances_keep_their_attributes(kind, released):
     examples = {"status": 404, "problem": {}, "raw": {}, "is_write": True, "configuration": {}}
     required = [parameter for parameter, _, has_default in released["parameters"] or () if not has_default]

@@ -5,6 +5,7 @@ exercise used, and fails if the release lists another. The flags of `serve` are 
 """
 
 import csv
+import grp
 import gzip
 import inspect
 import json
@@ -220,8 +221,9 @@ def install(command):
     with temporary_machine() as machine:
         machine.write("etc/slimjobs/settings", f"SlimFaas__HttpPort={free_port()}\n")
         flags = ["--dry-run", "--user", "root", "--alert-url-file", machine.alert_url]
-        done = command.run_in_process(*flags, machine.jobs)
+        done = command.run_in_process(*flags, "--separate-users", machine.jobs)
     assert done.returncode == 0, done.stderr
+    assert f"User={machine.layout.node_user}" in done.stdout
     assert "User=root" in done.stdout
     assert "Faults: true" in done.stdout
 
@@ -276,6 +278,14 @@ def runner(command, tmp_path, held):
             assert process.stop() == 0
             assert not process.output.startswith("{")
     assert any((tmp_path / "runner").iterdir())
+
+    group = "daemon" if os.geteuid() == 0 else grp.getgrgid(os.getegid()).gr_name
+    with tempfile.TemporaryDirectory() as directory:  # short enough for the path of a socket
+        socket = Path(directory, "socket")
+        place = ["--runner", f"unix:{socket}", "--directory", tmp_path / "of-group"]
+        with command.process(tmp_path / "output-of-group", *place, "--socket-group", group) as process:
+            process.expect_log("ready")
+            assert (socket.group(), socket.stat().st_mode & 0o777) == (group, 0o660)
 
 
 @exercise("run")
@@ -429,6 +439,10 @@ def retry(command, node):
     assert len(node.get(f"/runs/{run_id}")["Retries"]) == 1
     again = [*selections(node, run_id)[0], "--dry-run", "--url", node.url]
     assert (command.json(*again)["Count"], command.json(*again, "--include-retried")["Count"]) == (0, 1)
+    run_id = ended_run(node)
+    for exit_code in (0, 1):
+        command.run(run_id, "--skip-retried", "--url", node.url, exit_code=exit_code)
+        assert len(node.get(f"/runs/{run_id}")["Retries"]) == 1
     run_id = run_to_success(node, "lines", "again")
     ended = command.json(run_id, "--key", "retried", "--wait", "--url", node.url)
     assert differences({"Status": "Succeeded", "RetryOf": run_id}, ended) == []

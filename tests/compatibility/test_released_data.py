@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 
+from tests.compatibility.openapi_client import validate_notifications
 from tests.compatibility.public_surface import (
     assert_prints,
     assert_responses,
@@ -198,6 +199,8 @@ def test_released_delays_pauses_and_notifications_are_kept(release, name, expect
             bodies = {each["id"]: each["body"] for each in expected["notifications"]}
             cluster.until(lambda: bodies.keys() <= received.keys(), "the pending notifications")
             assert differences(bodies, received) == []
+    if "webhooks" in release.load("openapi.json"):
+        validate_notifications(release, [received[each] for each in bodies])
 
 
 @pytest.mark.slow

@@ -3,10 +3,12 @@
 The files are moved below a temporary root, and the tests start the units' commands without systemd.
 """
 
+import grp
 import os
 import re
 import shlex
 import shutil
+import tarfile
 import time
 from pathlib import Path
 
@@ -33,33 +35,64 @@ def mailbox():
 @pytest.fixture
 def machine(release, name, mailbox):
     with temporary_machine() as made:
+        # Existing accounts stand for those that the release created. An ordinary user can only use their own group.
+        layout, is_root = made.layout, os.geteuid() == 0
+        group = layout.group if is_root else grp.getgrgid(os.getegid()).gr_name
+        users = {"root": "root", "slimjobs": "nobody", "slimjobs-node": layout.node_user}
+        groups = users | {"slimjobs": group}
+
         release.unpack(name, made.root)
-        for file in filter(Path.is_file, made.root.glob("etc/**/*")):
-            text = re.sub(r"/(etc|var/lib)/slimjobs", rf"{made.root}\g<0>", file.read_text())
-            text = re.sub(r"(?<=SlimFaas__HttpPort=)\d+", lambda _: str(free_port()), text)
-            file.write_text(text.replace("smtp://localhost", f"smtp://localhost:{mailbox.port}"))
-        if os.geteuid() == 0:  # existing accounts stand for those that the release created
-            for path in made.root.glob("etc/slimjobs/**/*"):
-                shutil.chown(path, group=made.layout.group)
-            for path in made.root.glob("var/lib/**/*"):
-                shutil.chown(path, "nobody")
+        adapt_texts(made.root, users, groups, mailbox.port)
+        with tarfile.open(release.folder / name) as archive:
+            for member in archive:
+                if is_root:
+                    owner, owning_group = owners_of(member)
+                    shutil.chown(made.root / member.name, users[owner], groups[owning_group])
+                (made.root / member.name).chmod(member.mode)
         yield made
+
+
+def adapt_texts(root, users, groups, mail_port):
+    """Make the units and the settings name this root, these accounts and free ports."""
+    replacements = {
+        r"/(etc|var/lib|run)/slimjobs": lambda found: f"{root}{found[0]}",
+        r"(?m)(?<=^User=).+": lambda found: users[found[0]],
+        r"(?m)((?<=^Group=)|(?<=^SupplementaryGroups=)|(?<=--socket-group ))\S+": lambda found: groups[found[0]],
+        r"(?<=SlimFaas__HttpPort=)\d+": str(free_port()),
+        r"smtp://localhost": f"smtp://localhost:{mail_port}",
+    }
+    for file in filter(Path.is_file, root.glob("etc/**/*")):
+        text = file.read_text()
+        for pattern, replacement in replacements.items():
+            text = re.sub(pattern, replacement, text)
+        file.write_text(text)
+
+
+def owners_of(member):
+    """The user and the group of a released file. The archive of 0.6.0 does not name them."""
+    if member.uname:
+        return member.uname, member.gname
+    if member.name.startswith("var/lib/slimjobs"):
+        return "slimjobs", "slimjobs"
+    return "root", "slimjobs" if member.name.startswith("etc/slimjobs") else "root"
 
 
 def assignments(text):
     return dict(word.split("=", 1) for word in shlex.split(text, comments=True))
 
 
-def process_of(unit, clock):
-    """The unit's command, with its directory and variables. The working tree stands for its program."""
-    directives = dict(re.findall(r"(?m)^(\w+)=(.*)", unit.read_text()))
+def process_of(root, unit, clock):
+    """The unit's command, with its directories and variables. The working tree stands for its program."""
+    directives = dict(re.findall(r"(?m)^(\w+)=(.*)", (root / "etc/systemd/system" / unit).read_text()))
+    if runtime := directives.get("RuntimeDirectory"):
+        (root / "run" / runtime).mkdir(int(directives["RuntimeDirectoryMode"], 8))
     variables = assignments(directives["Environment"]) | assignments(Path(directives["EnvironmentFile"]).read_text())
     _, *arguments = shlex.split(directives["ExecStart"])
     return Node(PRODUCT_DEFAULTS | variables | clock, *arguments, cwd=directives["WorkingDirectory"])
 
 
 def assert_units_work(root, mailbox, expected):
-    units, clock = root / "etc/systemd/system", shifted_clock(expected["at"] / 1000 - time.time())
+    clock = shifted_clock(expected["at"] / 1000 - time.time())
     token = (root / "etc/slimjobs/tokens").read_text().strip().removeprefix("admin:")
     mails = {each["Message-ID"]: each for each in expected["mails"]}
 
@@ -69,8 +102,8 @@ def assert_units_work(root, mailbox, expected):
         }
 
     with (
-        process_of(units / "slimjobs-runner.service", clock) as runner,
-        process_of(units / "slimjobs.service", clock) as node,
+        process_of(root, "slimjobs-runner.service", clock) as runner,
+        process_of(root, "slimjobs.service", clock) as node,
     ):
         node.headers["Authorization"] = f"Bearer {token}"
         runner.ready()
@@ -90,7 +123,11 @@ def test_released_units_work_unchanged(machine, mailbox, expected):
 def test_install_keeps_the_released_settings_tokens_jobs_and_data(machine, mailbox, expected):
     def kept_files():
         folders = (machine.root / "etc/slimjobs", machine.root / "var")
-        return {path: content for path, content in machine.files().items() if any(map(path.is_relative_to, folders))}
+        return {
+            path: (content, path.owner(), path.group(), path.stat().st_mode)
+            for path, content in machine.files().items()
+            if any(map(path.is_relative_to, folders))
+        }
 
     before = kept_files()
     checked = slimjobs_in_process("install", "--dry-run")
@@ -106,5 +143,5 @@ def test_conversion_keeps_the_released_data(machine, mailbox, expected):
     assert checked.returncode == 0, checked.stderr
     machine.install(None, None, None, True)
     assert not (machine.root / "var/lib/slimjobs/data").exists()
-    machine.layout.socket.parent.mkdir()
+    assert (machine.layout.data / "identity").exists()
     assert_units_work(machine.root, mailbox, expected)

@@ -21,15 +21,7 @@ from tests.compatibility.public_surface import (
     single_node,
     until_healthy,
 )
-from tests.compatibility.releases import (
-    FIFTH_RELEASE,
-    FIRST_RELEASE,
-    FOURTH_RELEASE,
-    RELEASES,
-    SECOND_RELEASE,
-    THIRD_RELEASE,
-    differences,
-)
+from tests.compatibility.releases import FIRST_RELEASE, RELEASES, THIRD_RELEASE, differences
 from tests.support.api_server import write_kubeconfig
 
 pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
@@ -393,6 +385,56 @@ def use_outcomes_and_dismissals(client):
     assert "noisy" not in jobs_needing_attention(node)
 
 
+def use_work_statuses(client):
+    node, options = client.node, {"wait": 0.01, "consistency": "stale"}
+    done, waiting = run_to_success(node, "sum"), node.trigger("blocked")
+    node.settle()  # stale reads do not wait for the history
+    expected = [
+        {"Id": done, "Status": "Succeeded", "HasEnded": True, "Tries": 1, "Result": "42"},
+        {"Id": waiting, "Status": "Queued", "HasEnded": False, "Result": None},
+    ]
+    for each in expected:
+        status = client.call("GET", "/runs/{id}/status", 200, {"id": each["Id"], "progress": "true", **options}).body
+        assert differences(each, status) == []
+    statuses = client.call("GET", "/runs/status", 200, {"id": f"{done},{'a' * 16},{waiting}", **options}).body
+    assert differences(expected, statuses) == []
+
+
+def use_dismissals_with_a_result(client):
+    node, prefer = client.node, {"name": "noisy", "Prefer": "return=representation"}
+    node.until_status("noisy", node.trigger("noisy"), "Failed")
+    assert "noisy" in jobs_needing_attention(node)
+    assert client.call("POST", "/queues/{name}/dismiss", 200, prefer).body["Intended"] == []
+    assert "noisy" not in jobs_needing_attention(node)
+
+
+USES = (
+    (3, use_conditional_reads),
+    (3, use_groups_and_keys),
+    (3, use_pools),
+    (1, use_runs),
+    (1, use_events),
+    (1, use_schedules),
+    (1, use_cluster),
+    (2, use_trigger_options),
+    (2, use_queues),
+    (2, use_schedule_options),
+    (2, use_history),
+    (2, use_run_actions),
+    (2, use_archives),
+    (2, use_dashboard_and_clock),
+    (3, use_backups),
+    (4, use_hooks_and_retries),
+    (4, use_stored_output),
+    (4, use_lists_for_audits),
+    (5, use_attention_and_comparisons),
+    (6, use_outcomes_and_dismissals),
+    (7, use_work_statuses),
+    (7, use_dismissals_with_a_result),
+)
+"""In the order in which they run, each with the event level of the first release that has its routes."""
+
+
 @pytest.fixture(scope="module")
 def shared_node(tmp_path_factory):
     """For tests that do not depend on the node's history."""
@@ -421,32 +463,9 @@ def test_openapi_document_only_grows(release, shared_node):
 def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
     with single_node(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
         client = ReleasedClient(node.ready(), release)
-        if release not in (FIRST_RELEASE, SECOND_RELEASE):
-            use_conditional_reads(client)
-            use_groups_and_keys(client)
-            use_pools(client)
-        use_runs(client)
-        use_events(client)
-        use_schedules(client)
-        use_cluster(client)
-        if release != FIRST_RELEASE:
-            use_trigger_options(client)
-            use_queues(client)
-            use_schedule_options(client)
-            use_history(client)
-            use_run_actions(client)
-            use_archives(client)
-            use_dashboard_and_clock(client)
-        if release not in (FIRST_RELEASE, SECOND_RELEASE):
-            use_backups(client)
-        if release not in (FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE):
-            use_hooks_and_retries(client)
-            use_stored_output(client)
-            use_lists_for_audits(client)
-        if release not in (FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE):
-            use_attention_and_comparisons(client)
-        if release not in (FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE):
-            use_outcomes_and_dismissals(client)
+        for first_level, use in USES:
+            if release.code.event_level >= first_level:
+                use(client)
     assert client.unused() == set()
 
 

@@ -136,7 +136,7 @@ def test_story_sets_every_field(seen, form):
 
 def test_requeue(seen):
     next_try = seen.made.last_try
-    check_copy(next_try, "decide/runs/requeue.py", "NEXT_TRY")
+    check_copy(next_try, "the state (see test_state) and decide/runs/requeue.py", "NEXT_TRY")
     assert 20_000 <= next_try.overrides.not_before - (START + 8000) <= 25_000
 
 
@@ -148,6 +148,7 @@ def test_retry(seen, node):
     trigger, [retry] = seen.retries[node][SAMPLE]
     check_copy(retry, RETRY_PATH, "RETRY_BY_ID")
     assert trigger.first_runs == FIRST_TRY
+    assert trigger.runs[0].untrusted == (node == WITHOUT_HISTORY), "only the history knows who wrote the overrides"
 
 
 @on_each_node
@@ -166,7 +167,7 @@ def test_what_a_retry_decides_from(seen):
     assert [(each.trusted, each.external) for each in (sample, outside)] == [(True, False), (False, True)]
     assert [(each.is_group, each.failed_items) for each in (sample, group)] == [(False, None), (True, 1)]
     assert (running["RetrySource", GROUP].group_state, group.group_state) == (WorkState.UNDER_WAY, WorkState.UNDONE)
-    assert group.overrides.showable == ("REGION", "TOKEN"), "SIZE stays hidden if the job comes to show it"
+    assert group.overrides.showable == ("TOKEN",), "the others stay hidden if the job comes to show them"
 
 
 def test_follow_up(seen):
@@ -178,7 +179,7 @@ def test_follow_up(seen):
 def test_item_of_a_new_group(seen):
     given = msgspec.structs.asdict(story.GROUP_ENQUEUED) | {"run": RETRY}
     request = RunRequest(**{name: given[name] for name in RunRequest.__struct_fields__ if name in given})
-    _, item = story.enqueued_in(story.decided(seen.state, Trigger((request,), internal=True)))
+    _, item, _ = story.enqueued_in(story.decided(seen.state, Trigger((request,), internal=True)))
     check_copy(item, "decide/runs/inheritance.py and decide/runs/group_items.py", "NEW_ITEM")
 
 
@@ -208,6 +209,12 @@ def test_history(seen, node, moment):
     assert {key: first_event.get(key) for key in ENQUEUED_JSON} == ENQUEUED_JSON, (
         "Store the field in the rows (projections/runs/history.py), and read it in _events of queries/details.py."
     )
+
+
+@pytest.mark.parametrize("node", [ORIGINAL, RESTORED])
+def test_history_has_the_caller(seen, node):
+    first_event = as_json(seen.forms[node, "expired"]["HistoryRunDetailJson", GROUP])["LogEvents"][0]
+    assert (first_event["Cause"], first_event["Actor"]) == ("internal", {"Kind": "Internal", "User": "deployer"})
 
 
 def test_every_field_is_shown_or_listed():

@@ -7,6 +7,7 @@ from unittest.mock import ANY
 
 from slimjobs.eventlog.events.definitions import ParameterValue
 from tests.core.support.run_forms import RETRY
+from tests.core.support.run_story import GROUP_VALUES
 from tests.core.support.sample_run import REGION, SAMPLE, TOKEN
 
 # New runs that are made from the sample: the value that a field has in the new run, and why. A test of its own checks
@@ -73,8 +74,8 @@ FOLLOW_UP = _AS_OTHER_JOB | {
 
 NEW_ITEM = _AS_OTHER_JOB | {
     "group": (RETRY, "it names the new group"),
-    "overrides.parameters": ((REGION, ParameterValue("SIZE", "6"), TOKEN), "these are the group's values"),
-    "overrides.showable": (None, "the group hides no value that the item's job would show"),
+    "overrides.parameters": (GROUP_VALUES, "these are the group's values"),
+    "overrides.showable": (("TOKEN",), "what the group hides stays hidden"),
 }
 
 # The fields of each form that no run of `run_story` sets.

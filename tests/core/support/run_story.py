@@ -33,7 +33,7 @@ from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import apply_events, begin_record, end_record
 from tests.core.decide.support.log_builder import LogBuilder, WrittenRecord, run_of
-from tests.core.support.sample_run import ENQUEUED, FIRST_TRY, GROUP, REGION, SAMPLE, START, TOKEN
+from tests.core.support.sample_run import ENQUEUED, FIRST_TRY, GROUP, SAMPLE, START, TOKEN
 
 MOMENTS = ("queued", "running", "ended", "expired")
 
@@ -54,20 +54,23 @@ DEFINITIONS = {
         keep_result=True,
         on_failure=("mend", "report"),
     ),
-    "batch": Definition(group_of=("work",), parameters=PARAMETERS, ttl_seconds_after_finished=86_400),
+    "batch": Definition(
+        group_of=("work", "mend"), parameters=(Parameter("REGION"), *PARAMETERS[1:]), ttl_seconds_after_finished=86_400
+    ),
     "mend": replace(LISTED_FOR_A_DAY, parameters=(*PARAMETERS[:2], Parameter("SIZE", shown=True))),
     "report": replace(LISTED_FOR_A_DAY, depends_on=("never",)),
     "default": LISTED_FOR_A_DAY,
 }
 
 
-# The group has all of the sample that a group may have. It gives `SIZE` too, which its jobs do not show.
+# The group has all of the sample that a group may have. It has another `REGION` than its item, and hides that.
+GROUP_VALUES = ParameterValue("REGION", "south"), ParameterValue("SIZE", "6"), TOKEN
 GROUP_ENQUEUED = replace(
     ENQUEUED,
     run=GROUP,
     job="batch",
     definition=2,
-    overrides=Overrides(parameters=(REGION, ParameterValue("SIZE", "6"), TOKEN), priority=7, concurrency_key="all"),
+    overrides=Overrides(parameters=GROUP_VALUES, priority=7, concurrency_key="all"),
     path="",
     retry_of=None,
     requeues=0,

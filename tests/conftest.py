@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 import structlog
 from hypothesis import HealthCheck, settings
+from xdist.scheduler import LoadFileScheduling
 
 from slimjobs.client import Client
-from tests.scheduling import FIRST, position
+from tests.scheduling import FIRST, position, unit_of_work
 from tests.support import forking, stall
 from tests.support.clocks import avoid_midnight
 from tests.support.jobs import HeldJob
@@ -41,12 +42,25 @@ structlog.dev.ConsoleRenderer.get_active().exception_formatter = structlog.dev.p
 
 def pytest_addoption(parser):
     parser.addoption("--stall", action="store_true", help="delay log messages and pause after waits, to find races")
+    parser.addoption("--skip-older-releases", action="store_true", help="leave out the tests marked `older_release`")
 
 
 def pytest_configure(config):
     stall.is_enabled = config.getoption("--stall")
     if stall.is_enabled:
         Client.wait = stall.pause_after()(Client.wait)
+
+
+class SpreadingScheduler(LoadFileScheduling):
+    """`--dist loadfile`, except for the files that tests/scheduling.py spreads over the workers."""
+
+    def _split_scope(self, nodeid):
+        return unit_of_work(nodeid)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config, log):
+    return SpreadingScheduler(config, log) if config.getoption("dist") == "loadfile" else None
 
 
 @pytest.hookimpl(wrapper=True)
@@ -74,6 +88,9 @@ def pytest_collection_modifyitems(config, items):
                 item.add_marker(pytest.mark.slow)
         if inspect.iscoroutinefunction(item.obj) and not item.path.is_relative_to(E2E):
             item.add_marker(pytest.mark.trio(run=run_with_idle_clock))
+    if config.getoption("--skip-older-releases"):
+        config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("older_release")])
+        items[:] = [item for item in items if not item.get_closest_marker("older_release")]
 
 
 @pytest.hookimpl(tryfirst=True)  # before the test's fixtures
@@ -84,7 +101,7 @@ def pytest_runtest_setup(item):
 
 
 def pytest_terminal_summary(terminalreporter, config):
-    """With `--durations`, also list the slowest files, since one worker runs all tests of a file."""
+    """With `--durations`, also list the slowest files, since one worker runs all tests of most files."""
     if (count := config.getoption("durations")) is None:
         return
     seconds = Counter()

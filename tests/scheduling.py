@@ -1,4 +1,7 @@
-"""Which test files start first, and which never run together. Paths are below tests/."""
+"""Which test files start first, which are spread over the workers, and which never run together.
+
+Paths are below tests/.
+"""
 
 from fnmatch import fnmatch
 from functools import cache
@@ -24,7 +27,8 @@ FIRST = (
     "e2e/test_image.py",
     "e2e/dashboard/*",
     "e2e/test_memory_*",
-    "compatibility/test_released_data.py",
+    "compatibility/test_mixed_versions.py",
+    "compatibility/test_piped_output.py",
     "deploy/test_manual.py",
     "deploy/server/test_small_disk.py",
     "simulation/*",
@@ -34,6 +38,25 @@ FIRST = (
     "deploy/demo/*",
 )
 """Long files. If one of them started late, the other workers would be idle at the end."""
+
+SPREAD = (
+    "compatibility/test_backups_at_held_levels.py",
+    "compatibility/test_released_commands.py",
+    "compatibility/test_released_data.py",
+    "compatibility/test_released_folds.py",
+    "compatibility/test_released_history.py",
+    "compatibility/test_released_installations.py",
+    "compatibility/test_released_interface.py",
+    "compatibility/test_released_settings.py",
+    "compatibility/test_released_signed_archives.py",
+)
+"""Long files whose tests are independent, so that any worker may run each. Every worker sets up their fixtures."""
+
+
+def unit_of_work(test_id):
+    """One worker runs all tests with the same unit: the test itself if its file is spread, and otherwise that file."""
+    file = test_id.partition("::")[0]
+    return test_id if file.removeprefix("tests/") in SPREAD else file
 
 
 @cache

@@ -24,7 +24,7 @@ TOUCHES = {
     "core/slimjobs/core/machine/*": "logic http commands node cluster releases memory",
     "core/slimjobs/core/node/history/*": "history http commands cluster releases memory",
     "core/slimjobs/core/node/*": "node logic http commands cluster releases memory",
-    "core/slimjobs/core/orchestrators/containers/*": "containers",
+    "core/slimjobs/core/orchestrators/containers/*": "containers releases",
     "core/slimjobs/core/orchestrators/kubernetes/*": "kubernetes memory",
     "core/slimjobs/core/orchestrators/process/*": "node containers releases",
     "core/slimjobs/core/orchestrators/shared/*": "node containers cluster releases",
@@ -49,6 +49,7 @@ TOUCHES = {
 }
 """The areas that are most likely to notice a fault in a file outside tests/. The first row that matches applies.
 
+The row of all code that defines a stored format needs `releases`, since the gate reads little of the older releases.
 A file without a row touches every area. Examples are the events, the server's assembly and the lock files.
 """
 
@@ -71,10 +72,11 @@ def touched_areas(paths):
         users = _users(pending.pop()) - found
         found |= users
         pending += users
-    return {area for path in found for area in _own_areas(path)}
+    return {area for path in found for area in own_areas(path)}
 
 
-def _own_areas(path):
+def own_areas(path):
+    """The areas of this file, without those of the tests that use it."""
     if not path.startswith("tests/"):
         return next((areas.split() for pattern, areas in TOUCHES.items() if fnmatch(path, pattern)), AREAS)
     if path.startswith("tests/support/") and not _users(path):  # it is loaded in a way that `_users` cannot see

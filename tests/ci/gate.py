@@ -1,6 +1,7 @@
 """The tests that `.ci/run` runs after `make test`. Paths are below tests/.
 
-The list is fixed, so that the gate stays under 20 minutes. A new slow test belongs to its area, not here.
+The list is fixed, so that the gate stays under 20 minutes. A new slow test belongs to its area, not here. A new release
+needs no entry either: the gate leaves out the cases that tests/compatibility/releases.py marks as `older_release`.
 """
 
 GATE = (
@@ -14,7 +15,7 @@ GATE = (
     "deploy/server/test_killed.py::test_acknowledged_runs_survive_repeated_kills",
     "simulation/test_seeds.py::test_seeds_are_clean_and_deterministic[0-19]",
     "simulation/programs/test_programs.py::test_programs_are_clean_and_deterministic[4]",
-    # The stored data and the interface of every release, and the rolling upgrade from the last.
+    # The stored data and the interface of the releases, and the rolling upgrade from the last.
     "compatibility/test_released_commands.py",
     "compatibility/test_released_data.py",
     "compatibility/test_released_folds.py",

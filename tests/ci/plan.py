@@ -15,11 +15,14 @@ from tests.scheduling import TESTS
 STAGES = ("test", "lint-workflow", "test-docs", "dist", "test-newest", "test-future", "test-slow", "e2e")
 """Targets of the Makefile, in the order in which they run. The control plane compiles until `e2e` begins."""
 
+SKIP_OLDER_RELEASES = "--skip-older-releases"
+"""An option of tests/conftest.py. In `test-slow`, it leaves out only tests of the area `releases`."""
+
 NAMES = f"'gate', 'all', an area ({', '.join(sorted(AREAS))}) or a stage ({', '.join(STAGES)})"
 
 
 def plan(names):
-    """The stages that these names select, each with its tests. An empty list means the whole stage."""
+    """The stages that these names select, with their arguments for pytest. An empty list means the whole stage."""
     whole, tests = set(), set()
     for name in names:
         if name == "all":
@@ -36,6 +39,8 @@ def plan(names):
             raise ValueError(f"'{name}' is not {NAMES}")
     tests -= {each for each in tests if "::" in each and each.partition("::")[0] in tests}
     by_stage = {stage: sorted(f"tests/{each}" for each in tests if stage_of(each) == stage) for stage in STAGES}
+    if "gate" in names and "releases" not in names:
+        by_stage["test-slow"].append(SKIP_OLDER_RELEASES)
     return {stage: [] if stage in whole else own for stage, own in by_stage.items() if own or stage in whole}
 
 

@@ -1,8 +1,10 @@
 """What `.ci/run` selects, compared with what pytest collects."""
 
 import os
+import re
 import subprocess
 import sys
+from collections import Counter
 from fnmatch import fnmatch
 
 import pytest
@@ -10,8 +12,9 @@ import yaml
 
 from tests.ci.areas import AREAS, area_of, stage_of
 from tests.ci.gate import GATE
-from tests.ci.plan import STAGES, plan
-from tests.scheduling import TESTS
+from tests.ci.plan import SKIP_OLDER_RELEASES, STAGES, plan
+from tests.compatibility.releases import ARCHIVES, LAST_RELEASE, RELEASES
+from tests.scheduling import SPREAD, TESTS
 from tests.support.documents import REPOSITORY, read
 
 
@@ -19,6 +22,12 @@ def ci_run(*arguments):
     variables = {**os.environ, "PYTHON": sys.executable}
     command = ["bash", REPOSITORY / ".ci/run", "--list", *arguments]
     return subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+
+
+def collect(*arguments):
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", *arguments]
+    printed = subprocess.check_output(command, cwd=REPOSITORY, text=True)
+    return [line for line in printed.splitlines() if fnmatch(line, "tests/*::*")]
 
 
 def test_every_test_file_has_an_area_and_every_pattern_a_file():
@@ -53,7 +62,31 @@ def test_test_that_is_selected_twice_runs_once():
 def test_default_is_the_gate():
     listed = ci_run()
     assert (listed.returncode, listed.stdout) == (0, "")
-    assert set(listed.stderr.split()) == {"test", "dist", "test-slow", "e2e", *(f"tests/{each}" for each in GATE)}
+    tests = {f"tests/{each}" for each in GATE}
+    assert set(listed.stderr.split()) == {"test", "dist", "test-slow", "e2e", SKIP_OLDER_RELEASES, *tests}
+
+
+@pytest.mark.parametrize(
+    ("names", "skips"),
+    [
+        ("gate", True),
+        ("gate history", True),
+        ("gate releases", False),
+        ("gate test-slow", False),
+        ("gate all", False),
+        ("releases", False),
+        ("history", False),
+    ],
+)
+def test_only_the_gate_leaves_out_older_releases(names, skips):
+    assert (SKIP_OLDER_RELEASES in plan(names.split())["test-slow"]) is skips
+
+
+def test_older_releases_are_marked_only_in_their_area():
+    """Otherwise the gate would also leave them out of another area that runs with it."""
+    marks = re.compile(r"mark\.older_release|\b(gate_marks|release_cases|expectations)\(")
+    files = [each.relative_to(TESTS).as_posix() for each in TESTS.rglob("test_*.py") if marks.search(each.read_text())]
+    assert {area_of(each) for each in files if stage_of(each) == "test-slow"} == {"releases"}
 
 
 @pytest.mark.parametrize(
@@ -76,11 +109,44 @@ def test_wrong_argument_is_an_error(arguments, message):
     [("test-slow", ["-m", "slow and not release_check"]), ("e2e", ["-m", "not release_check", "tests/e2e"])],
 )
 def test_areas_divide_the_collected_tests_and_the_gate_is_among_them(stage, arguments):
-    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", *arguments]
-    printed = subprocess.check_output(command, cwd=REPOSITORY, text=True)
-    collected = [line for line in printed.splitlines() if fnmatch(line, "tests/*::*")]
+    collected = collect(*arguments)
     files = {area: plan([area])[stage] for area in AREAS if stage in plan([area])}
     tests = {area: [each for each in collected if each.partition("::")[0] in own] for area, own in files.items()}
     assert [area for area, own in tests.items() if not own] == [], "pytest fails if it finds no test"
     assert sorted(each for own in tests.values() for each in own) == sorted(collected)
-    assert [entry for entry in plan(["gate"])[stage] if not any(each.startswith(entry) for each in collected)] == []
+    entries = set(plan(["gate"])[stage]) - {SKIP_OLDER_RELEASES}
+    assert [entry for entry in entries if not any(each.startswith(entry) for each in collected)] == []
+
+
+@pytest.mark.slow
+def test_gate_has_all_of_the_last_release_and_opens_the_data_of_the_others():
+    files = [f"tests/{each}" for each in GATE if each.startswith("compatibility/test_released_")]
+    every, kept = collect(*files), collect(*files, "-m", "not slow")
+    kept += (slow := collect(*files, "-m", "slow and not release_check", SKIP_OLDER_RELEASES))
+
+    assert [each for each in every if str(LAST_RELEASE) in each and each not in kept] == []
+    opening = "tests/compatibility/test_released_data.py::test_nodes_serve_released_data_and_run_new_jobs"
+    assert {f"{opening}[{each}]" for each in ARCHIVES} <= set(kept)
+    # Each further release adds these to the gate. The last three leave it once a later release has such files.
+    of_older = [each for each in slow if any(str(release) in each for release in RELEASES if release != LAST_RELEASE)]
+    assert {re.search(r"::(\w+)", each)[1] for each in of_older} <= {
+        "test_nodes_serve_released_data_and_run_new_jobs",
+        "test_rows_only_in_the_store_are_in_no_log",
+        "test_history_is_whole_before_and_after_the_level_rises",
+        "test_archive_and_proof_are_verified_and_read",
+        "test_released_units_work_unchanged",
+        "test_new_cluster_restores_released_backup_from_its_folder",
+        "test_restore_command_reads_released_backup",
+        "test_released_configuration_folder_declares_the_same",
+    }
+
+
+@pytest.mark.slow
+def test_workers_share_only_the_files_that_are_spread():
+    assert [each for each in SPREAD if not (TESTS / each).is_file()] == []
+    spread, whole = "tests/compatibility/test_released_data.py", "tests/compatibility/test_schema.py"
+    options = ["-v", "--numprocesses", "2", "--dist", "loadfile", "-k", "test_comparison_allows or test_schema_shows"]
+    command = [sys.executable, "-m", "pytest", *options, spread, whole]
+    printed = subprocess.check_output(command, cwd=REPOSITORY, text=True)
+    workers = Counter(file for _, file in set(re.findall(r"\[(gw\d)\].* PASSED (\S+)::", printed)))
+    assert workers == {spread: 2, whole: 1}

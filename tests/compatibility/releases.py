@@ -5,7 +5,7 @@ To add a release, put its folder into `released/` and record its checksums there
     sha256sum COMMIT/* > COMMIT.sha256
 
 The `test_released_*` modules then run against it, and name the routes, flags and settings that no test uses yet. Also
-add it to `RELEASED_CODE` in `tests/support/builds.py`.
+add it to `RELEASED_CODE` in `tests/support/builds.py`. Most cases of the release before it then leave the gate.
 """
 
 import json
@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.builds import RELEASED_CODE
+from tests.support.builds import LAST_CODE, RELEASED_CODE
 
 RELEASED = Path(__file__).parent / "released"
 
@@ -93,14 +93,36 @@ THIRD_RELEASE = Release(RELEASED / "3eea37c")
 FOURTH_RELEASE = Release(RELEASED / "9fd1c5c")
 FIFTH_RELEASE = Release(RELEASED / "a559167")
 RELEASE_OF = {code: Release(RELEASED / code.commit[:7]) for code in RELEASED_CODE}
+LAST_RELEASE = RELEASE_OF[LAST_CODE]
 
 
-def expectations(section):
-    """Test parameters for a section of every `expected.json`: the release, a file's name, and what is expected."""
+def gate_marks(release):
+    """The marks for a case of this release: the gate runs only those of the last one, and the area `releases` all."""
+    return [] if release == LAST_RELEASE else [pytest.mark.older_release]
+
+
+def release_cases(releases=RELEASES):
+    return [pytest.param(release, id=str(release), marks=gate_marks(release)) for release in releases]
+
+
+def expectations(section, *, always_in_gate=None):
+    """Test parameters for a section of every `expected.json`: the release, a file's name, and what is expected.
+
+    A release may lack a section whose format it has not changed. So the gate runs the cases of the newest release that
+    has the section. Of the older ones, it runs only those of the file `always_in_gate`.
+    """
+    sections = {release: release.load("expected.json").get(section, {}) for release in RELEASE_OF.values()}
+    newest = [release for release, files in sections.items() if files][-1]
     return [
-        pytest.param(release, name, expected, id=f"{release}/{name}")
-        for release in RELEASES
-        for name, expected in release.load("expected.json").get(section, {}).items()
+        pytest.param(
+            release,
+            name,
+            expected,
+            id=f"{release}/{name}",
+            marks=[] if release == newest or name == always_in_gate else gate_marks(release),
+        )
+        for release, files in sections.items()
+        for name, expected in files.items()
     ]
 
 

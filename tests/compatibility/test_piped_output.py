@@ -15,14 +15,13 @@ from typing import NamedTuple
 import pytest
 
 from slimjobs.core.version import VERSION
-from tests.compatibility.releases import RELEASE_OF, differences
+from tests.compatibility.releases import LAST_RELEASE, RELEASE_OF, differences
 from tests.support.builds import CURRENT, LAST_CODE, SIXTH_CODE, extract_release
 from tests.support.processes import environment
 from tests.timing import HANG_SECONDS
 
 pytestmark = [pytest.mark.slow, pytest.mark.dated]
 
-LAST_RELEASE = RELEASE_OF[LAST_CODE]
 STORED = {"varied": RELEASE_OF[SIXTH_CODE], "last": LAST_RELEASE}
 """The data that the scenario reads. The fixtures after 0.6.0 have only what was new in their release."""
 

@@ -20,7 +20,16 @@ from tests.compatibility.public_surface import (
     single_node,
     webhook_receiver,
 )
-from tests.compatibility.releases import ARCHIVES, RELEASE_OF, RELEASED, RELEASES, Archive, differences, expectations
+from tests.compatibility.releases import (
+    ARCHIVES,
+    RELEASE_OF,
+    RELEASED,
+    RELEASES,
+    Archive,
+    differences,
+    expectations,
+    gate_marks,
+)
 from tests.support.clocks import shifted_clock
 
 CHECKED = {
@@ -35,13 +44,23 @@ CHECKED = {
     "signed": {"log", "run", "verify", "verify_proof", "commands"},  # in test_released_signed_archives
 }
 OPTIONAL_IN_STEPS = {"body", "hides", "headers", "source"}
-# The directory of a killed node has the most to recover, so the fast tier opens that one.
-TIERED_ARCHIVES = [
-    pytest.param(
-        archive, id=str(archive), marks=pytest.mark.dated if archive.name == "killed.tar.gz" else pytest.mark.slow
-    )
-    for archive in ARCHIVES
-]
+
+
+def cases(archives, *mark_functions):
+    """Test parameters, each with the marks that these functions give to its archive."""
+    return [
+        pytest.param(each, id=str(each), marks=[mark for marks_of in mark_functions for mark in marks_of(each)])
+        for each in archives
+    ]
+
+
+def by_tier(archive):
+    """The directory of a killed node has the most to recover, so the fast tier opens that one."""
+    return [pytest.mark.dated if archive.name == "killed.tar.gz" else pytest.mark.slow]
+
+
+def by_age(archive):
+    return gate_marks(archive.release)
 
 
 def logged_events(directory):
@@ -148,7 +167,7 @@ def test_comparison_allows_only_new_keys(actual, found):
     assert differences({"A": [{"B": 1}]}, actual) == found
 
 
-@pytest.mark.parametrize("archive", TIERED_ARCHIVES)
+@pytest.mark.parametrize("archive", cases(ARCHIVES, by_tier, by_age))
 def test_log_has_every_released_event(archive, tmp_path):
     archive.unpack(tmp_path)
     for name, events in archive.expected["events"].items():
@@ -156,7 +175,7 @@ def test_log_has_every_released_event(archive, tmp_path):
 
 
 @pytest.mark.slow_after(1)
-@pytest.mark.parametrize("archive", TIERED_ARCHIVES)
+@pytest.mark.parametrize("archive", cases(ARCHIVES, by_tier, by_age))
 def test_commands_print_released_results(archive, tmp_path):
     archive.unpack(tmp_path)
     for name in archive.nodes:
@@ -165,8 +184,9 @@ def test_commands_print_released_results(archive, tmp_path):
 
 
 @pytest.mark.slow_after(1)
-@pytest.mark.parametrize("archive", TIERED_ARCHIVES)
+@pytest.mark.parametrize("archive", cases(ARCHIVES, by_tier))
 def test_nodes_serve_released_data_and_run_new_jobs(archive, tmp_path):
+    """The gate runs this for every release."""
     with open_archive(archive, archive.unpack(tmp_path)) as cluster:
         for name, events in archive.expected["events"].items():
             assert_responses(cluster[name], archive.expected["answers"])
@@ -179,7 +199,7 @@ def test_nodes_serve_released_data_and_run_new_jobs(archive, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("archive", [archive for archive in ARCHIVES if archive.expected["keys"]], ids=str)
+@pytest.mark.parametrize("archive", cases([each for each in ARCHIVES if each.expected["keys"]], by_age))
 def test_released_idempotency_keys_are_remembered(archive, tmp_path):
     with open_archive(archive, archive.unpack(tmp_path), **clock_after(archive)) as cluster:
         assert_responses_and_keys(cluster, archive.expected)
@@ -205,7 +225,7 @@ def test_released_delays_pauses_and_notifications_are_kept(release, name, expect
 
 @pytest.mark.slow
 @pytest.mark.parametrize("hold_level", ["false", "true"])
-@pytest.mark.parametrize("archive", ARCHIVES, ids=str)
+@pytest.mark.parametrize("archive", cases(ARCHIVES, by_age))
 def test_released_data_survives_a_new_snapshot_and_a_restart(archive, hold_level, tmp_path):
     archive.unpack(tmp_path)
     expected = archive.expected

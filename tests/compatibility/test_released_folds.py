@@ -10,8 +10,8 @@ from itertools import product
 import pytest
 
 from tests.compatibility.public_surface import run_command
-from tests.compatibility.releases import ARCHIVES, RELEASE_OF
-from tests.support.builds import LAST_CODE, REPOSITORY, SIXTH_CODE, TIERED_CODE, extract_release, from_tree
+from tests.compatibility.releases import ARCHIVES, release_cases
+from tests.support.builds import LAST_CODE, REPOSITORY, SIXTH_CODE, extract_release, from_tree
 from tests.support.clocks import seconds_to_midday, shifted_clock
 from tests.support.nodes import node
 
@@ -36,13 +36,14 @@ def assert_same_states(tree, *directories):
         assert current[directory] == released[directory], directory
 
 
-@pytest.mark.parametrize("code", TIERED_CODE, ids=str)
-def test_released_logs_give_the_states_of_the_last_release(code, tmp_path):
-    archives = [each for each in ARCHIVES if each.release == RELEASE_OF[code]]
+@pytest.mark.parametrize("release", release_cases())
+def test_released_logs_give_the_states_of_the_last_release(release, tmp_path):
+    archives = [each for each in ARCHIVES if each.release == release]
     directories = [each.unpack(tmp_path / each.name) / each.nodes[0] for each in archives]
     assert_same_states(extract_release(tmp_path / "code", release=LAST_CODE).tree, *directories)
 
 
+@pytest.mark.older_release
 def test_runs_by_hand_settle_the_same_schedules_at_level_6(tmp_path):
     """That level compares input as it is spelled. Each spelling has a schedule that is skipped, and one that fails."""
     old, repaired = extract_release(tmp_path / "code", release=SIXTH_CODE), tmp_path / "repaired"

@@ -9,15 +9,18 @@ import pytest
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.next_level import build_above
 from tests.compatibility.public_surface import assert_prints, assert_responses, json_lines, open_archive, single_node
-from tests.compatibility.releases import RELEASE_OF, Archive, expectations
+from tests.compatibility.releases import RELEASE_OF, Archive, expectations, release_cases
 from tests.support.builds import CURRENT, FIFTH_CODE, RELEASED_CODE, extract_release
 from tests.support.nodes import Node, configuration
 
 pytestmark = pytest.mark.slow
 
-CODE_WITH_HISTORY = RELEASED_CODE[1:]
+RELEASES_WITH_HISTORY = [RELEASE_OF[code] for code in RELEASED_CODE[1:]]
 
-every_history = pytest.mark.parametrize(("release", "name", "expected"), expectations("histories"))
+# The store of a killed node has rows that are in no log.
+every_history = pytest.mark.parametrize(
+    ("release", "name", "expected"), expectations("histories", always_in_gate="killed.tar.gz")
+)
 
 
 def assert_serves_history(build, archive, root, expected, level, **settings):
@@ -52,13 +55,13 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
     assert_prints(commands, "--directory", directory)
 
 
-@pytest.mark.parametrize(("release", "code"), [(RELEASE_OF[code], code) for code in CODE_WITH_HISTORY], ids=str)
-def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path):
+@pytest.mark.parametrize("release", release_cases(RELEASES_WITH_HISTORY))
+def test_history_survives_a_rollback_and_a_refused_one(release, tmp_path):
     """A single node has no peer from which it could copy rows that it has lost."""
     archive = Archive(release, "killed.tar.gz")
     expected = release.load("expected.json")["histories"][archive.name]
-    root, level = archive.unpack(tmp_path / "data"), code.event_level
-    old = extract_release(tmp_path / "released", release=code)
+    root, level = archive.unpack(tmp_path / "data"), release.code.event_level
+    old = extract_release(tmp_path / "released", release=release.code)
     new, new_level = build_above(level, tmp_path / "next-level")
 
     assert_serves_history(CURRENT, archive, root, expected, level, SlimData__HoldEventLevel="true")
@@ -71,6 +74,7 @@ def test_history_survives_a_rollback_and_a_refused_one(release, code, tmp_path):
     assert_serves_history(new, archive, root, expected, new_level)
 
 
+@pytest.mark.older_release
 def test_release_goes_on_with_a_store_that_has_got_the_name_index(tmp_path):
     old, directory, ids = extract_release(tmp_path / "released", release=FIFTH_CODE), tmp_path / "data", []
 

@@ -23,7 +23,9 @@ from tests.support.clocks import shifted_clock
 from tests.support.nodes import Node
 from tests.support.ports import free_port
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize(("release", "name", "expected"), expectations("installations"))]
+pytestmark = pytest.mark.slow
+
+every_installation = pytest.mark.parametrize(("release", "name", "expected"), expectations("installations"))
 
 
 @pytest.fixture
@@ -115,11 +117,15 @@ def assert_units_work(root, mailbox, expected):
     assert differences(mails, received()) == []
 
 
+@pytest.mark.parametrize(
+    ("release", "name", "expected"), expectations("installations", always_in_gate="installed.tar.gz")
+)
 def test_released_units_work_unchanged(machine, mailbox, expected):
     assert_units_work(machine.root, mailbox, expected)
 
 
 @as_root
+@every_installation
 def test_install_keeps_the_released_settings_tokens_jobs_and_data(machine, mailbox, expected):
     def kept_files():
         folders = (machine.root / "etc/slimjobs", machine.root / "var")
@@ -138,6 +144,7 @@ def test_install_keeps_the_released_settings_tokens_jobs_and_data(machine, mailb
 
 
 @as_root
+@every_installation
 def test_conversion_keeps_the_released_data(machine, mailbox, expected):
     checked = slimjobs_in_process("install", "--dry-run", "--separate-users")
     assert checked.returncode == 0, checked.stderr

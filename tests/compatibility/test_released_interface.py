@@ -21,10 +21,10 @@ from tests.compatibility.public_surface import (
     single_node,
     until_healthy,
 )
-from tests.compatibility.releases import FIRST_RELEASE, RELEASES, THIRD_RELEASE, differences
+from tests.compatibility.releases import FIRST_RELEASE, THIRD_RELEASE, differences, release_cases
 from tests.support.api_server import write_kubeconfig
 
-pytestmark = pytest.mark.parametrize("release", RELEASES, ids=str)
+pytestmark = pytest.mark.parametrize("release", release_cases())
 
 GREET = {
     "Command": ["echo"],

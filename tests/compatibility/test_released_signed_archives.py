@@ -21,7 +21,9 @@ from tests.core.audit.archive.support.archives import files_of
 from tests.core.audit.archive.support.indexes import assert_same_history
 from tests.support.builds import THIRD_CODE, extract_release
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize(("release", "name", "expected"), expectations("signed"))]
+pytestmark = pytest.mark.slow
+
+every_archive = pytest.mark.parametrize(("release", "name", "expected"), expectations("signed"))
 
 
 def verify(folder, target, *flags, key="test-only.key.pub"):
@@ -46,6 +48,7 @@ def corrected_commands(release, expected, directory):
             yield command
 
 
+@pytest.mark.parametrize(("release", "name", "expected"), expectations("signed", always_in_gate="signed.tgz"))
 def test_archive_and_proof_are_verified_and_read(release, name, expected, tmp_path):
     release.unpack(name, tmp_path)
     assert differences(expected["verify"], [verify(tmp_path, "archive")]) == []
@@ -63,6 +66,7 @@ def released_build(tmp_path_factory):
     return extract_release(tmp_path_factory.mktemp("released"), release=THIRD_CODE)
 
 
+@every_archive
 def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_path, monkeypatch, released_build):
     monkeypatch.setattr("slimjobs.core.audit.archive.index.tree.RANGE_PARTS", 1)  # these archives have few parts
     folder, log = release.unpack(name, tmp_path / "signed"), Archive(release, expected["log"])
@@ -85,6 +89,7 @@ def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_
         assert encode_state(state_at_index(view, view.last_index)) == encode_state(logged)
 
 
+@every_archive
 def test_archive_is_continued_from_its_upgraded_node(release, name, expected, tmp_path):
     folder, log = release.unpack(name, tmp_path / "signed"), Archive(release, expected["log"])
     [released], [released_proof] = expected["verify"], expected["verify_proof"]

@@ -12,6 +12,7 @@ import json
 import re
 import tarfile
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
 import pytest
@@ -35,6 +36,11 @@ class Release:
 
     def load(self, name):
         return json.loads((self.folder / name).read_bytes())
+
+    @cached_property
+    def expected(self):
+        """`expected.json`. It is read once, since every worker needs it many times; tests must not change it."""
+        return self.load("expected.json")
 
     @property
     def python_names(self):
@@ -75,7 +81,7 @@ class Archive:
 
     @property
     def expected(self):
-        return self.release.load("expected.json")["archives"][self.name]
+        return self.release.expected["archives"][self.name]
 
     @property
     def nodes(self):
@@ -86,7 +92,7 @@ class Archive:
 
 
 RELEASES = [Release(folder) for folder in sorted(RELEASED.iterdir()) if folder.is_dir()]
-ARCHIVES = [Archive(release, name) for release in RELEASES for name in release.load("expected.json")["archives"]]
+ARCHIVES = [Archive(release, name) for release in RELEASES for name in release.expected["archives"]]
 FIRST_RELEASE = Release(RELEASED / "32f4a49")
 SECOND_RELEASE = Release(RELEASED / "9c22740")
 THIRD_RELEASE = Release(RELEASED / "3eea37c")
@@ -111,7 +117,7 @@ def expectations(section, *, always_in_gate=None):
     A release may lack a section whose format it has not changed. So the gate runs the cases of the newest release that
     has the section. Of the older ones, it runs only those of the file `always_in_gate`.
     """
-    sections = {release: release.load("expected.json").get(section, {}) for release in RELEASE_OF.values()}
+    sections = {release: release.expected.get(section, {}) for release in RELEASE_OF.values()}
     newest = [release for release, files in sections.items() if files][-1]
     return [
         pytest.param(

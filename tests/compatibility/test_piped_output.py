@@ -63,7 +63,7 @@ VARYING = [
 
 def run_scenario(build, version, directory):
     for folder, release in STORED.items():
-        release.unpack(release.load("expected.json")["signed"]["signed.tgz"]["log"], directory / folder / "stored")
+        release.unpack(release.expected["signed"]["signed.tgz"]["log"], directory / folder / "stored")
         release.unpack("signed.tgz", directory / folder / "signed")
     roots = os.pathsep.join(str(portion.parent) for portion in build.tree.glob("*/slimjobs"))
     subprocess.run(

@@ -50,11 +50,11 @@ BACKUP = FIRST_RELEASE.folder / "schedule-jobs-backup.json"
 STOPPED = Archive(FIRST_RELEASE, "stopped.tar.gz")
 OLD_RUN = "greet/h7ymikj5eoprilm4"
 SIGNED_RUN = "fail/fmo33vruqjpv3gva"
-INDEXED_RUN = FOURTH_RELEASE.load("expected.json")["signed"]["signed-with-gap.tgz"]["run"]
+INDEXED_RUN = FOURTH_RELEASE.expected["signed"]["signed-with-gap.tgz"]["run"]
 FAR = "2090-01-01T00:00Z"
 JOBS = {
     "Configurations": {
-        **FIRST_RELEASE.load("expected.json")["backups"][BACKUP.name]["configuration"]["Configurations"],
+        **FIRST_RELEASE.expected["backups"][BACKUP.name]["configuration"]["Configurations"],
         "lines": {"Command": ["printf", "%s\\n"], "TtlSecondsAfterFinished": 3600},
         "fail": {"Command": ["false"], "BackoffLimit": 0},
         "noisy": {"Command": ["sh", "-c", "echo $0; exit 1"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 3600},

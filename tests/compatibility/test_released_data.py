@@ -137,7 +137,7 @@ def test_no_release_is_removed():
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_every_archive_has_expectations(release):
-    expected = release.load("expected.json")
+    expected = release.expected
     described = {*expected["archives"], *expected.get("installations", ())}
     assert {file.name for file in release.folder.glob("*.tar.gz")} == described
     assert {file.name for file in release.folder.glob("*.tgz")} == set(expected.get("signed", ()))
@@ -145,7 +145,7 @@ def test_every_archive_has_expectations(release):
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_every_kind_of_expectation_is_checked(release):
-    for section, files in release.load("expected.json").items():
+    for section, files in release.expected.items():
         for name, expected in files.items():
             keys = set().union(*expected) - OPTIONAL_IN_STEPS if isinstance(expected, list) else set(expected)
             assert keys == CHECKED[section], (section, name)
@@ -303,7 +303,7 @@ def test_released_full_backup_is_recovered_whole(release, name, expected, tmp_pa
     (tmp_path / "jobs.json").write_text(json.dumps(expected["configuration"]))
     with open_archive(archive, tmp_path, **clock) as cluster:
         node = cluster[node_name]
-        assert_responses(node, release.load("expected.json")["histories"][archive.name]["answers"])
+        assert_responses(node, release.expected["histories"][archive.name]["answers"])
         assert_responses_and_keys(cluster, archive.expected | {"keys": expected["keys"]})
         run_to_success(node, expected["new_run_of"])
         cluster.stop()

@@ -59,7 +59,7 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
 def test_history_survives_a_rollback_and_a_refused_one(release, tmp_path):
     """A single node has no peer from which it could copy rows that it has lost."""
     archive = Archive(release, "killed.tar.gz")
-    expected = release.load("expected.json")["histories"][archive.name]
+    expected = release.expected["histories"][archive.name]
     root, level = archive.unpack(tmp_path / "data"), release.code.event_level
     old = extract_release(tmp_path / "released", release=release.code)
     new, new_level = build_above(level, tmp_path / "next-level")

@@ -24,12 +24,14 @@ GITEA := 1.25.5
 NOMAD := 1.11.3
 HELM := 4.2.0
 ACTIONLINT := 1.7.12
-OLDEST_PREFIX := $(abspath $(VENV))/kubernetes-server-$(OLDEST)
-KUBELET_PREFIX := $(abspath $(VENV))/kubernetes-node-$(KUBELET)-coredns-$(COREDNS)
-NOMAD_PREFIX := $(abspath $(VENV))/nomad-$(NOMAD)
-HELM_PREFIX := $(abspath $(VENV))/helm-$(HELM)
-ACTIONLINT_PREFIX := $(abspath $(VENV))/actionlint-$(ACTIONLINT)
-PYTHON_PREFIX := $(abspath $(VENV))/python-$(NEWEST_PYTHON)
+# Unless it is escaped, a space in the clone's path splits each of these targets, and every `make` warns about that.
+ABSOLUTE_VENV := $(subst $() ,\ ,$(abspath $(VENV)))
+OLDEST_PREFIX := $(ABSOLUTE_VENV)/kubernetes-server-$(OLDEST)
+KUBELET_PREFIX := $(ABSOLUTE_VENV)/kubernetes-node-$(KUBELET)-coredns-$(COREDNS)
+NOMAD_PREFIX := $(ABSOLUTE_VENV)/nomad-$(NOMAD)
+HELM_PREFIX := $(ABSOLUTE_VENV)/helm-$(HELM)
+ACTIONLINT_PREFIX := $(ABSOLUTE_VENV)/actionlint-$(ACTIONLINT)
+PYTHON_PREFIX := $(ABSOLUTE_VENV)/python-$(NEWEST_PYTHON)
 DOCS_VENV := $(VENV)/docs
 E2E_TOOLS := $(VENV)/.tools $(VENV)/.go $(VENV)/.npm $(VENV)/s3/.installed $(VENV)/docker/.installed $(VENV)/compose/.installed \
 	$(VENV)/cron/.installed

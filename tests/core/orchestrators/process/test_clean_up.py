@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -113,7 +114,7 @@ async def test_guard_does_not_search_after_each_keeper(run_and_abandon):
 
 @pytest.mark.parametrize("lists_children", [True, False])
 async def test_processes_that_appear_meanwhile_are_killed(run_and_abandon, lists_children):
-    script = f'{sys.executable} -ISc "$0" "$1"; exec sleep 600'
+    script = f'{shlex.quote(sys.executable)} -ISc "$0" "$1"; exec sleep 600'
     await run_and_abandon([("sh", "-c", script, KEEPS_FORKING)], lists_children)
 
 

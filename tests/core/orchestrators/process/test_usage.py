@@ -1,11 +1,12 @@
 """An attempt records the processor time of its own processes."""
 
+import shlex
 import sys
 
 from slimjobs.core.orchestrators.process import RunnerSettings, attempts
 from tests.core.orchestrators.process.support.world import make_job, open_world, script_job
 
-BURN = f"{sys.executable} -S -c 'import time\nwhile time.process_time() < 0.2: pass'"
+BURN = f"{shlex.quote(sys.executable)} -S -c 'import time\nwhile time.process_time() < 0.2: pass'"
 
 
 async def test_time_includes_background_processes_but_no_earlier_attempt(tmp_path, monkeypatch):

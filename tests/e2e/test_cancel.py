@@ -1,6 +1,6 @@
 """Cancelling runs on a real control plane, where stopping a Job deletes its pod with the output."""
 
-from tests.e2e.support.fault_world import CAP, SECONDS, world
+from tests.e2e.support.fault_world import CAP, SECONDS, events_in_log, world
 from tests.e2e.support.proxy import Hold
 from tests.support.clusters import NAMES
 
@@ -47,3 +47,32 @@ def test_next_leader_finishes_cancellation(plane, tmp_path):
         held.release()
         service.cluster.until(lambda: service.is_cleaned_up(run), "its pod is gone")
         assert (service.row(run)["Reason"], output(service, run)) == ("Cancelled", b"working\n")
+
+
+def report_exit(service, run):
+    """Report that the run's container has exited with 0, while its pod is still `Running`, as a kubelet does."""
+    service.until_status("Running", run)
+    [pod] = service.pods(run)
+    [container] = pod["status"]["containerStatuses"]
+    started_at = container["state"]["running"]["startedAt"]
+    exit_with_0 = {"exitCode": 0, "reason": "Completed", "startedAt": started_at, "finishedAt": started_at}
+    container |= {"ready": False, "state": {"terminated": exit_with_0}}
+    path = f"/api/v1/namespaces/{service.namespace}/pods/{pod['metadata']['name']}/status"
+    del pod["metadata"]["resourceVersion"]
+    assert service.admin.request("PUT", path, pod).status == 200
+    service.cluster.until(lambda: ("AttemptEnded", run) in events_in_log(service.node), "the log has the exit")
+
+
+def test_stop_after_the_exit_keeps_the_success(plane, tmp_path):
+    with world(plane, tmp_path, ["node-0"]) as service:
+        cancelled, deleted = service.add_run("held"), service.add_run("held")
+        report_exit(service, deleted)
+        service.delete(deleted)
+        assert service.node.get(f"/runs/{deleted}")["Status"] == "Succeeded"
+
+        report_exit(service, cancelled)
+        assert (service.status(cancelled), service.node.get(f"/runs/{cancelled}")["Status"]) == ("Running", "Running")
+        refused = service.node.request("POST", f"/runs/{cancelled}/cancel")
+        assert (refused.status, "exited with 0" in refused.body["detail"]) == (409, True)
+        assert service.node.request("POST", f"/runs/cancel?id={cancelled}").body == {"Count": 0}
+        service.finish(cancelled)

@@ -17,6 +17,7 @@ from slimjobs.core.orchestrators.kubernetes.runs.manifest import manifest
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Record
 from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.engine.orchestrator import has_exited
 from tests.simulation.server import FaultyOrchestrator, is_active
 
 
@@ -127,7 +128,9 @@ class JobController(FaultyOrchestrator):
     def move(self, name: str, *, succeeds: bool = True) -> None:
         job = self.objects[name]
         is_duplicated = self._happens(self.duplicates)
-        if job.uid in self._gated and is_active(job) and not job.ending:
+        if is_active(job) and has_exited(job):
+            super().move(name, succeeds=succeeds)
+        elif job.uid in self._gated and is_active(job) and not job.ending:
             self._move_pods(job, self._gated[job.uid], is_duplicated=is_duplicated, succeeds=succeeds)
         elif is_duplicated and job.phase is ports.Phase.RUNNING and not (job.ending or job.warning):
             self._lacking_warning.add(job.run)
@@ -194,5 +197,6 @@ class JobController(FaultyOrchestrator):
 
     def _change(self, job: ports.ObservedJob) -> None:
         if (gated := self._gated.get(job.uid)) is not None:
-            job = replace(job, gates=gated.observed() if is_active(job) and not job.ending else None)
+            wants_pod = is_active(job) and not (job.ending or has_exited(job))
+            job = replace(job, gates=gated.observed() if wants_pod else None)
         super()._change(job)

@@ -13,14 +13,16 @@ import msgspec
 
 from slimjobs.core import ports
 from slimjobs.eventlog.events.definitions import Definition
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import INTERRUPTED, RunId
 from tests.simulation.checkers.invariants import Invariant
-from tests.simulation.engine.orchestrator import FINAL
+from tests.simulation.engine.orchestrator import FINAL, has_exited
 from tests.simulation.engine.shared_orchestrator import SharedOrchestrator
 
 ANOTHER_CLUSTER = "another-cluster"
 INSTALLATION = "simulated"
 LONG_AGO_MS = 1_600_000_000_000
+LAGGING_SHARE = 0.7
+"""How many successes show in the container before they do in the pod's phase. A watch may see both at once."""
 
 
 def is_active(job: ports.ObservedJob) -> bool:
@@ -36,7 +38,7 @@ class FaultyOrchestrator(SharedOrchestrator):
     """`hanging` objects make no progress. `retries`, `lost_pods` and `image_failures` are shares of all steps.
 
     `holds_slot` and `queue_of` give what the log says of a run. `left_behind`: the job name of each object that
-    was there before this cluster was founded.
+    was there before this cluster was founded. `interrupted`: the runs whose exit with 0 was no success after all.
     """
 
     def __init__(self, caps: dict[str, int], random: Random) -> None:
@@ -49,6 +51,8 @@ class FaultyOrchestrator(SharedOrchestrator):
         self.holds_slot: Callable[[RunId], bool] = lambda run: True
         self.queue_of: Callable[[RunId], str] = lambda run: ""
         self.left_behind: dict[str, str] = {}
+        self.interrupted: set[RunId] = set()
+        self.on_exit: Callable[[RunId], None] = lambda run: None
         self._random = random
 
     # Objects from before a lost log -----------------------------------------------------------------------------------
@@ -72,7 +76,7 @@ class FaultyOrchestrator(SharedOrchestrator):
         old = sum(each.installation == INSTALLATION and self.left_behind[each.name] == queue for each in active)
         if old:
             self.checked.count(Invariant.PREDECESSOR)
-            own = sum(self._jobs[each.name] == queue for each in active)
+            own = sum(self._jobs[each.name] == queue and not has_exited(each) for each in active)
             assert own + old <= self._caps[queue], f"{job.name} starts above the cap, beside {old} of the predecessor"
 
     def finish_foreign(self, name: str, at_ms: int) -> None:
@@ -96,6 +100,8 @@ class FaultyOrchestrator(SharedOrchestrator):
         job = self.objects[name]
         if job.ending or job.phase in FINAL:
             super().move(name, succeeds=succeeds)
+        elif has_exited(job):
+            self._end_pod(job)
         elif job.phase is ports.Phase.PENDING and self._random.random() < self.image_failures:
             self._change(msgspec.structs.replace(job, phase=ports.Phase.WAITING_FOR_IMAGE, detail="ImagePullBackOff"))
         elif job.phase in (ports.Phase.PENDING, ports.Phase.WAITING_FOR_IMAGE):
@@ -104,10 +110,29 @@ class FaultyOrchestrator(SharedOrchestrator):
             self._change(msgspec.structs.replace(job, attempts=_another(_ended(job.attempts, 1, "Error"), 1)))
         elif self._random.random() < self.lost_pods:
             self._change(msgspec.structs.replace(job, attempts=_another(job.attempts[:-1], 2)))
+        elif succeeds and job.run not in self.stopped and self._random.random() < LAGGING_SHARE:
+            attempts, has_finished = _ended(job.attempts, 0, "Completed"), self._random.choice([True, True, None])
+            self._change(msgspec.structs.replace(job, attempts=attempts, has_finished=has_finished))
+            self.on_exit(job.run)
         else:
             phase, reason = (ports.Phase.SUCCEEDED, "") if succeeds else (ports.Phase.FAILED, "BackoffLimitExceeded")
             attempts = _ended(job.attempts, 0 if succeeds else 1, "")
             self._change(msgspec.structs.replace(job, phase=phase, attempts=attempts, reason=reason))
+
+    def _end_pod(self, job: ports.ObservedJob) -> None:
+        """Let the phase follow the container. Meanwhile its deadline may have passed, or its machine been shut down."""
+        match self._random.choices(["", "DeadlineExceeded", INTERRUPTED], [18, 1, 1]):
+            case [""]:
+                job = msgspec.structs.replace(job, phase=ports.Phase.SUCCEEDED)
+            case ["DeadlineExceeded" as reason]:
+                job = msgspec.structs.replace(job, phase=ports.Phase.FAILED, reason=reason)
+            case [reason]:
+                self.interrupted.add(job.run)
+                attempts = _ended(job.attempts, 0, reason)
+                job = msgspec.structs.replace(
+                    job, phase=ports.Phase.FAILED, reason=reason, attempts=attempts, has_finished=False
+                )
+        self._change(job)
 
     def end_faults(self) -> None:
         """End all faults of pods and watches."""
@@ -118,7 +143,7 @@ class FaultyOrchestrator(SharedOrchestrator):
     def _check_caps(self) -> None:
         super()._check_caps()
         for job in self.objects.values():
-            if is_active(job) and job.name not in self.left_behind:
+            if is_active(job) and not has_exited(job) and job.name not in self.left_behind:
                 self.checked.count(Invariant.CAP)
                 assert self.holds_slot(job.run), f"{job.name} is active, but the log gives it no slot"
 

@@ -236,6 +236,7 @@ REPLIES = {
     "Changed/gates": Changed(
         replace(SUSPENDED, gates=ObservedGates(tuple(ObservedPod("a", each, "b") for each in PodState), 2), warning="c")
     ),
+    "Changed/finished": Changed(ObservedJob(**IDENTITY, phase=Phase.RUNNING, has_finished=True)),
     "Changed/digest": Changed(replace(FAILED, attempts=(ObservedAttempt(1, AT, image_digest="sha256:ab"),))),
     "Changed/result": Changed(replace(FAILED, result=ObservedResult(b"42", truncated=True))),
     "Vanished": Vanished(FAILED),

@@ -70,6 +70,7 @@ class ClientChecker:
         self._checked = consistency.checked
         self._orchestrator = orchestrator
         consistency.on_record = self._recorded
+        consistency.log_checker.finished = orchestrator.finished
         orchestrator.on_removal = consistency.audit_checker.check_removal
 
     # Requests ---------------------------------------------------------------------------------------------------------
@@ -172,6 +173,10 @@ class ClientChecker:
                 assert run in log.cancelled, "a cancellation is acknowledged that is not in the log"
                 if promised:
                     self._orchestrator.forbidden.add(run)
+            case commands.CancelRun(run), errors.WrongState(status="Running" | "Pending"):
+                self._checked.count(Invariant.FINISHED)
+                assert response.value.run in log.requeues.tries_from(run), f"{response} about another run"
+                assert response.value.run in log.finished, f"{response} about a run whose job has not exited"
             case commands.CancelRun(run), errors.WrongState(status=status):
                 assert run in log.outcomes, f"{response} about a run that has not ended"
                 assert self._consistency.status_at(run, response.index) == status, f"{response} names another status"
@@ -180,7 +185,8 @@ class ClientChecker:
                 for run in runs:
                     is_listed = self._consistency.status_at(run, caller.floor) is not None
                     is_done = run in log.outcomes or run in log.cancelled or run in holders + rest
-                    assert is_done or not is_listed, f"{response} has skipped {run.hex()}"
+                    is_spared = run in log.finished and not caller.message.delete
+                    assert is_done or is_spared or not is_listed, f"{response} has skipped {run.hex()}"
             case commands.DeleteRun(run=run), commands.Deleted(promised=True):
                 self._orchestrator.forbidden.add(run)
             case commands.DeleteRun(run=run), errors.Unavailable() | errors.DiskFull():
@@ -199,7 +205,10 @@ class ClientChecker:
         last = log.requeues.tries_from(run)[-1]
         if last != run and self._consistency.enqueued[run] <= response.index:
             self._checked.count(Invariant.STOPPED)
-            assert last in log.outcomes or last in log.cancelled, f"the try {last.hex()} goes on after {response}"
+            is_spared = last in log.finished and isinstance(response.value, errors.WrongState)
+            assert last in log.outcomes or last in log.cancelled or is_spared, (
+                f"the try {last.hex()} goes on after {response}"
+            )
 
     def _accepted(self, requested: list[RunId], accepted: tuple[RunId, ...]) -> None:
         for run in accepted:

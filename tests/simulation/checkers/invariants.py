@@ -13,7 +13,10 @@ class Invariant(enum.StrEnum):
     ONE_RELEASE = "at most one object of a run is released, none after its deletion was acknowledged"
     STOPPED_POD = "with gates, an evicted pod is replaced within BackoffLimit; a late warning is recorded at most once"
     ONE_POD = "with gates, only one chosen pod of a run runs, within BackoffLimit; without, two leave a warning"
-    CANCELLED = "an acknowledged cancellation is in the log, the run ends as cancelled, and nothing of it starts"
+    CANCELLED = (
+        "an acknowledged cancellation is in the log, nothing of the run starts, and unfinished work is cancelled"
+    )
+    FINISHED = "once an attempt has exited with 0, the run stays Running, and no later stop changes its outcome"
     STOPPED = "stopping a run ends its tries, and a bulk action stops a group before its items"
     CAP = "no run is admitted above the cap, and only runs with a slot execute"
     FIFO = "among due runs with the same dependencies, the highest priority is admitted first, then the earliest"

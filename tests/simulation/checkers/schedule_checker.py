@@ -11,20 +11,24 @@ from slimjobs.core.configuration.cron import Timetable, parse_cron
 from slimjobs.eventlog.events import causes, schedules
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunFailed, RunId, RunSucceeded
+from slimjobs.eventlog.events.runs import AttemptEnded, RunDeleted, RunEnqueued, RunFailed, RunId, RunSucceeded
 from tests.simulation.checkers.invariants import CheckCounter, Invariant
 
 NEVER = -1
 
 
 class Expected(msgspec.Struct):
-    """A schedule in force. `due` is its next instant that is not accounted for, and `runs` its unfinished runs."""
+    """A schedule in force. `due` is its next instant that is not accounted for, and `runs` its unfinished runs.
+
+    With `Replace`, a run whose job has exited with 0 moves to `exited`: the schedule may fire beside it.
+    """
 
     plan: schedules.Plan
     timetable: Timetable
     due: int
     paused: bool
     runs: set[RunId]
+    exited: set[RunId] = set()
 
 
 class ScheduleChecker:
@@ -73,11 +77,17 @@ class ScheduleChecker:
                     pause = event.schedule in pauses
                     fires = any(attempt is not event for attempt in attempts)
                     self._skipped(event, record.at, fires=fires, may_fire=may_fire, pauses=pause)
+                case AttemptEnded(run, exit_code=0, reason="Completed"):
+                    for expected in self.schedules.values():
+                        if run in expected.runs and expected.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE:
+                            expected.runs.remove(run)
+                            expected.exited.add(run)
                 case RunDeleted(run) if record.cause.startswith(causes.SCHEDULE_PREFIX):
                     self._replaced(run, record.cause.removeprefix(causes.SCHEDULE_PREFIX))
                 case RunSucceeded(run) | RunFailed(run) | RunDeleted(run):
                     for expected in self.schedules.values():
-                        if run in expected.runs and isinstance(event, RunFailed) and event.requeued_as is not None:
+                        is_own = run in expected.runs or run in expected.exited
+                        if is_own and isinstance(event, RunFailed) and event.requeued_as is not None:
                             expected.runs.add(event.requeued_as)
                         expected.runs.discard(run)
 
@@ -138,9 +148,10 @@ class ScheduleChecker:
         """Only a schedule with `Replace` deletes runs, and only its own unfinished ones, including their tries."""
         self._checked.count(Invariant.OVERLAP)
         [expected] = (each for key, each in self.schedules.items() if schedules.schedule_id_text(key) == schedule)
-        replaces = expected.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE and run in expected.runs
+        is_own = run in expected.runs or run in expected.exited
+        replaces = expected.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE and is_own
         assert replaces, f"the schedule {schedule} deletes {run.hex()}, which it does not replace"
-        expected.runs.remove(run)
+        expected.runs.discard(run)
 
     def _made_up(self, event: schedules.ScheduleMadeUp, record: Record) -> None:
         self._knows_instant(event, record)

@@ -24,6 +24,11 @@ def output_of(run: RunId, attempt: int) -> bytes:
     return f"attempt {attempt} of {run.hex()}\n".encode()
 
 
+def has_exited(job: ports.ObservedJob) -> bool:
+    """Whether the object's last attempt has exited with 0. Its phase may lag behind, but nothing of it executes."""
+    return bool(job.attempts) and (job.attempts[-1].exit_code, job.attempts[-1].reason) == (0, "Completed")
+
+
 class SimulatedWatch:
     """One node's watch: first the notice that a list begins, then the list, then every change since.
 
@@ -63,6 +68,7 @@ class SimulatedOrchestrator:
     """Objects by name. `caps` are by job. No object of a run in `forbidden` may start any more.
 
     `released`: the uids of the released objects of each run. `foreign`: the uids of another cluster's objects.
+    `stopped`: the runs for which a stop has arrived. `finished`: those whose job has exited with 0 before that.
     """
 
     def __init__(self, caps: dict[str, int]) -> None:
@@ -70,6 +76,8 @@ class SimulatedOrchestrator:
         self.forbidden: set[RunId] = set()
         self.released: dict[RunId, set[str]] = {}
         self.foreign: set[str] = set()
+        self.stopped: set[RunId] = set()
+        self.finished: set[RunId] = set()
         self.checked = CheckCounter()
         self.watch: SimulatedWatch | None = None
         self.on_removal: Callable[[ports.ObservedJob], None] = lambda job: None
@@ -94,6 +102,8 @@ class SimulatedOrchestrator:
             return ports.Missing()
         if isinstance(effect, ports.Expire | ports.Delete):
             self.on_removal(job)
+        if isinstance(effect, ports.Stop | ports.GiveUp | ports.Delete):
+            self.stopped.add(job.run)
         match effect:
             case ports.Release():
                 self._release(job)
@@ -187,12 +197,15 @@ class SimulatedOrchestrator:
 
     def _change(self, job: ports.ObservedJob) -> None:
         self.objects[job.name] = job
+        if has_exited(job) and job.run not in self.stopped:
+            self.finished.add(job.run)
         self._publish(ports.Changed(job))
         self._check_caps()
 
     def _check_caps(self) -> None:
         self.checked.count(Invariant.CAP)
         active = [each for each in self.objects.values() if each.phase not in {ports.Phase.SUSPENDED, *FINAL}]
+        active = [each for each in active if not has_exited(each)]
         for name, cap in self._caps.items():
             assert sum(self._jobs[each.name] == name for each in active) <= cap, f"more of {name} than its cap"
 

@@ -334,6 +334,7 @@ class World:
     def check_log(self) -> None:
         """Read the whole log from its first entry. Its fold must equal the node's state."""
         log_checker, state = LogChecker(), State()
+        log_checker.finished = self.orchestrator.finished
         for index in sorted(self.disk.history):
             entry = self.disk.history[index]
             if entry.kind is EntryKind.RECORD:

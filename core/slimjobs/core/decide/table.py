@@ -13,6 +13,7 @@ from slimjobs.core.decide import archives, clock, commands, definitions, dismiss
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, restrictions, trigger
+from slimjobs.core.decide.runs.finishing import IsSpared
 from slimjobs.core.decide.schedules import make_up, management, restore
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
@@ -50,6 +51,7 @@ class DecisionContext(msgspec.Struct, frozen=True, gc=False):
     limits: Limits
     wall_ms: int
     leader: LeaderContext
+    is_spared: IsSpared
 
 
 class CommandSpec(msgspec.Struct, Generic[C], frozen=True):
@@ -146,7 +148,7 @@ _ROWS: Final = (
         commands.CancelRun,
         commands.Deleted,
         decide=lambda command, ctx: cancellation.decide_cancellation(
-            ctx.state, command, ctx.leader.limits_for_ended_runs()
+            ctx.state, command, ctx.leader.limits_for_ended_runs(), ctx.is_spared
         ),
         validate=validation.validate_run_action,
         is_repeatable=True,
@@ -163,7 +165,9 @@ _ROWS: Final = (
     CommandSpec(
         commands.EndRuns,
         commands.RunsEnded,
-        decide=lambda command, ctx: cancellation.decide_ending(ctx.state, command, ctx.leader.limits_for_ended_runs()),
+        decide=lambda command, ctx: cancellation.decide_ending(
+            ctx.state, command, ctx.leader.limits_for_ended_runs(), ctx.is_spared
+        ),
         validate=validation.validate_ending,
         is_repeatable=True,
         is_new_work=False,

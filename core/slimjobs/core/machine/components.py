@@ -17,6 +17,7 @@ from slimjobs.core.machine.cluster.snapshot_transfer import SnapshotTransfer
 from slimjobs.core.machine.cluster.ticker import ELECTION_TICKS, Ticker
 from slimjobs.core.machine.disk_gauge import DiskGauge
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.finishing_runs import FinishingRuns
 from slimjobs.core.machine.leader.leader import Leader
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
@@ -90,7 +91,9 @@ class Components:
             hooks=HookRefusals(outbox),
         )
         self.holdups = HoldupTracker(raft, journal, supervisor)
+        finishing = FinishingRuns(journal, supervisor, memory, settings)
         self.executor = executor = CommandExecutor(
+            finishing=finishing,
             problems=problems,
             holdups=self.holdups,
             journal=journal,
@@ -133,6 +136,7 @@ class Components:
         self.compaction = compaction = Compaction(raft, journal, checkpoints, members, reports, outbox)
         self.retention = retention = RetentionTimer(journal, checkpoints, reports, outbox, settings.retention_days)
         self.leader = Leader(
+            finishing=finishing,
             raft=raft,
             journal=journal,
             supervisor=supervisor,

@@ -231,6 +231,7 @@ class ObservedGates(msgspec.Struct, frozen=True, gc=False):
 @added(3, "result")
 @added(4, "next_attempt_at_ms", optional=True)
 @added(5, "kill_at_ms", "gates", "warning", optional=True)
+@added(8, "has_finished", optional=True)
 class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     """An object as the orchestrator has it now. `ending`: its deletion was accepted, but it still exists.
 
@@ -241,8 +242,8 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     objects left behind. If it is set, the orchestrator must report every change of `ttl_seconds`, and `ended_at_ms`
     once it is known. Otherwise `ended_at_ms` is None.
 
-    `result` is that of the last attempt, for a job with `KeepResult`. It comes together with the final phase. To save
-    memory it is dropped once the object has a TTL, since the run's end is in the log then.
+    `result` is that of the last attempt, for a job with `KeepResult`. It comes with the final phase at the latest. To
+    save memory it is dropped once the object has a TTL, since the run's end is in the log then.
     """
 
     name: str
@@ -264,6 +265,11 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     """If a pod is being deleted and has not terminated yet, when its grace period ends. Otherwise None."""
     gates: ObservedGates | None = None
     warning: str = ""  # a line for each `RunWarned`. One may be added after the final phase
+    has_finished: bool | None = None
+    """Whether the job has exited with 0 before any stop or deadline reached it. The phase may not say so yet.
+
+    None if the orchestrator cannot tell, for example because the pod is gone.
+    """
 
 
 class Listed(msgspec.Struct, frozen=True):

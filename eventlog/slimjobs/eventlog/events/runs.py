@@ -213,11 +213,15 @@ class AttemptStarted(msgspec.Struct, frozen=True, array_like=True, tag=23, gc=Fa
     image_digest: str = ""  # such as `sha256:...`; empty for a process, or if the orchestrator did not report it
 
 
-@event("AttemptEnded", archive="run attempt ended_at exit_code reason warning cpu_ms peak_memory_bytes")
+@event("AttemptEnded", archive="run attempt ended_at exit_code reason warning cpu_ms peak_memory_bytes finishing")
 @added(4, "warning", optional=True)
 @added(5, "cpu_ms", "peak_memory_bytes", optional=True)
+@added(8, "finishing", optional=True)
 class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=False):
-    """A pod or process of the run has ended. The run itself may continue with another."""
+    """A pod or process of the run has ended. The run itself may continue with another.
+
+    It is recorded again for the same attempt if that seemed to have succeeded, and is repeated after all.
+    """
 
     run: RunId
     attempt: int
@@ -227,6 +231,7 @@ class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=Fals
     warning: str = ""  # a line for each doubtful input that the runner saw, such as an empty secret
     cpu_ms: int | None = None  # the user and system time of its processes; None if unknown, as for containers
     peak_memory_bytes: int | None = None  # of its cgroup, with the page cache
+    finishing: bool = False  # it has succeeded, and the run stays `Running` until the orchestrator reports its end
 
 
 @event("OutputKept", archive="run job attempt output:secret truncated error")
@@ -286,7 +291,10 @@ class ImageGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=Fals
 @added(2)
 @added(6, "stays_owed", optional=True)
 class RunStopping(msgspec.Struct, frozen=True, array_like=True, tag=55, gc=False):
-    """The run's object is to be stopped. Once nothing of it runs, the run fails for this reason, however it exits."""
+    """The run's object is to be stopped. Once nothing of it runs, the run fails for this reason, however it exits.
+
+    Only a run whose job had exited with 0 before this event still succeeds.
+    """
 
     run: RunId
     reason: str

@@ -173,7 +173,10 @@ def _attempt_started(state: projection_state.State, event: runs.AttemptStarted) 
 def _attempt_ended(state: projection_state.State, event: runs.AttemptEnded) -> None:
     run = _record_active_event(state, event)
     run.attempt, run.attempt_ended = event.attempt, True
-    run.status, run.reason = RunStatus.PENDING, event.reason
+    if event.finishing:
+        run.status, run.reason = RunStatus.RUNNING, ""
+    else:
+        run.status, run.reason = RunStatus.PENDING, event.reason
     tables.await_start(state, run)
 
 

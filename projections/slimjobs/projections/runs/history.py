@@ -126,7 +126,9 @@ def _advance(mapper: RowMapper, row: rows.StoredRun, event: Event, at: int) -> N
         row.status, row.reason = HistoryStatus.RUNNING, ""
         row.attempts, row.in_attempt, row.exit_code = event.attempt, True, None
     elif type(event) is runs.AttemptEnded:
-        row.status, row.reason = HistoryStatus.PENDING, event.reason
+        row.status, row.reason = (
+            (HistoryStatus.RUNNING, "") if event.finishing else (HistoryStatus.PENDING, event.reason)
+        )
         row.attempts, row.in_attempt, row.exit_code = event.attempt, False, event.exit_code
     elif type(event) is runs.RunSucceeded:
         _end(mapper, row, HistoryStatus.SUCCEEDED, "", at)

@@ -30,6 +30,9 @@ from slimjobs.projections.work.owed import Cause, Claim, Owed, Pending, Unmet
 
 MAX_WARNING_LENGTH: Final = 300
 
+LATE_STOP_LEVEL: Final = 8
+"""From this event level on, a run that succeeds despite a stop settles the time that the stop has left unmet."""
+
 
 def owing(state: State, job: str) -> Iterator[tuple[Schedule, Owed]]:
     """The schedules of a job that owe a time, in the order in which they were added."""
@@ -247,6 +250,8 @@ def settle_overlaps(state: State, run: RunId) -> None:
 
 def _settle(state: State, run: Run) -> None:
     settle_overlaps(state, run.run)
+    if run.stop is not None and state.level >= LATE_STOP_LEVEL:
+        _settle_own_time(state, run)
     if (taken := state.owed.take_pending(run.run)) is not None:
         state.owed.settle(taken[0], taken[1].instant)
         owed = state.owed.by_id.get(taken[0])
@@ -257,6 +262,12 @@ def _settle(state: State, run: Run) -> None:
         for schedule in candidates:
             if has_input(schedule.plan.overrides):
                 state.owed.settle(schedule.schedule, run.enqueued_at)
+
+
+def _settle_own_time(state: State, run: Run) -> None:
+    for schedule, owed in list(owing(state, run.job)):
+        for unmet in [each for each in owed.unmet() if each.run == run.run]:
+            state.owed.settle(schedule.schedule, unmet.instant)
 
 
 def _note_failure(state: State, run: Run, event: runs.RunFailed) -> None:

@@ -23,7 +23,10 @@ from tests.core.decide.support.restriction_checker import RestrictionChecker
 
 
 class LogChecker:
-    """A minimal model built from the records alone. `deleting`: deleted runs whose object still exists."""
+    """A minimal model built from the records alone. `deleting`: deleted runs whose object still exists.
+
+    `finished` is set from outside: the runs whose job has exited with 0 before any stop reached it.
+    """
 
     def __init__(self) -> None:
         self.versions: dict[int, tuple[str, Definition]] = {}
@@ -45,6 +48,7 @@ class LogChecker:
         self.start_requested: set[run_events.RunId] = set()
         self.started_early: set[run_events.RunId] = set()
         self.cancelled: set[run_events.RunId] = set()
+        self.finished: set[run_events.RunId] = set()
 
     def read(self, record: Record, observed: Collection[str]) -> None:
         """Check a record event by event. `observed`: the dependencies that the leader has seen itself."""
@@ -127,7 +131,8 @@ class LogChecker:
                     self._pass_place(run, event.replaced_by)
                 self._cancel(run)
             case run_events.RunSucceeded(run) | run_events.RunFailed(run):
-                assert run not in self.cancelled, "a cancelled run ends as cancelled"
+                is_too_late = run in self.finished and isinstance(event, run_events.RunSucceeded)
+                assert run not in self.cancelled or is_too_late, "a cancelled run ends as cancelled"
                 self._end(run, type(event).__name__)
                 self.holders[self.queue_of(run)].remove(run)
             case run_events.RunDeleted(run):

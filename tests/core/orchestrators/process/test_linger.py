@@ -59,6 +59,7 @@ async def test_background_process_finishes_with_its_output_and_result(held, open
         job = await world.start(with_result(script_job(f"cd {tmp_path}; ({late}) & echo $! > pid; echo early")))
         await lingering(tmp_path)
         assert outcome(await world.reached(job, Phase.RUNNING)) == (Phase.RUNNING, [("", None)])
+        await world.wait_for(lambda: world.jobs[job.name].has_finished)
         held.release()
         ended = await world.ended(job)
         assert outcome(ended) == SUCCESS
@@ -102,7 +103,7 @@ async def test_outcome_is_the_programs_whatever_ends_the_wait(tmp_path, mock_clo
         else:
             os.kill(parent(pid), signal.SIGTERM if cause == "keeper-sigterm" else signal.SIGKILL)
         ended = await world.ended(job)
-        assert (outcome(ended), ended.result.content) == (SUCCESS, b"42\n")
+        assert (outcome(ended), ended.result.content, ended.has_finished) == (SUCCESS, b"42\n", True)
         assert ended.attempts[0].warning.startswith(LOST if cause == "keeper-sigkill" else KILLED)
         assert not alive(pid)
 

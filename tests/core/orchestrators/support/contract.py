@@ -55,6 +55,15 @@ class OrchestratorContract:
         assert endings(await world.gone(created)) == [(0, "Completed")]
         assert await world.release(created) == ports.Missing()
 
+    async def test_exit_with_0_is_finished_work_only_before_a_stop(self, contract_world: World) -> None:
+        world = contract_world
+        assert (await world.run(shell("true"))).has_finished
+        job = await started(world, shell(UNTIL_TERMINATED.replace("exit 7", "exit 0")))
+        assert await world.runner.carry_out(ports.Stop(job.run, job.name, job.uid)) == ports.Accepted()
+        await world.wait_for(lambda: job.name in world.last or world.jobs[job.name].phase is ports.Phase.SUCCEEDED)
+        stopped = world.last.get(job.name) or world.jobs[job.name]
+        assert (stopped.attempts[-1].exit_code, bool(stopped.has_finished)) == (0, False)
+
     async def test_failed_job_has_its_input_output_and_exit_code(self, contract_world: World) -> None:
         script = 'echo "$0|$A|$SLIMFAAS_JOB_PATH|$SLIMFAAS_JOB_ID"; echo last; exit 3'
         variables = (EnvironmentVariable("A", "é='"),)

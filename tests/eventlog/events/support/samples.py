@@ -310,5 +310,6 @@ EVENTS: tuple[Event, ...] = (
         notices=faults.FaultList(1),
     ),
     schedules.JobDismissed("fib", ("SchedulePaused", "WorkLate")),
+    runs.AttemptEnded(RUN, 1, AT, 0, "Completed", finishing=True),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -1,8 +1,7 @@
 """Cancels a run, and cancels or deletes a batch of runs.
 
 A run without an object ends at once. A bound one gets `RunStopping`, and holds its slot until `observation` finds that
-nothing of it runs. The order in the log decides a race with its own end: after the cancellation, it ends as cancelled
-even if it exits with 0.
+nothing of it runs. It then ends as cancelled even if it exits with 0, unless it had done so before (see `finishing`).
 
 A group always gets `RunStopping`, which holds its items. `group_ends` does the rest.
 """
@@ -18,6 +17,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
 from slimjobs.core.decide.runs.deletion import may_have_objects
 from slimjobs.core.decide.runs.eviction import with_cancellation_evictions
+from slimjobs.core.decide.runs.finishing import IsSpared, spare_none
 from slimjobs.core.decide.runs.stopping import keeping_owed, run_to_stop, was_ended
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import Right
@@ -26,6 +26,7 @@ from slimjobs.projections.notifications.parameters import cancellation_bytes
 from slimjobs.projections.state import Run, State, queued_numbers
 
 CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
+_FINISHING_RULE: Final = "its job has exited with 0 and the run is about to end, so it is too late to cancel it"
 
 MAX_BYTES_TO_END: Final = 256 * 1024
 """The bytes of queued runs that one bulk command ends, with the notifications about them.
@@ -35,7 +36,9 @@ and of pending notifications apply only from the next record on.
 """
 
 
-def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Decision | Refusal:
+def decide_cancellation(
+    state: State, command: CancelRun, limits: Limits, is_spared: IsSpared = spare_none
+) -> Decision | Refusal:
     """Cancel a run or its next try. `promised` is false while the orchestrator has yet to stop its object."""
     run = run_to_stop(state, command)
     if state.job_of(run) is None or not access.may_use_run(state, command.rights, Right.TRIGGER, run):
@@ -47,6 +50,8 @@ def decide_cancellation(state: State, command: CancelRun, limits: Limits) -> Dec
         return has_ended(known, CANCEL_RULE)
     if (forbidden := access.forbid_ending_items(state, command.rights, run)) is not None:
         return forbidden
+    if known is not None and is_spared(run):
+        return WrongState(run, known.status, known.reason, _FINISHING_RULE)
     events = _cancel(state, [run], limits)
     result = Deleted(promised=not may_have_objects(state, run))
     return Decision(result, events if command.rights.has_role else keeping_owed(state, events))
@@ -59,14 +64,15 @@ def has_ended(run: Run, rule: str) -> WrongState:
     return WrongState(run.run, run.status, run.reason, rule + hint)
 
 
-def decide_ending(state: State, command: EndRuns, limits: Limits) -> Decision:
+def decide_ending(state: State, command: EndRuns, limits: Limits, is_spared: IsSpared = spare_none) -> Decision:
     """Cancel or delete those runs of a batch to which that applies."""
     runs, holders, rest, done, size = list[RunId](), list[RunId](), list[RunId](), 0, 0
     for run in dict.fromkeys(command.runs):
         if size >= MAX_BYTES_TO_END:
             rest.append(run)
         elif run in state.active:
-            (holders if command.keep_slots else runs).append(run)
+            if command.delete or not is_spared(run):
+                (holders if command.keep_slots else runs).append(run)
         elif (packed := state.queued.get(run)) is not None:
             runs.append(run)
             size += len(packed) + cancellation_bytes(state.versions[queued_numbers(packed).definition].definition)

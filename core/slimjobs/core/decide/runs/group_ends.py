@@ -13,6 +13,7 @@ from slimjobs.core.decide.commands import MAX_RUNS_TO_END, EndRuns
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.runs.cancellation import decide_ending
 from slimjobs.core.decide.runs.eviction import with_evictions
+from slimjobs.core.decide.runs.finishing import IsSpared, spare_none
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.state import State
@@ -20,7 +21,7 @@ from slimjobs.projections.state import State
 ITEMS_FAILED: Final = "ItemsFailed"
 
 
-def next_group_step(state: State, limits: Limits) -> tuple[Event, ...]:
+def next_group_step(state: State, limits: Limits, is_spared: IsSpared = spare_none) -> tuple[Event, ...]:
     """The events of the next record, without follow-ups; none if all groups have to wait.
 
     Queued items come last. They cannot start, and there may be enough of them to delay the other groups.
@@ -30,7 +31,7 @@ def next_group_step(state: State, limits: Limits) -> tuple[Event, ...]:
             return with_evictions(state, _end_group(state, run), limits)
     for with_queued in (False, True):
         for run in state.groups.ending:
-            if events := _end_items(state, run, limits, with_queued=with_queued):
+            if events := _end_items(state, run, limits, is_spared, with_queued=with_queued):
                 return events
     return ()
 
@@ -47,10 +48,12 @@ def _end_group(state: State, run: runs.RunId) -> tuple[Event, ...]:
     return runs.RunSucceeded(run), ended
 
 
-def _end_items(state: State, run: runs.RunId, limits: Limits, *, with_queued: bool) -> tuple[Event, ...]:
+def _end_items(
+    state: State, run: runs.RunId, limits: Limits, is_spared: IsSpared, *, with_queued: bool
+) -> tuple[Event, ...]:
     group, delete = state.groups[run], run in state.deleted
-    active = (
-        each for each in group.running if each in state.active and (delete or not state.active[each].is_cancelled)
-    )
+    active = (each for each in group.running if each in state.active)
+    if not delete:
+        active = (each for each in active if not (state.active[each].is_cancelled or is_spared(each)))
     items = tuple(islice(chain(active, group.queued_items(state.queued) if with_queued else ()), MAX_RUNS_TO_END))
     return decide_ending(state, EndRuns(items, delete, keep_slots=False), limits).events if items else ()

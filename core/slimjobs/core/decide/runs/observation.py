@@ -11,8 +11,9 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.decide.runs.finishing import begins_finishing, is_finishing, logged_finish
 from slimjobs.core.decide.runs.gates import GATES_LEVEL, choose_pod
-from slimjobs.core.ports import END_NOT_OBSERVED, ObservedJob, Phase
+from slimjobs.core.ports import END_NOT_OBSERVED, ObservedAttempt, ObservedJob, Phase
 from slimjobs.core.retries import describe_interruption
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Event
@@ -25,6 +26,8 @@ _INACTIVE_PHASES: Final = frozenset({Phase.SUSPENDED, Phase.SUCCEEDED, Phase.FAI
 
 LATE_WARNINGS_LEVEL: Final = 6
 """From this event level on, `RunWarned` may follow the end of its run."""
+
+_DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
 
 _END_NOT_OBSERVED: Final = "the pod's end was not observed, so it is not known whether the job finished or was stopped"
 
@@ -50,6 +53,19 @@ def events_for_observation(state: State, run: runs.RunId, observed: ObjectState)
     return ()
 
 
+# The run's end frees its slot, so its attempt must be over. A job's background processes still belong to the attempt.
+def events_before_deletion(state: State, run: Run, job: ObservedJob | None) -> tuple[Event, ...]:
+    """The events that end a finishing run now, because it is to be deleted. None for any other active run."""
+    if not is_finishing(run, job):
+        return ()
+    if job is None:
+        return (runs.RunSucceeded(run.run),)
+    if logged_finish(run) is None and any(attempt.ended_at_ms is None for attempt in job.attempts):
+        return ()
+    succeeded = msgspec.structs.replace(job, phase=Phase.SUCCEEDED, reason="")
+    return _active_run_events(state, run, ObjectState(succeeded, gone=False))
+
+
 # No attempt is recorded after a deletion, but one may start before the orchestrator has stopped the object.
 def _may_have_started(state: State, deleted: DeletedRun, job: ObservedJob | None) -> bool:
     """Whether a deleted run may have started unrecorded, and so must leave a hold in its pools."""
@@ -67,11 +83,11 @@ def _active_run_events(state: State, run: Run, observed: ObjectState) -> tuple[E
         if end and job.result is not None and state.versions[run.definition].definition.keep_result:
             end = (runs.ResultKept(run.run, job.result.content, job.result.truncated), *end)
         of_pods = _pod_events(run, job, has_ended=bool(end)) if state.level >= GATES_LEVEL else ()
-        return (*_progress_events(run, job), *of_pods, *end)
+        return (*_progress_events(run, job, has_ended=bool(end)), *of_pods, *end)
     if not _is_gone(observed, run.uid):
         return ()
     if run.stop is not None:
-        return (_stopped(run.stop),)
+        return (runs.RunSucceeded(run.run) if is_finishing(run, None) else _stopped(run.stop),)
     if job is None:
         return (_vanished(run.run),)
     detail = "Its Job was replaced from outside before it ended. The new one was deleted."
@@ -87,7 +103,7 @@ def _is_gone(observed: ObjectState, uid: str) -> bool:
     )
 
 
-def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
+def _progress_events(run: Run, job: ObservedJob, *, has_ended: bool) -> tuple[Event, ...]:
     events: list[Event] = []
     waits = job.phase is Phase.WAITING_FOR_IMAGE
     if run.without_image_since >= 0 and not (waits or run.given_up):
@@ -96,9 +112,11 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
         is_new = attempt.number > run.attempt
         # A new leader matches pods to attempts by their start time, in whole seconds. So it may mistake the next pod
         # for an attempt that has ended. That attempt is then recorded as started again.
-        if is_new or (attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None):
+        is_restarted = attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None
+        if is_new or (is_restarted and not job.has_finished):
             events.append(runs.AttemptStarted(run.run, attempt.number, attempt.started_at_ms, attempt.image_digest))
-        if attempt.ended_at_ms is not None and (is_new or (attempt.number == run.attempt and not run.attempt_ended)):
+        lacks_end = is_new or (attempt.number == run.attempt and not run.attempt_ended)
+        if attempt.ended_at_ms is not None and (lacks_end or (not has_ended and _was_misjudged(run, job, attempt))):
             ended = runs.AttemptEnded(
                 run.run,
                 attempt.number,
@@ -109,7 +127,8 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
                 attempt.cpu_ms,
                 attempt.peak_memory_bytes,
             )
-            events.append(ended)
+            finishing = attempt is job.attempts[-1] and not has_ended and begins_finishing(run, job, ended)
+            events.append(msgspec.structs.replace(ended, finishing=True) if finishing else ended)
     # The log has a running attempt that ended unobserved, and the object no longer reports it.
     is_reported = any(attempt.number >= run.attempt for attempt in job.attempts)
     if job.phase is Phase.PENDING and not (run.attempt_ended or is_reported):
@@ -117,6 +136,13 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
     if waits and (events or run.status is not RunStatus.IMAGE_PULL_BACK_OFF):
         events.append(runs.ImageNotPulled(run.run, job.detail))
     return tuple(events)
+
+
+def _was_misjudged(run: Run, job: ObservedJob, attempt: ObservedAttempt) -> bool:
+    """Whether the log has this attempt as a success, although it has turned out not to be one."""
+    if job.has_finished is not False or attempt.number != run.attempt or (logged := logged_finish(run)) is None:
+        return False
+    return logged.finishing or (logged.exit_code, logged.reason) != (attempt.exit_code, attempt.reason)
 
 
 def _warnings(run: Run, job: ObservedJob) -> Iterator[runs.RunWarned]:
@@ -132,15 +158,20 @@ def _pod_events(run: Run, job: ObservedJob, *, has_ended: bool) -> Iterator[Even
 
 
 def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
+    if not gone and job.phase not in (Phase.SUCCEEDED, Phase.FAILED):
+        return ()
+    is_stopped = run.stop is not None or job.reason == _DEADLINE_EXCEEDED
+    if is_stopped and is_finishing(run, job):
+        return (runs.RunSucceeded(run.run),)
     if run.stop is not None:
-        return (_stopped(run.stop),) if gone or job.phase in (Phase.SUCCEEDED, Phase.FAILED) else ()
+        return (_stopped(run.stop),)
     if job.phase is Phase.SUCCEEDED:
         return (_judge_success(run, job),)
     if job.phase is Phase.FAILED and run.given_up:
         return (runs.RunFailed(run.run, "ImagePullBackOff", run.detail),)
     if job.phase is Phase.FAILED:
         return (runs.RunFailed(run.run, job.reason or "Failed", job.detail),)
-    return (_vanished(run.run),) if gone else ()
+    return (_vanished(run.run),)
 
 
 # A pod disappears soon after it was stopped. So a former leader may have recorded more than the object still shows.

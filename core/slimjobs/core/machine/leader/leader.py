@@ -8,6 +8,7 @@ Everything here appends records, so a follower never runs it.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from functools import partial
 
 from slimjobs.core.decide.pools import end_due_holds, next_hold_end
 from slimjobs.core.decide.runs.deadlines import expire_due, give_up_overdue_pulls, next_expiry, next_pull_deadline
@@ -26,6 +27,7 @@ from slimjobs.core.machine.cluster.retention import RetentionTimer
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.discovery import DefinitionDiscovery
+from slimjobs.core.machine.leader.finishing_runs import FinishingRuns
 from slimjobs.core.machine.leader.follow_ups import FollowUpRecorder
 from slimjobs.core.machine.leader.notifier import Notifier
 from slimjobs.core.machine.leader.reconciler import RunReconciler
@@ -45,7 +47,7 @@ from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightLost
-from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RequeueDropped, RunFailed, RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason, schedule_id_text
 from slimjobs.eventlog.raft import Raft, Role, Term
@@ -99,6 +101,7 @@ class Leader:
         compaction: Compaction,
         retention: RetentionTimer,
         holdups: HoldupTracker,
+        finishing: FinishingRuns,
         reporter: FaultReporter,
         timetables: TimetableCache,
         outbox: Outbox,
@@ -115,6 +118,7 @@ class Leader:
         self._queries = queries
         follow_ups = FollowUpRecorder(journal, memory, settings)
         self._follow_ups, self._memory = follow_ups, memory
+        self._finishing = finishing
         self._has_group_steps = False
         self._group_steps_index = 0
         self._reconciler = RunReconciler(
@@ -124,10 +128,11 @@ class Leader:
             problems=problems,
             memory=memory,
             follow_ups=follow_ups,
+            finishing=finishing,
             outbox=outbox,
             settings=settings,
         )
-        self._scheduler = Scheduler(journal, timetables, memory, settings)
+        self._scheduler = Scheduler(journal, timetables, memory, settings, finishing)
         self.services = ServiceTracker(journal, outbox, settings.owns_services)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
         self.notifier = Notifier(journal, outbox, problems, memory, self._reconciler.may_keep_output, settings)
@@ -188,6 +193,7 @@ class Leader:
         self._term = NOT_LEADING
         self._dispatcher.on_step_down()
         self._reconciler.on_step_down()
+        self._finishing.on_step_down()
         if self._watching:
             self._watching = False
             self.watch += 1  # observations that are still in flight are outdated
@@ -269,12 +275,21 @@ class Leader:
         if self._journal.committed < self._group_steps_index:
             return
         self._has_group_steps = False
-        while state.groups.ending and (events := next_group_step(state, self._memory.limits_for_ended_runs())):
+        while state.groups.ending and (events := self._next_group_step(now)):
             pending = state.notifications.pending_count
-            if room <= 0 or not self._follow_ups.record(events, causes.GROUP, now):
+            if room <= 0 or not self._record_group_step(events, now):
                 self._has_group_steps, self._group_steps_index = True, state.index
                 return
             room -= len(events) + state.notifications.pending_count - pending
+
+    def _next_group_step(self, now: Now) -> tuple[Event, ...]:
+        is_spared = partial(self._finishing.is_spared, now=now)
+        return next_group_step(self._journal.state, self._memory.limits_for_ended_runs(), is_spared)
+
+    def _record_group_step(self, events: tuple[Event, ...], now: Now) -> bool:
+        if finishing := self._finishing.deleted_by(events):
+            return self._finishing.end(finishing, now)  # the next step deletes the other items
+        return self._follow_ups.record(events, causes.GROUP, now)
 
     def _end_holds(self, now: Now) -> None:
         state = self._journal.state
@@ -408,6 +423,7 @@ class Leader:
             return now.monotonic_ns
         wakes = (
             self._reconciler.next_due_ns(),
+            self._finishing.next_wake_ns(now),
             self.services.next_wake_ns(),
             self._reporter.next_wake_ns(now),
             self.notifier.next_retry_ns(now),

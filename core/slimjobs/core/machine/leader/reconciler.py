@@ -14,6 +14,7 @@ from slimjobs.core.decide.runs.observation import events_for_observation
 from slimjobs.core.job_context import run_context
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.finishing_runs import FinishingRuns
 from slimjobs.core.machine.leader.follow_ups import FollowUpRecorder
 from slimjobs.core.machine.leader.kept_output import OutputRecorder
 from slimjobs.core.machine.leader.predecessors import Predecessors
@@ -47,6 +48,7 @@ class RunReconciler:
         problems: KnownProblems,
         memory: MemoryGauge,
         follow_ups: FollowUpRecorder,
+        finishing: FinishingRuns,
         outbox: Outbox,
         settings: MachineSettings,
     ) -> None:
@@ -56,6 +58,7 @@ class RunReconciler:
         self._outbox = outbox
         self._memory = memory
         self._follow_ups = follow_ups
+        self._finishing = finishing
         self._lookup = lookup_in(journal, settings)
         self._warns_without_gates = settings.gate_pods
         self._on_kubernetes = settings.image_required and not settings.has_runner
@@ -75,6 +78,7 @@ class RunReconciler:
                 self._start(run, Step.DELETE, now)
         for run in self._supervisor.due(now.monotonic_ns):
             self._record(run, now)
+            self._finishing.track(run, now)
             self._output_recorder.reconcile(run, now)
             step = self._supervisor.step(run, now.monotonic_ns)
             if step is Step.CHECK_ORPHAN:

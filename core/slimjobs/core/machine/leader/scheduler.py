@@ -21,6 +21,7 @@ from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules import firing
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
 from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.leader.finishing_runs import FinishingRuns
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events import causes
@@ -57,15 +58,24 @@ class NewWorkLimiter(Protocol):
 
 
 class Scheduler:
-    """Checks the schedules against the leader's clock. `has_more`: the last call left work for the next."""
+    """Checks the schedules against the leader's clock. `has_more`: the last call left work for the next.
+
+    A what-if simulation has no `finishing` runs, since its runs end together with their attempts.
+    """
 
     def __init__(
-        self, journal: SchedulerJournal, timetables: TimetableCache, memory: NewWorkLimiter, settings: MachineSettings
+        self,
+        journal: SchedulerJournal,
+        timetables: TimetableCache,
+        memory: NewWorkLimiter,
+        settings: MachineSettings,
+        finishing: FinishingRuns | None = None,
     ) -> None:
         self._journal = journal
         self._timetables = timetables
         self._memory = memory
         self._settings = settings
+        self._finishing = finishing
         self._leader_since_ms = 0
         self._to_recheck: list[ScheduleId] = []
         self._blocked: dict[ScheduleId, None] = {}
@@ -155,6 +165,8 @@ class Scheduler:
         if schedule.needs_retiming:
             return self._journal.record((retiming(schedule, timetable),), causes.CLOCK_RESET, now.wall_ms)
         replaced = firing.runs_to_replace(schedule, timetable, context, decide_run)
+        if self._finishing is not None:
+            replaced = tuple(run for run in replaced if not self._finishing.is_spared(run, now))
         cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
         instant = timetable.latest(context.at, schedule.next_due)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
@@ -169,4 +181,6 @@ class Scheduler:
         state = self._journal.state
         if not isinstance(decision := decide_deletion(state, DeleteRun(job, run, internal=True)), Decision):
             return True
+        if self._finishing is not None and not self._finishing.end(self._finishing.deleted_by(decision.events), now):
+            return False
         return self._journal.record(keeping_owed(state, decision.events), cause, now.wall_ms, actors)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import msgspec
 
 from slimjobs.core.decide.commands import (
@@ -26,6 +28,7 @@ from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS
 from slimjobs.core.machine.inputs import CommandRequest, Now, Token
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.finishing_runs import FinishingRuns
 from slimjobs.core.machine.leader.first_instants import FirstInstants
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
@@ -69,6 +72,7 @@ class CommandExecutor:
         memory: MemoryGauge,
         problems: KnownProblems,
         holdups: HoldupTracker,
+        finishing: FinishingRuns,
         timetables: TimetableCache,
         responses: PendingResponses,
         outbox: Outbox,
@@ -77,6 +81,7 @@ class CommandExecutor:
         self.deletion_waits: RunWaiters[_DeletionWait] = RunWaiters()
         self._journal = journal
         self._supervisor = supervisor
+        self._finishing = finishing
         self._gate = gate
         self._memory = memory
         self._responses = responses
@@ -119,6 +124,12 @@ class CommandExecutor:
         decision = self._gate.refusal(command, message.actor, level) or self._decide(command, request.token, now)
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, message.actor, level, decision.events) or decision
+        if isinstance(decision, Decision) and (finishing := self._finishing.deleted_by(decision.events)):
+            if self._finishing.end(finishing, now):
+                return self.execute(request, message, now)
+            if self._may_wait_for_disk(request, now):
+                return False
+            decision = DiskFull()
         if type(command) is Configure and isinstance(decision, Decision) and not command.only_first:
             journal.configuration_due_ms = 0
         if not isinstance(decision, Decision):
@@ -148,9 +159,10 @@ class CommandExecutor:
 
     def _decide(self, command: Command, token: Token, now: Now) -> Decision | Refusal:
         decide, state = COMMANDS[type(command)].decide, self._journal.state
+        is_spared = partial(self._finishing.is_spared, now=now)
 
         def decide_within(limits: Limits) -> Decision | Refusal:
-            return decide(command, DecisionContext(state, limits, now.wall_ms, self._leader))
+            return decide(command, DecisionContext(state, limits, now.wall_ms, self._leader, is_spared))
 
         # The command passed the memory check before it waited for the disk. A second check would count the memory of
         # its first decision against it.

@@ -193,8 +193,12 @@ class RunDriver:
         lost = context.closing.is_set() and (attempt.interrupted or exit is states.KEEPER_LOST)
         if exit.at_ms is not None and not attempt.interrupted:  # it may have ended in time while nobody watched
             self._overdue &= exit.at_ms >= (run.deadline_ms or 0)
+        # If `run` was stopping when this runner adopted it, the former one may have sent the signal.
+        has_finished = exit.succeeded and not (attempt.interrupted or run.stopping or lost)
+        if has_finished and exit.at_ms is None:  # the exit of a process, which no signal at its deadline preceded
+            self._overdue = False
         if self._overdue or self._executor.outlives_runner or not lost:
-            await self._record_exit(attempt.number, exit)
+            await self._record_exit(attempt.number, exit, has_finished=has_finished)
             await self._executor.clean_up(run)
         else:
             await self._sync_output(attempt.number, exit)
@@ -215,12 +219,14 @@ class RunDriver:
         if not (self._executor.outlives_runner and self._context.closing.is_set()):
             await self._context.terminate(attempt)
 
-    async def _record_exit(self, attempt: int, exit: states.Exit) -> None:
-        """Record how the attempt ended, which decides what follows."""
+    async def _record_exit(self, attempt: int, exit: states.Exit, *, has_finished: bool = False) -> None:
+        """Record how the attempt ended, which decides what follows. `has_finished`: with 0, before any signal."""
         now_ms, backoff_seconds = self._context.now_ms(), self._context.settings.backoff_seconds
         exit = await self._sync_output(attempt, exit)
         if self._overdue:
             await self._persist(lambda run: states.deadline_exceeded(run, now_ms, exit))
+        elif has_finished:
+            await self._persist(lambda run: states.attempt_finished(run, exit, now_ms))
         else:
             await self._persist(lambda run: states.attempt_ended(run, exit, now_ms, backoff_seconds))
 

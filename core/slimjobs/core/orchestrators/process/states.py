@@ -254,7 +254,7 @@ def first_attempt_started(run: RunObject, now_ms: int) -> RunObject:
 
 
 def program_exited(run: RunObject, exit: Exit, now_ms: int) -> RunObject:
-    """Record the program's exit while its attempt still waits for background processes. Observers do not see it yet."""
+    """Record the program's exit while its attempt still waits for background processes."""
     assert exit.code is not None
     return msgspec.structs.replace(run, program_exit=ProgramExit(exit.code, now_ms, exit.warnings), result=exit.result)
 
@@ -297,6 +297,11 @@ def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: floa
     )
 
 
+def attempt_finished(run: RunObject, exit: Exit, now_ms: int) -> RunObject:
+    """End the object with an exit of 0 that no signal preceded. A stop that was requested meanwhile came too late."""
+    return _to(_with_end(run, exit, now_ms), Stage.SUCCEEDED, ended_at_ms=now_ms, stopping=False)
+
+
 def deadline_exceeded(run: RunObject, now_ms: int, exit: Exit = NODE_LOST) -> RunObject:
     """Fail the object by its deadline, however its last attempt ended. The process must be gone."""
     if run.running:
@@ -327,6 +332,7 @@ def deleted(run: RunObject) -> RunObject:
 
 def observed(run: RunObject) -> ObservedJob:
     """The object as the port shows it."""
+    has_exited = run.stage is Stage.SUCCEEDED or (run.program_exit is not None and run.program_exit.code == 0)
     return ObservedJob(
         name=run.name,
         uid=run.uid,
@@ -340,6 +346,7 @@ def observed(run: RunObject) -> ObservedJob:
         ttl_seconds=run.ttl_seconds,
         result=None if run.stage in ACTIVE else run.result,
         next_attempt_at_ms=run.next_attempt_at_ms if run.stage is Stage.BACKING_OFF else None,
+        has_finished=True if has_exited and not run.stopping else None,
     )
 
 

@@ -249,7 +249,7 @@ def test_object_has_ttl_once_set(written: int | None, shown: int | None) -> None
 def test_deleted_job_is_known_by_its_pods() -> None:
     found = phases.observed(None, (pod("Running", container(running())),), 0)
     assert found == ObservedJob(
-        NAME, UID, CLUSTER, RUN, Phase.RUNNING, ending=True, attempts=(ObservedAttempt(1, ms(2)),)
+        NAME, UID, CLUSTER, RUN, Phase.RUNNING, ending=True, attempts=(ObservedAttempt(1, ms(2)),), has_finished=False
     )
 
 

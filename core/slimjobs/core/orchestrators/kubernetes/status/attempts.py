@@ -244,10 +244,14 @@ def _current_attempt(pod: objects.PodObject, container: objects.ContainerStatus)
             yield ObservedAttempt(number, started)
 
 
-# A container may end before others of its pod. The attempt is the whole pod, unless the container is restarted.
+# A container may end before others of its pod. The attempt is the whole pod, unless the container is restarted, or
+# decides alone. An exit with 0 is reported only when no other container can fail the pod any more.
 def _has_ended(pod: objects.PodObject, terminated: objects.ContainerTerminated) -> bool:
-    is_restarted = pod.spec.restart_policy == "OnFailure" and terminated.exit_code != 0
-    return is_restarted or all(status.state.running is None for status in pod.status.container_statuses)
+    states = [status.state for status in pod.status.container_statuses]
+    if terminated.exit_code != 0:
+        return pod.spec.restart_policy == "OnFailure" or all(each.running is None for each in states)
+    have_all_succeeded = all(each.terminated is not None and each.terminated.exit_code == 0 for each in states)
+    return have_all_succeeded or own_result(pod) is not None
 
 
 def _deciding_exit(pod: objects.PodObject, main: objects.ContainerTerminated) -> objects.ContainerTerminated:

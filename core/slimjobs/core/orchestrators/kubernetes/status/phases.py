@@ -136,14 +136,15 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
     if owner is None:
         return None
     main = kubernetes_attempts.main_container(pod)
+    status, attempts, ending = _pod_status(pod), kubernetes_attempts.attempts_of(pod), interruptions.ending_of(pod)
     return PodSummary(
         owner,
         pod.metadata.uid,
         pod.status.phase in kubernetes_attempts.TERMINAL_PHASES,
-        _pod_status(pod),
-        kubernetes_attempts.attempts_of(pod),
+        status,
+        attempts,
         pod_result(pod),
-        interruptions.ending_of(pod),
+        ending,
         kubernetes_attempts.ms(pod.metadata.deletion_timestamp),
         gated_name=pod.metadata.name if _GATE in pod.spec.scheduling_gates else "",
         state=_pod_state(pod),
@@ -151,7 +152,16 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
         others=interruptions.ending_of_others(pod),
         warning=stop_warnings.in_status(pod),
         running=(pod.metadata.name, sys.intern(main.name)) if main is not None and main.state.running else None,
+        has_exited_first=status is ONLY_SIDECARS_FAILED or _has_exited_first(pod, attempts, ending),
     )
+
+
+# With `FinishesOnStop`, the verdict ignores a deletion. That is right for an eviction, but a deletion without a cause
+# may be our own.
+def _has_exited_first(pod: objects.PodObject, attempts: kubernetes_attempts.PodAttempts, ending: Ending) -> bool:
+    has_exited = bool(attempts.attempts) and attempts.attempts[-1].exit_code == 0
+    may_be_our_stop = pod.metadata.deletion_timestamp is not None and not kubernetes_attempts.termination_reason(pod)
+    return has_exited and ending.verdict in (Verdict.EXITED, Verdict.FINISHED) and not may_be_our_stop
 
 
 # If a pod's end also ends its Job, the controller deletes the other pods before it removes the finalizer.
@@ -207,7 +217,8 @@ def observed(
     warnings = [RAN_TWICE] if any(len(group) > 1 for group in groups) else []
     if status.phase is Phase.SUCCEEDED and numbered:
         warnings += stop_warnings.of_success(numbered[-1])
-    has_result = numbered and status.phase in FINAL and (job is None or job.wants_result)
+    has_finished = _has_finished(numbered)
+    has_result = numbered and (status.phase in FINAL or has_finished) and (job is None or job.wants_result)
     return ObservedJob(
         name=owner.name,
         uid=owner.uid,
@@ -226,7 +237,16 @@ def observed(
         kill_at_ms=min((pod.kill_at_ms for pod in pods if pod.kill_at_ms and not pod.terminated), default=None),
         gates=gates,
         warning="\n".join(warnings),
+        has_finished=has_finished,
     )
+
+
+def _has_finished(pods: Sequence[PodSummary]) -> bool | None:
+    """See `ObservedJob.has_finished`. `pods` has one for each attempt, oldest first."""
+    last = next((pod for pod in reversed(pods) if pod.state not in (PodState.GATED, PodState.UNUSED)), None)
+    if last is None or last.ending.verdict in (Verdict.REPORTED_LATE, Verdict.UNCERTAIN):
+        return None
+    return last.has_exited_first and last.ending.verdict is not Verdict.INTERRUPTED
 
 
 def _gates(job: JobSummary, pods: Sequence[PodSummary]) -> ObservedGates | None:

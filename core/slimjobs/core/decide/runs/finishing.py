@@ -1,0 +1,72 @@
+"""Recognises a finishing run: its job has exited with 0, but the orchestrator has yet to report the run's end.
+
+A kubelet reports a pod's end some seconds after that of its containers. A stop in that time must not turn the success
+into a failure, since a retry would then repeat the work. The run cannot just end with its attempt either: the kubelet
+may still report that it has caused the exit, because its machine shuts down.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from slimjobs.core.ports import ObservedJob
+from slimjobs.eventlog.events import runs
+from slimjobs.projections.state import Run
+
+IsSpared = Callable[[runs.RunId], bool]
+"""Whether a cancellation must leave this active run alone, because it is finishing."""
+
+_STOPS: Final = (runs.RunStopping, runs.ImageGivenUp)
+_SIGNS_OF_NEXT_ATTEMPT: Final = (runs.AttemptStarted, runs.PodChosen, runs.ImageNotPulled)
+
+
+def spare_none(_run: runs.RunId) -> bool:
+    """The `IsSpared` of a world in which a run ends together with its last attempt."""
+    return False
+
+
+def is_finishing(run: Run, job: ObservedJob | None) -> bool:
+    """Whether the job of this active run has exited with 0 before any stop. `job` is the run's own object, if known.
+
+    The orchestrator knows more than the log. But a new leader may find the pod gone, and then only the log knows.
+    """
+    if job is None or job.has_finished is None:
+        return logged_finish(run) is not None
+    return job.has_finished and (logged_finish(run) is not None or _has_exited_before_stop(run, job))
+
+
+def begins_finishing(run: Run, job: ObservedJob, ended: runs.AttemptEnded) -> bool:
+    """Whether the run is finishing once the log has this end of the object's last attempt."""
+    if job.has_finished is None:
+        return not run.given_up and _is_plain_success(ended)
+    return is_finishing(run, job)
+
+
+def logged_finish(run: Run) -> runs.AttemptEnded | None:
+    """The end of the run's latest attempt, if the log says that the run is finishing since then."""
+    finish, is_stopped = None, False
+    for event in (each.event for each in run.events):
+        if isinstance(event, runs.AttemptEnded):
+            # Below event level 8, the event lacks `finishing`.
+            is_finish = event.finishing or (_is_plain_success(event) and not is_stopped)
+            finish = event if is_finish else None
+        elif isinstance(event, _SIGNS_OF_NEXT_ATTEMPT):
+            finish = None
+        elif isinstance(event, _STOPS):
+            is_stopped = True
+    return finish
+
+
+# An attempt that was evicted or interrupted has that as its reason. If the order is unknown, it has a warning.
+def _is_plain_success(ended: runs.AttemptEnded) -> bool:
+    return (ended.exit_code, ended.reason, ended.warning) == (0, "Completed", "")
+
+
+# A job that exits between its cancellation and the signal counts as cancelled: its caller expects no follow-up.
+def _has_exited_before_stop(run: Run, job: ObservedJob) -> bool:
+    stopped_at = next((each.at for each in run.events if isinstance(each.event, _STOPS)), None)
+    if stopped_at is None:
+        return True
+    exited_at = job.attempts[-1].ended_at_ms if job.attempts else None
+    return exited_at is not None and exited_at <= stopped_at

@@ -34,9 +34,9 @@ from tests.simulation.engine.stored_world import StoredWorld
 from tests.simulation.engine.world import definition
 from tests.simulation.fault_alerts import FaultAlerts
 from tests.simulation.faults import TABLE, Disks, Fault, restore_service
-from tests.simulation.finishing_runs import FinishingRuns
 from tests.simulation.groups import GroupTriggers, with_groups
 from tests.simulation.job_controller import JobController
+from tests.simulation.late_stops import LateStops
 from tests.simulation.notifications import Receivers
 from tests.simulation.ordering import RunOrdering
 from tests.simulation.pool_operator import PoolOperator
@@ -98,7 +98,7 @@ class Simulation(Chaos):
         self.queue_operator = QueueOperator(self)
         self.pool_operator = PoolOperator(self)
         self.run_operator = RunOperator(self)
-        self.finishing_runs = FinishingRuns(self)
+        self.late_stops = LateStops(self)
         self.renames = Renames(self)
         self.start_deadlines = StartDeadlineChecker(self.world.consistency.checked)
         self.small_disks = SmallDisks(self)
@@ -134,7 +134,7 @@ class Simulation(Chaos):
         self.receivers.read(record)
         self.fault_alerts.read(record)
         self.start_deadlines.read(record)
-        self.finishing_runs.read(record)
+        self.late_stops.read(record)
         self.run_operator.checker.read(record)
 
     def _draw(self, rng: Random) -> None:

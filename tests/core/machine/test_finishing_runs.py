@@ -201,12 +201,12 @@ def test_background_processes_get_their_time():
     assert ends(world) == ["Succeeded", "next"]
 
 
-def test_deleted_run_with_background_processes_keeps_its_slot():
+def test_deletion_ends_the_wait_for_background_processes():
     world = running()
-    world.request(trigger(2))
     change(world, has_finished=True)
     stop(world, delete(1))
-    assert status_of(world, 2) is RunStatus.QUEUED
+    assert [each.exit_code for each in logged(world, runs.AttemptEnded)] == [0]
+    assert ends(world) == ["Succeeded", "next"]
 
 
 # Groups and schedules -----------------------------------------------------------------------------------------------

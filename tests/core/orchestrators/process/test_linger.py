@@ -108,6 +108,16 @@ async def test_outcome_is_the_programs_whatever_ends_the_wait(tmp_path, mock_clo
         assert not alive(pid)
 
 
+async def test_stop_during_the_wait_dates_the_attempts_end_to_the_exit(tmp_path):
+    async with open_world(tmp_path / "runner", PATIENT) as world:
+        job = await world.start(script_job(leave_sleep(tmp_path)))
+        await lingering(tmp_path)
+        [file] = (tmp_path / "runner" / "objects").glob("*.json")
+        exited_at_ms = json.loads(file.read_text())["object"]["program_exit"]["at_ms"]
+        await world.runner.carry_out(Stop(job.run, job.name, job.uid))
+        assert (await world.ended(job)).attempts[0].ended_at_ms == exited_at_ms
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("signum", "warning"), [(signal.SIGTERM, KILLED), (signal.SIGKILL, LOST)], ids=["stop", "kill"]

@@ -53,17 +53,22 @@ def events_for_observation(state: State, run: runs.RunId, observed: ObjectState)
     return ()
 
 
-# The run's end frees its slot, so its attempt must be over. A job's background processes still belong to the attempt.
+# This frees the run's slot. Only sidecars or background processes can be left, and the deletion ends them.
 def events_before_deletion(state: State, run: Run, job: ObservedJob | None) -> tuple[Event, ...]:
     """The events that end a finishing run now, because it is to be deleted. None for any other active run."""
     if not is_finishing(run, job):
         return ()
     if job is None:
         return (runs.RunSucceeded(run.run),)
-    if logged_finish(run) is None and any(attempt.ended_at_ms is None for attempt in job.attempts):
-        return ()
-    succeeded = msgspec.structs.replace(job, phase=Phase.SUCCEEDED, reason="")
+    attempts = tuple(_as_exited(each, state.at) if each.ended_at_ms is None else each for each in job.attempts)
+    succeeded = msgspec.structs.replace(job, phase=Phase.SUCCEEDED, reason="", attempts=attempts)
     return _active_run_events(state, run, ObjectState(succeeded, gone=False))
+
+
+def _as_exited(attempt: ObservedAttempt, at: int) -> ObservedAttempt:
+    """The end of an attempt that only waits for its background processes."""
+    ended_at_ms = max(at, attempt.started_at_ms)
+    return msgspec.structs.replace(attempt, ended_at_ms=ended_at_ms, exit_code=0, reason="Completed")
 
 
 # No attempt is recorded after a deletion, but one may start before the orchestrator has stopped the object.

@@ -299,6 +299,8 @@ def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: floa
 
 def attempt_finished(run: RunObject, exit: Exit, now_ms: int) -> RunObject:
     """End the object with an exit of 0 that no signal preceded. A stop that was requested meanwhile came too late."""
+    if run.stopping and run.program_exit is not None:  # the leader compares this time with that of its stop
+        exit = msgspec.structs.replace(exit, at_ms=run.program_exit.at_ms)
     return _to(_with_end(run, exit, now_ms), Stage.SUCCEEDED, ended_at_ms=now_ms, stopping=False)
 
 
@@ -344,7 +346,7 @@ def observed(run: RunObject) -> ObservedJob:
         reason=run.reason,
         detail=run.detail,
         ttl_seconds=run.ttl_seconds,
-        result=None if run.stage in ACTIVE else run.result,
+        result=None if run.stage in ACTIVE and not has_exited else run.result,
         next_attempt_at_ms=run.next_attempt_at_ms if run.stage is Stage.BACKING_OFF else None,
         has_finished=True if has_exited and not run.stopping else None,
     )

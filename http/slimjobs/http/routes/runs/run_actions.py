@@ -212,7 +212,8 @@ def _retried(api: ApiContext, context: RequestContext, source: views.RetrySource
     refusals=(*WRITE, errors.UnknownRun, errors.WrongState, errors.NotPossible, 503),
     parameters=(RUN,),
     description="The run ends as `Failed` with the reason `Cancelled`. For an external caller, a run of a private job "
-    "does not exist. If the run was requeued, its unfinished try is cancelled.",
+    "does not exist. If the run was requeued, its unfinished try is cancelled. A run whose job has already exited "
+    "with 0 keeps its outcome, and usually gets 409.",
 )
 async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if (run := parse_run_id(arguments[RUN])) is None:

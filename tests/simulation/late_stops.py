@@ -17,7 +17,7 @@ NOT_OUR_STOPS = (runs.INTERRUPTED, "JobVanished", "ClusterRecovered")
 """The reasons for which a run can still fail after its job has exited with 0."""
 
 
-class FinishingRuns:
+class LateStops:
     """`_exited`: the unfinished runs whose exit with 0 was in the log before any stop."""
 
     def __init__(self, simulation):

@@ -36,8 +36,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "exit-on-our-signal-counts-as-finished",
         "core/orchestrators/kubernetes/status/phases.py",
-        " and not may_be_our_stop",
-        "",
+        "is not None and not kubernetes_attempts.termination_reason(pod):",
+        "is not None and False:",
         (f"{PODS}::test_stop_of_unfinished_work_fails_the_run[FinishesOnStop-deadline]",),
     ),
 )

@@ -5,14 +5,20 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import UnknownRun, WrongState
+from slimjobs.core.decide.runs.stopping import BulkEnding
+from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import ObservedAttempt, ObservedResult, Phase
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events import runs, schedules
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.raft import EntryKind
+from slimjobs.projections.runs.selection import Selection
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work.folds import owing
+from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import ID
 from tests.core.machine.support.requests import delete, trigger
@@ -78,9 +84,11 @@ def stop(world, command):
 
 
 def ends(world, run=RUN):
-    """Settles. Returns how the run has ended, and the jobs of its follow-ups."""
+    """Settles, and checks that what-if reproduces the log. Returns how the run has ended, and its follow-ups."""
     world.settle()
     world.check_log()
+    entries = [each for each in world.disk.history.values() if each.kind is EntryKind.RECORD]
+    check_reproduced([(each.index, decode_record(each.payload)) for each in entries])
     outcomes = ["Succeeded" for each in logged(world, runs.RunSucceeded) if each.run == run]
     outcomes += [each.reason for each in logged(world, runs.RunFailed) if each.run == run]
     return [*outcomes, *(each.target for each in logged(world, runs.FollowUpEnqueued) if each.run == run)]
@@ -139,6 +147,17 @@ def test_deletion_keeps_the_result():
     exit_with_0(world, has_finished=True, result=ObservedResult(b"42"))
     stop(world, delete(1))
     assert logged(world, runs.ResultKept) == [runs.ResultKept(RUN, b"42")]
+
+
+def test_deletion_waits_for_a_backlog_of_follow_ups(monkeypatch):
+    world = exited()
+    with monkeypatch.context() as patch:
+        patch.setattr(Journal, "has_backlog", lambda *_: True)
+        token = world.call(delete(1))
+        catch_up(world)
+    pass_seconds(world, 1)
+    assert world.value_of(token) == commands.Deleted(promised=True)
+    assert ends(world) == ["Succeeded", "next"]
 
 
 def test_refused_deletion_does_not_end_the_run():
@@ -231,6 +250,18 @@ def test_item_of_a_stopped_group_succeeds(command, other):
     assert (ends(world, first), ends(world, second)) == (["Succeeded", "next"], other)
     assert runs.RunStopping(first, runs.CANCELLED) not in logged(world, runs.RunStopping)
     assert logged(world, runs.GroupEnded) == [runs.GroupEnded(RUN, 2, 1)]
+    assert (runs.RunDeleted(first) in logged(world, runs.RunDeleted)) == (command is not CANCEL)
+
+
+def test_bulk_cancellation_does_not_count_a_spared_item():
+    world, *items = exited_item()
+    selection = Selection()
+    for run in (RUN, *items):
+        selection.add(world.machine.state, run)
+    ending = BulkEnding(selection, delete=False)
+    for command in ending.commands():
+        ending.confirm(stop(world, command))
+    assert ending.count == 2
 
 
 def test_cancelled_group_stops_a_pod_that_stays():

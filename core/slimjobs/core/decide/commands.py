@@ -370,7 +370,7 @@ class Deleted(Result, frozen=True, tag="Deleted"):
 
 @added(2)
 class RunsEnded(Result, frozen=True, tag="RunsEnded"):
-    """How many runs were cancelled or deleted, and which were left alone because they hold a slot.
+    """How many runs were cancelled or deleted, and which were left alone because they hold a slot or are finishing.
 
     `rest`: the runs for which the record had no room. They need another command.
     """

@@ -23,6 +23,7 @@ import msgspec
 
 from slimjobs.core.audit.what_if.figures import DurationCounts, JobFigures, PeriodMeter
 from slimjobs.core.audit.what_if.passed_over import apply_and_find_unobserved
+from slimjobs.core.decide.runs.finishing import counts_as_finish
 from slimjobs.core.decide.runs.requeue import delay_ms
 from slimjobs.core.machine.leader.follow_ups import DISK_FULL
 from slimjobs.eventlog.events import causes, cluster, schedules
@@ -132,6 +133,8 @@ class RecordedRun(msgspec.Struct, array_like=True, gc=False):
     clock_lag_ms: int = 0
     lacked_disk: bool = False
     started_at: int = -1
+    exit_index: int = 0  # of the record from which it was finishing; 0 if it never was
+    exited_at: int = -1
 
 
 class RecordedTimer(NamedTuple):
@@ -223,17 +226,18 @@ class Recording:
                 self.until_ms, figures = self._to_ms, self._meter.figures(self._to_ms)
                 copy = None
             inputs: list[Event] = []
+            stepped = self._run_of_group_step(record)
             if events := [event for event in record.events if type(event) is not RunsExpired]:
                 try:
                     self._meter.read(events, record.at)
-                    if record.cause == causes.GROUP:
-                        self._note_step(next(runs_of(record)), index)
+                    if stepped is not None:
+                        self._note_step(stepped, index)
                     inputs = [event for event in events if self._read_event(event, index, record)]
                 except KeyError as missing:
                     raise BrokenLog(f"the record at index {index} names {missing}, which is unknown") from None
             if copy is not None:
                 self._note_passed_over(copy, index, record)
-            if inputs or record.cause == causes.GROUP or index in self.observed_again:
+            if inputs or stepped is not None or index in self.observed_again:
                 payload = encode_record(Record(record.at, record.cause, tuple(inputs)))
                 self._database.execute("INSERT INTO inputs VALUES (?, ?)", (index, payload))
             self._at = record.at
@@ -242,6 +246,12 @@ class Recording:
             self._leave(run, RecordedEnd.UNKNOWN, 0, self._at)
         self._medians = {job: durations.percentile(50) for job, durations in self._durations.items()}
         self._database.executescript(_INDEXES)
+
+    def _run_of_group_step(self, record: Record) -> RunId | None:
+        """A group or item that this record ends or stops. Deleting an item that has just succeeded is no such step."""
+        if record.cause != causes.GROUP:
+            return None
+        return next((run for run in runs_of(record) if run in self._live), None)
 
     def _read_event(self, event: Event, index: int, record: Record) -> bool:
         """Update the tables with an event. Returns whether it is an input of the simulation."""
@@ -274,7 +284,10 @@ class Recording:
             case PoolHoldEnded(_, due):
                 self._add_timer(TimerKind.HOLD, due, RecordedTimer(index, record.at, due))
             case AttemptEnded(run):
-                self._live[run].facts.exit_code = event.exit_code
+                facts = self._live[run].facts
+                facts.exit_code = event.exit_code
+                is_finish = counts_as_finish(event, is_stopped=facts.stopped_at >= 0)
+                facts.exit_index, facts.exited_at = (index, record.at) if is_finish else (0, -1)
             case _:
                 return None
         return False

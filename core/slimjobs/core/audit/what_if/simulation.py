@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import count
 from typing import Final
 
@@ -82,6 +82,11 @@ class _Holder(msgspec.Struct, gc=False):
     ticket: int = 0
     started_at: int = -1  # when its first attempt starts, if it has one
 
+    @property
+    def has_outlasted_stop(self) -> bool:
+        """Whether its recorded stop came too late to change the outcome."""
+        return self.is_as_recorded and self.facts.end is what_if_recording.RecordedEnd.SUCCEEDED
+
 
 class _ObservedNames:
     """The dependencies that the leader has observed at the simulation's present position."""
@@ -129,7 +134,7 @@ class WhatIfSimulation:
         self._recording, self._configuration, self._listener = recording, configuration, listener
         self._limits = msgspec.structs.replace(limits, finished_jobs=1)  # ended runs affect no decision
         self._timetables = TimetableCache()
-        self._scheduler = Scheduler(self, self._timetables, self, MachineSettings(self._limits))
+        self._scheduler = Scheduler(self, self._timetables, self, MachineSettings(self._limits), self)
         self._observed = _ObservedNames(state, recording)
         self._holders: dict[runs.RunId, _Holder] = {}
         self._tickets = count(1)
@@ -181,6 +186,19 @@ class WhatIfSimulation:
 
     def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal:
         return decide(self._limits)
+
+    # A recorded stop was not spared, whatever the leader's reason. Any other is, once the run's job has exited.
+    def is_spared(self, run: runs.RunId, now: Now | None = None) -> bool:
+        state, holder = self.state, self._holders.get(run)
+        if holder is None or not holder.facts.exit_index:
+            return False
+        facts = holder.facts
+        if holder.is_as_recorded:
+            return facts.exit_index <= state.index and not 0 <= facts.stopped_at <= state.at
+        return state.at - state.active[run].admitted_at >= facts.exited_at - facts.admitted_at
+
+    def end_before(self, events: Iterable[Event], now: Now) -> bool:
+        return True  # a finishing run is spared until its recorded end
 
     # Time -----------------------------------------------------------------------------------------------------------
 
@@ -309,7 +327,7 @@ class WhatIfSimulation:
         end: Event
         if run in state.deleted:
             end = runs.RunGone(run)
-        elif (stop := state.active[run].stop) is not None:
+        elif (stop := state.active[run].stop) is not None and not holder.has_outlasted_stop:
             end = runs.RunFailed(run, stop.reason)
         elif holder.facts.end in (what_if_recording.RecordedEnd.SUCCEEDED, what_if_recording.RecordedEnd.UNKNOWN):
             end = runs.RunSucceeded(run)
@@ -342,7 +360,7 @@ class WhatIfSimulation:
 
     def _take_group_step(self) -> bool:
         """End a group, or items of a cancelled one. Returns whether there was anything to end."""
-        if events := next_group_step(self.state, self._limits):
+        if events := next_group_step(self.state, self._limits, self.is_spared):
             self._apply(events + self._follow_ups(events))
         return bool(events)
 
@@ -415,7 +433,7 @@ class WhatIfSimulation:
             self._apply(())  # only now, since the runs of a batch may replace each other
         while withdrawn:
             command = commands.EndRuns(tuple(withdrawn), delete=type(events[0]) is runs.RunDeleted, keep_slots=False)
-            decision = decide_ending(state, command, self._limits)
+            decision = decide_ending(state, command, self._limits, self.is_spared)
             self._apply(decision.events)
             assert isinstance(decision.result, commands.RunsEnded)
             withdrawn = list(decision.result.rest)

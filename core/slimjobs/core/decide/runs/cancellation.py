@@ -71,8 +71,8 @@ def decide_ending(state: State, command: EndRuns, limits: Limits, is_spared: IsS
         if size >= MAX_BYTES_TO_END:
             rest.append(run)
         elif run in state.active:
-            if command.delete or not is_spared(run):
-                (holders if command.keep_slots else runs).append(run)
+            is_left_alone = command.keep_slots or (not command.delete and is_spared(run))
+            (holders if is_left_alone else runs).append(run)
         elif (packed := state.queued.get(run)) is not None:
             runs.append(run)
             size += len(packed) + cancellation_bytes(state.versions[queued_numbers(packed).definition].definition)

@@ -43,19 +43,30 @@ def begins_finishing(run: Run, job: ObservedJob, ended: runs.AttemptEnded) -> bo
     return is_finishing(run, job)
 
 
+def would_pass_for_finish(run: Run, job: ObservedJob, ended: runs.AttemptEnded) -> bool:
+    """Whether `logged_finish` would take this end for a finish, although the orchestrator knows that it is none.
+
+    Such an end is recorded only together with the run's end or its next attempt.
+    """
+    return job.has_finished is False and not run.given_up and _is_plain_success(ended)
+
+
 def logged_finish(run: Run) -> runs.AttemptEnded | None:
     """The end of the run's latest attempt, if the log says that the run is finishing since then."""
     finish, is_stopped = None, False
     for event in (each.event for each in run.events):
         if isinstance(event, runs.AttemptEnded):
-            # Below event level 8, the event lacks `finishing`.
-            is_finish = event.finishing or (_is_plain_success(event) and not is_stopped)
-            finish = event if is_finish else None
+            finish = event if counts_as_finish(event, is_stopped=is_stopped) else None
         elif isinstance(event, _SIGNS_OF_NEXT_ATTEMPT):
             finish = None
         elif isinstance(event, _STOPS):
             is_stopped = True
     return finish
+
+
+def counts_as_finish(ended: runs.AttemptEnded, *, is_stopped: bool) -> bool:
+    """Whether a run is finishing after this event. Below event level 8, the event has no field that says so."""
+    return ended.finishing or (_is_plain_success(ended) and not is_stopped)
 
 
 # An attempt that was evicted or interrupted has that as its reason. If the order is unknown, it has a warning.

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.runs.finishing import begins_finishing, is_finishing, logged_finish
+from slimjobs.core.decide.runs.finishing import begins_finishing, is_finishing, logged_finish, would_pass_for_finish
 from slimjobs.core.decide.runs.gates import GATES_LEVEL, choose_pod
 from slimjobs.core.ports import END_NOT_OBSERVED, ObservedAttempt, ObservedJob, Phase
 from slimjobs.core.retries import describe_interruption
@@ -55,7 +55,7 @@ def events_for_observation(state: State, run: runs.RunId, observed: ObjectState)
 
 # This frees the run's slot. Only sidecars or background processes can be left, and the deletion ends them.
 def events_before_deletion(state: State, run: Run, job: ObservedJob | None) -> tuple[Event, ...]:
-    """The events that end a finishing run now, because it is to be deleted. None for any other active run."""
+    """The events that end a finishing run now, because it is to be deleted. Any other active run has none."""
     if not is_finishing(run, job):
         return ()
     if job is None:
@@ -118,22 +118,11 @@ def _progress_events(run: Run, job: ObservedJob, *, has_ended: bool) -> tuple[Ev
         # A new leader matches pods to attempts by their start time, in whole seconds. So it may mistake the next pod
         # for an attempt that has ended. That attempt is then recorded as started again.
         is_restarted = attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None
-        if is_new or (is_restarted and not job.has_finished):
+        if is_new or (is_restarted and not is_finishing(run, job)):
             events.append(runs.AttemptStarted(run.run, attempt.number, attempt.started_at_ms, attempt.image_digest))
         lacks_end = is_new or (attempt.number == run.attempt and not run.attempt_ended)
         if attempt.ended_at_ms is not None and (lacks_end or (not has_ended and _was_misjudged(run, job, attempt))):
-            ended = runs.AttemptEnded(
-                run.run,
-                attempt.number,
-                attempt.ended_at_ms,
-                attempt.exit_code,
-                attempt.reason,
-                attempt.warning,
-                attempt.cpu_ms,
-                attempt.peak_memory_bytes,
-            )
-            finishing = attempt is job.attempts[-1] and not has_ended and begins_finishing(run, job, ended)
-            events.append(msgspec.structs.replace(ended, finishing=True) if finishing else ended)
+            events += _attempt_end(run, job, attempt, has_ended=has_ended)
     # The log has a running attempt that ended unobserved, and the object no longer reports it.
     is_reported = any(attempt.number >= run.attempt for attempt in job.attempts)
     if job.phase is Phase.PENDING and not (run.attempt_ended or is_reported):
@@ -143,11 +132,29 @@ def _progress_events(run: Run, job: ObservedJob, *, has_ended: bool) -> tuple[Ev
     return tuple(events)
 
 
+def _attempt_end(run: Run, job: ObservedJob, attempt: ObservedAttempt, *, has_ended: bool) -> Iterator[Event]:
+    assert attempt.ended_at_ms is not None
+    ended = runs.AttemptEnded(
+        run.run,
+        attempt.number,
+        attempt.ended_at_ms,
+        attempt.exit_code,
+        attempt.reason,
+        attempt.warning,
+        attempt.cpu_ms,
+        attempt.peak_memory_bytes,
+    )
+    if has_ended or attempt is not job.attempts[-1]:
+        yield ended
+    elif not would_pass_for_finish(run, job, ended):
+        yield msgspec.structs.replace(ended, finishing=begins_finishing(run, job, ended))
+
+
 def _was_misjudged(run: Run, job: ObservedJob, attempt: ObservedAttempt) -> bool:
     """Whether the log has this attempt as a success, although it has turned out not to be one."""
     if job.has_finished is not False or attempt.number != run.attempt or (logged := logged_finish(run)) is None:
         return False
-    return logged.finishing or (logged.exit_code, logged.reason) != (attempt.exit_code, attempt.reason)
+    return (logged.exit_code, logged.reason) != (attempt.exit_code, attempt.reason)
 
 
 def _warnings(run: Run, job: ObservedJob) -> Iterator[runs.RunWarned]:

@@ -109,9 +109,11 @@ class BulkEnding:
             remaining = split_ids(ids)
             while batch := self._result.rest + tuple(islice(remaining, MAX_RUNS_TO_END - len(self._result.rest))):
                 yield EndRuns(batch, self._delete, keep_slots)
-                holders += b"".join(self._result.holders)
+                if keep_slots:
+                    holders += b"".join(self._result.holders)
                 # The leader ends the items of a stopped group too, and may have been faster.
-                self.count += len(batch) - len(self._result.rest) if ids is items else self._result.count
+                left = len(self._result.rest) + len(self._result.holders)
+                self.count += len(batch) - left if ids is items else self._result.count
 
     def confirm(self, result: RunsEnded) -> None:
         self._result = result

@@ -1,7 +1,7 @@
 """Keeps stops from changing the outcome of runs whose job has exited with 0 (see `decide.runs.finishing`).
 
-A cancellation and the policy `Replace` spare such a run for a while, so that it can end by itself. After that they stop
-its object, and the run still succeeds. A deletion cannot wait, so the run's success is recorded before it.
+A cancellation and the policy `Replace` spare such a run for a while, so that it can end by itself. One that comes later
+stops its object, and the run still succeeds. A deletion cannot wait, so the run's success is recorded before it.
 """
 
 from __future__ import annotations
@@ -63,14 +63,14 @@ class FinishingRuns:
         self._spared_until_ns.clear()
 
     def deleted_by(self, events: Iterable[Event]) -> list[RunId]:
-        """The finishing runs that these events would delete. Pass them to `end` first, and then decide again."""
+        """The finishing runs that these events would delete."""
         active = self._journal.state.active
         deleted = (event.run for event in events if type(event) is RunDeleted and event.run in active)
         return [run for run in deleted if self._end_events(run)]
 
-    def end(self, runs: Iterable[RunId], now: Now) -> bool:
-        """Record the success of these runs, with their follow-ups. False: try again after the next write."""
-        for run in runs:
+    def end_before(self, events: Iterable[Event], now: Now) -> bool:
+        """Record the success of the finishing runs that these events would delete. False: try again after a write."""
+        for run in self.deleted_by(events):
             events = with_evictions(self._journal.state, self._end_events(run), self._memory.limits_for_ended_runs())
             if not self._follow_ups.record(events, causes.ORCHESTRATOR, now):
                 return False

@@ -48,7 +48,15 @@ from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightLost
 from slimjobs.eventlog.events.record import Event, Record
-from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RequeueDropped, RunFailed, RunId, run_id_text
+from slimjobs.eventlog.events.runs import (
+    CANCELLED,
+    FollowUpDropped,
+    RequeueDropped,
+    RunDeleted,
+    RunFailed,
+    RunId,
+    run_id_text,
+)
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason, schedule_id_text
 from slimjobs.eventlog.raft import Raft, Role, Term
 from slimjobs.projections.state import EFFECTS, Condition, State
@@ -287,8 +295,11 @@ class Leader:
         return next_group_step(self._journal.state, self._memory.limits_for_ended_runs(), is_spared)
 
     def _record_group_step(self, events: tuple[Event, ...], now: Now) -> bool:
-        if finishing := self._finishing.deleted_by(events):
-            return self._finishing.end(finishing, now)  # the next step deletes the other items
+        if self._finishing.deleted_by(events):
+            if not self._finishing.end_before(events, now):
+                return False
+            tombstones = self._journal.state.tombstones  # their ends may have evicted some of these items
+            events = tuple(each for each in events if not (type(each) is RunDeleted and each.run in tombstones))
         return self._follow_ups.record(events, causes.GROUP, now)
 
     def _end_holds(self, now: Now) -> None:

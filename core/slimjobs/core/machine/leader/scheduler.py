@@ -8,7 +8,7 @@ cannot compute the next instant, so the schedule stays due for the next leader.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol
 
 from slimjobs.core.configuration.cron import is_time_zone
@@ -21,7 +21,6 @@ from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules import firing
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.leader.finishing_runs import FinishingRuns
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events import causes
@@ -57,11 +56,16 @@ class NewWorkLimiter(Protocol):
     def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal: ...
 
 
-class Scheduler:
-    """Checks the schedules against the leader's clock. `has_more`: the last call left work for the next.
+class FinishingGuard(Protocol):
+    """What the scheduler uses of `FinishingRuns`."""
 
-    A what-if simulation has no `finishing` runs, since its runs end together with their attempts.
-    """
+    def is_spared(self, run: RunId, now: Now) -> bool: ...
+
+    def end_before(self, events: Iterable[Event], now: Now) -> bool: ...
+
+
+class Scheduler:
+    """Checks the schedules against the leader's clock. `has_more`: the last call left work for the next."""
 
     def __init__(
         self,
@@ -69,7 +73,7 @@ class Scheduler:
         timetables: TimetableCache,
         memory: NewWorkLimiter,
         settings: MachineSettings,
-        finishing: FinishingRuns | None = None,
+        finishing: FinishingGuard,
     ) -> None:
         self._journal = journal
         self._timetables = timetables
@@ -165,8 +169,7 @@ class Scheduler:
         if schedule.needs_retiming:
             return self._journal.record((retiming(schedule, timetable),), causes.CLOCK_RESET, now.wall_ms)
         replaced = firing.runs_to_replace(schedule, timetable, context, decide_run)
-        if self._finishing is not None:
-            replaced = tuple(run for run in replaced if not self._finishing.is_spared(run, now))
+        replaced = tuple(run for run in replaced if not self._finishing.is_spared(run, now))
         cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
         instant = timetable.latest(context.at, schedule.next_due)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
@@ -181,6 +184,6 @@ class Scheduler:
         state = self._journal.state
         if not isinstance(decision := decide_deletion(state, DeleteRun(job, run, internal=True)), Decision):
             return True
-        if self._finishing is not None and not self._finishing.end(self._finishing.deleted_by(decision.events), now):
+        if not self._finishing.end_before(decision.events, now):
             return False
         return self._journal.record(keeping_owed(state, decision.events), cause, now.wall_ms, actors)

@@ -42,6 +42,7 @@ from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.requests.waiters import RunWaiters
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import RecordActors, sole_actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Index, Term
@@ -124,10 +125,10 @@ class CommandExecutor:
         decision = self._gate.refusal(command, message.actor, level) or self._decide(command, request.token, now)
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, message.actor, level, decision.events) or decision
-        if isinstance(decision, Decision) and (finishing := self._finishing.deleted_by(decision.events)):
-            if self._finishing.end(finishing, now):
+        if isinstance(decision, Decision) and self._finishing.deleted_by(decision.events):
+            if self._finishing.end_before(decision.events, now):
                 return self.execute(request, message, now)
-            if self._may_wait_for_disk(request, now):
+            if journal.has_backlog(causes.ORCHESTRATOR) or self._may_wait_for_disk(request, now):
                 return False
             decision = DiskFull()
         if type(command) is Configure and isinstance(decision, Decision) and not command.only_first:

@@ -7,7 +7,7 @@ from slimjobs.core.decide.runs.finishing import is_finishing
 from slimjobs.core.orchestrators.kubernetes.objects import Annotations
 from slimjobs.core.orchestrators.kubernetes.status.phases import summarize_pod
 from slimjobs.eventlog.events.runs import AttemptEnded, AttemptStarted
-from tests.core.orchestrators.kubernetes.support.leader import Leader
+from tests.core.orchestrators.kubernetes.support.leader import ACTIVE, Leader
 from tests.core.orchestrators.kubernetes.support.objects import (
     condition,
     container,
@@ -33,8 +33,8 @@ def pod(phase, main, other=None, annotations=None, **fields):
     return summarize_pod(replace(read, metadata=metadata, spec=replace(read.spec, node_name="machine")))
 
 
-def leader_after(*states):
-    leader = Leader(level=8)
+def leader_after(*states, level=8):
+    leader = Leader(level)
     leader.watch(pod("Running", running()), *states)
     return leader
 
@@ -101,11 +101,21 @@ def test_stop_of_unfinished_work_fails_the_run(states, is_cancelled):
     assert leader.outcome(PAST_DEADLINE) == ("Cancelled" if is_cancelled else "DeadlineExceeded")
 
 
-@pytest.mark.parametrize("listed", [[], [pod("Succeeded", EXIT, deleted=COMPLETED)]], ids=["gone", "deleted"])
-def test_new_leader_knows_the_exit_from_the_log(listed):
-    leader = leader_after(pod("Running", EXIT))
-    leader.take_over(PAST_DEADLINE, *listed)
+@pytest.mark.parametrize("is_pod_gone", [False, True], ids=["deleted", "gone"])
+@pytest.mark.parametrize("states", FINISHED.values(), ids=FINISHED)
+def test_new_leader_knows_the_exit_from_the_log(states, is_pod_gone):
+    leader = leader_after(states[0])
+    leader.take_over(*([PAST_DEADLINE] if is_pod_gone else [ACTIVE, states[1]]))
+    leader.watch(*([] if is_pod_gone else states[2:]))
     assert leader.outcome(PAST_DEADLINE) == "Succeeded"
+
+
+@pytest.mark.parametrize("level", [7, 8])
+@pytest.mark.parametrize("states", UNFINISHED.values(), ids=UNFINISHED)
+def test_new_leader_takes_no_stopped_pod_for_finished(states, level):
+    leader = leader_after(*states, level=level)
+    leader.take_over(PAST_DEADLINE)
+    assert leader.outcome(PAST_DEADLINE) == "DeadlineExceeded"
 
 
 def test_shutdown_of_the_machine_still_interrupts():

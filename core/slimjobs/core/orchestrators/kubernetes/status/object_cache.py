@@ -221,8 +221,9 @@ class ObjectCache:
             live.blocked_reason = ""
         if before is not None:
             ending, others = map(interruptions.combined, (before.ending, before.others), (pod.ending, pod.others))
-            is_deleted_after_exit = before.has_exited_first and pod.kill_at_ms is not None
-            has_exited_first = pod.has_exited_first or is_deleted_after_exit
+            has_exited_first = pod.has_exited_first
+            if has_exited_first is None or (before.has_exited_first and pod.kill_at_ms is not None):
+                has_exited_first = before.has_exited_first  # a deletion does not change the order
             pod = msgspec.structs.replace(pod, ending=ending, others=others, has_exited_first=has_exited_first)
         live.pods[pod.uid] = pod
         return self._report_or_vanish(uid, live)

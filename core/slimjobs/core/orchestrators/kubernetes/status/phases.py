@@ -157,11 +157,12 @@ def summarize_pod(pod: objects.PodObject) -> PodSummary | None:
 
 
 # With `FinishesOnStop`, the verdict ignores a deletion. That is right for an eviction, but a deletion without a cause
-# may be our own.
-def _has_exited_first(pod: objects.PodObject, attempts: kubernetes_attempts.PodAttempts, ending: Ending) -> bool:
+# may be our own stop. Then only the pod's earlier states can tell.
+def _has_exited_first(pod: objects.PodObject, attempts: kubernetes_attempts.PodAttempts, ending: Ending) -> bool | None:
+    if pod.metadata.deletion_timestamp is not None and not kubernetes_attempts.termination_reason(pod):
+        return None
     has_exited = bool(attempts.attempts) and attempts.attempts[-1].exit_code == 0
-    may_be_our_stop = pod.metadata.deletion_timestamp is not None and not kubernetes_attempts.termination_reason(pod)
-    return has_exited and ending.verdict in (Verdict.EXITED, Verdict.FINISHED) and not may_be_our_stop
+    return has_exited and ending.verdict in (Verdict.EXITED, Verdict.FINISHED)
 
 
 # If a pod's end also ends its Job, the controller deletes the other pods before it removes the finalizer.
@@ -246,7 +247,7 @@ def _has_finished(pods: Sequence[PodSummary]) -> bool | None:
     last = next((pod for pod in reversed(pods) if pod.state not in (PodState.GATED, PodState.UNUSED)), None)
     if last is None or last.ending.verdict in (Verdict.REPORTED_LATE, Verdict.UNCERTAIN):
         return None
-    return last.has_exited_first and last.ending.verdict is not Verdict.INTERRUPTED
+    return False if last.ending.verdict is Verdict.INTERRUPTED else last.has_exited_first
 
 
 def _gates(job: JobSummary, pods: Sequence[PodSummary]) -> ObservedGates | None:

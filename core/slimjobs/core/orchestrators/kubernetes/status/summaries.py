@@ -94,8 +94,11 @@ class PodSummary(msgspec.Struct, frozen=True):
     """A warning from the pod's status, such as an eviction, to be shown if the run succeeds."""
     running: tuple[str, str] | None = None
     """The names of the pod and of its main container, while that runs."""
-    has_exited_first: bool = False
-    """Its attempt has succeeded before a stop or a deadline reached it. Its phase may still be `Running`."""
+    has_exited_first: bool | None = False
+    """Its attempt has succeeded before a stop or a deadline reached it. Its phase may still be `Running`.
+
+    None if the pod was only seen while it was being deleted.
+    """
 
     @property
     def has_finished(self) -> bool:

@@ -57,7 +57,7 @@ class LateStops:
             match event:
                 case runs.RunStopping(run) | runs.ImageGivenUp(run):
                     self._stopped.add(run)
-                case runs.AttemptEnded(run, exit_code=0, reason="Completed") if run not in self._stopped:
+                case runs.AttemptEnded(run, exit_code=0, reason="Completed", warning="") if run not in self._stopped:
                     self._exited.add(run)
                     if state.level >= STAYS_RUNNING_LEVEL:
                         self._must_be_running.add(run)

@@ -125,7 +125,9 @@ class FaultyOrchestrator(SharedOrchestrator):
             case [""]:
                 job = msgspec.structs.replace(job, phase=ports.Phase.SUCCEEDED)
             case ["DeadlineExceeded" as reason]:
-                job = msgspec.structs.replace(job, phase=ports.Phase.FAILED, reason=reason)
+                warning = "" if job.has_finished else "the order of its exit and its deletion is not known"
+                attempts = (*job.attempts[:-1], msgspec.structs.replace(job.attempts[-1], warning=warning))
+                job = msgspec.structs.replace(job, phase=ports.Phase.FAILED, reason=reason, attempts=attempts)
             case [reason]:
                 self.interrupted.add(job.run)
                 attempts = _ended(job.attempts, 0, reason)

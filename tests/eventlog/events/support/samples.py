@@ -110,6 +110,7 @@ EVENTS: tuple[Event, ...] = (
     runs.AttemptEnded(RUN, 1, AT, 137, "OOMKilled"),
     runs.AttemptEnded(RUN, 1, AT, 0, "Completed", "the secret file of A is empty"),
     runs.AttemptEnded(RUN, 1, AT, 0, "Completed", cpu_ms=1500, peak_memory_bytes=4096),
+    runs.AttemptEnded(RUN, 1, AT, 0, "Completed", finishing=True),
     runs.AttemptEnded(RUN, 1, AT, None, "NodeLost"),
     runs.ImageNotPulled(RUN, "no such image"),
     runs.ImageWaitEnded(RUN),
@@ -310,6 +311,5 @@ EVENTS: tuple[Event, ...] = (
         notices=faults.FaultList(1),
     ),
     schedules.JobDismissed("fib", ("SchedulePaused", "WorkLate")),
-    runs.AttemptEnded(RUN, 1, AT, 0, "Completed", finishing=True),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

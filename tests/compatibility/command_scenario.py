@@ -142,6 +142,7 @@ def schedules(sh, service):
     service.advance(2 * DAY)
     sh.both("schedule pause {id}", "schedule list", "schedule list report", "status", id=added)
     sh.both("schedule resume {id}", "schedule run {id}", "schedule run {id} --for 2024-02-28T03:00Z", id=added)
+    sh.both("explain {run}", run=sh("schedule run {id} --for 2024-02-26T03:00Z", id=added))
     sh.both("schedule run {id} --from 2024-02-27 --to 2024-03-02 --yes", "schedule remove {id}", id=added)
     service.advance(600)
 

@@ -71,8 +71,8 @@ class FinishingRuns:
     def end_before(self, events: Iterable[Event], now: Now) -> bool:
         """Record the success of the finishing runs that these events would delete. False: try again after a write."""
         for run in self.deleted_by(events):
-            events = with_evictions(self._journal.state, self._end_events(run), self._memory.limits_for_ended_runs())
-            if not self._follow_ups.record(events, causes.ORCHESTRATOR, now):
+            end = with_evictions(self._journal.state, self._end_events(run), self._memory.limits_for_ended_runs())
+            if not self._follow_ups.record(end, causes.ORCHESTRATOR, now):
                 return False
         return True
 

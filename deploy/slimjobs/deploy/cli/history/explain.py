@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Final
 
 import click
 from click.core import ParameterSource
@@ -29,6 +30,9 @@ from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.identity import IDENTITY
 from slimjobs.eventlog.utc import utc_offset_millis
+
+_JSON_ONLY: Final = frozenset({"Job", "Id", "ScheduledAt", "Declared"})
+"""The text lines omit these. The first two are the same in every line, and scripts do not expect the others."""
 
 
 @click.command()
@@ -97,9 +101,7 @@ def _print_events(run: Row) -> None:
     for event in run["LogEvents"]:
         while waits and waits[0]["Index"] < int(event["Index"].partition(".")[0]):
             print_line(_wait_text(waits.pop(0)))
-        print_line(
-            format_event({key: value for key, value in event.items() if key not in ("Job", "Id")}, as_json=False)
-        )
+        print_line(format_event({key: value for key, value in event.items() if key not in _JSON_ONLY}, as_json=False))
     for wait in waits:
         print_line(_wait_text(wait))
 

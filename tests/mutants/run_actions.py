@@ -18,7 +18,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "bulk-cancellation-admits-its-own-runs",
         "core/decide/runs/cancellation.py",
-        "(holders if command.keep_slots else runs).append(run)",
+        "(holders if is_left_alone else runs).append(run)",
         "runs.append(run)",
         ("core/decide/runs/test_cancellation.py::test_batch_admits_none_of_its_own_runs[False]",),
     ),

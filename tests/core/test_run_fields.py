@@ -160,7 +160,7 @@ def test_retry_of_a_group(seen, node):
     assert flat(group) == flat(expected), f"Carry it over in {RETRY_PATH}, or clear it in GROUP_ENQUEUED of {STORY}."
 
 
-def test_what_a_retry_decides_from(seen):
+def test_source_of_a_retry(seen):
     running, ended = (seen.forms[ORIGINAL, moment] for moment in ("running", "ended"))
     sample, group, outside = (ended["RetrySource", run] for run in (SAMPLE, GROUP, story.OUTSIDE))
     assert (sample.status, sample.reason) == ("Failed", "BackoffLimitExceeded")

@@ -21,7 +21,7 @@ NEXT_TRY = {
 }
 
 _AS_NEW_WORK = {
-    "requeues": (0, "its tries are counted anew"),
+    "requeues": (0, "its tries are counted from 0 again"),
     "debounce_until": (None, "only a caller's new run replaces others"),
     "overrides.not_before": (None, "the delay was that of the original"),
 }

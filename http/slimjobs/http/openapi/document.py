@@ -25,7 +25,7 @@ from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.openapi.webhooks import NOTIFICATIONS, webhooks_of
 from slimjobs.http.responses import json_body
 from slimjobs.http.routes.declaration import WITH_BODY, Media, RefusalKind, ResponseSpec, Route
-from slimjobs.http.routes.parameters import Parameter, Schema
+from slimjobs.http.routes.parameters import Parameter, Repeated, Schema
 from slimjobs.http.routes.runs.output_responses import HAS_TIMES, LEFT_OUT, LEFT_OUT_BY
 from slimjobs.http.routes.table import ROUTES, TAGS
 
@@ -200,11 +200,14 @@ def _operation(route: Route, schemas: Iterator[Schema], responses: dict[str, Sch
 
 
 def _parameter(parameter: Parameter[object]) -> Schema:
+    description = parameter.description
+    if isinstance(parameter.parse, Repeated):
+        description += f" It may be repeated, also as `{parameter.name}[]`."
     return {
         "name": parameter.name,
         "in": parameter.location,
         "required": parameter.required or parameter.location == "path",
-        "description": parameter.description,
+        "description": description,
         "schema": parameter.schema,
         "example": parameter.example,
     }

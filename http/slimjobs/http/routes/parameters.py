@@ -35,12 +35,26 @@ _T_co = TypeVar("_T_co", covariant=True)
 _Default = TypeVar("_Default", bound=int | None)
 
 
+class Repeated(msgspec.Struct, Generic[_T_co], frozen=True):
+    """The parser of a query parameter that may be given many times, as `name` or as `name[]`.
+
+    `parse` gets all its texts in order, at least one. Declare such a parameter with the schema of an array.
+    """
+
+    parse: Callable[[Sequence[str]], _T_co | None]
+
+
+def comma_list(parse: Callable[[str], _T | None]) -> Repeated[_T]:
+    """The parser of a list with commas, for which `id=A&id=B` means `id=A,B`. Its schema is that of the one text."""
+    return Repeated(lambda texts: parse(",".join(texts)))
+
+
 class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     """A parameter in the path, the query or the headers.
 
     `parse` returns None for a text that is not what is `expected`. An absent parameter has the value `default`;
     the handler refuses that if the parameter is `required`. With `logged_as`, a successful request that has the
-    parameter gets a log message.
+    parameter gets a log message. A query parameter may be given only once, unless its parser is `Repeated`.
     """
 
     name: str
@@ -48,11 +62,28 @@ class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     schema: Schema
     example: object
     description: str
-    parse: Callable[[str], _T_co | None]
+    parse: Callable[[str], _T_co | None] | Repeated[_T_co]
     default: _T_co
     expected: str = ""
     required: bool = False
     logged_as: LoggedRead | None = None
+
+    @property
+    def spellings(self) -> tuple[str, ...]:
+        """The names under which a query may have it. Axios and jQuery add `[]` to the name of a list."""
+        if isinstance(self.parse, Repeated):
+            return self.name, f"{self.name}[]"
+        return (self.name,)
+
+    def texts_in(self, request: RawRequest) -> Sequence[str]:
+        """Its texts in the request; none if it is absent."""
+        if self.location == "query":
+            return [text for name in self.spellings for text in request.query.get(name, ())]
+        if self.location == "path":
+            text = request.path_values.get(self.name)
+            return () if text is None else (text,)
+        value = request.headers.get(self.name.lower().encode())
+        return () if value is None else (value.decode("latin-1"),)
 
 
 class RawRequest(msgspec.Struct, frozen=True):
@@ -74,17 +105,14 @@ class RouteArguments:
         self._values: dict[Parameter[object], object] = {}
         problems = []
         for parameter in parameters:
-            text = _text_of(parameter, request)
-            value = self._values[parameter] = parameter.default if text is None else parameter.parse(text)
-            if text is not None and value is None:
-                problems.append(
-                    f"the parameter '{parameter.name}' must be {parameter.expected}, not '{printable(text)}'"
-                )
+            if not (texts := parameter.texts_in(request)):
+                self._values[parameter] = parameter.default
+            elif (value := _parse(parameter, texts)) is not None:
+                self._values[parameter] = value
+            else:
+                problems.append(_invalid(parameter, texts))
         if request.query and not ignores_query:
-            known = [each.name for each in parameters if each.location == "query"]
-            unknown = [name for name in request.query if name not in known][:MAX_UNKNOWN]
-            problems += [f"unknown parameter '{printable(name)}'{did_you_mean(name, known)}" for name in unknown]
-            problems += [f"the parameter '{name}' is given twice" for name in known if request.query.get(name, ())[1:]]
+            problems += _wrong_names([each for each in parameters if each.location == "query"], request.query)
         if problems:
             raise bad_request(*problems)
 
@@ -92,13 +120,31 @@ class RouteArguments:
         return cast(_T, self._values[parameter])
 
 
-def _text_of(parameter: Parameter[object], request: RawRequest) -> str | None:
-    if parameter.location == "path":
-        return request.path_values.get(parameter.name)
-    if parameter.location == "query":
-        return next(iter(request.query.get(parameter.name, ())), None)
-    value = request.headers.get(parameter.name.lower().encode())
-    return None if value is None else value.decode("latin-1")
+def _parse(parameter: Parameter[_T], texts: Sequence[str]) -> _T | None:
+    if isinstance(parameter.parse, Repeated):
+        return parameter.parse.parse(texts)
+    return parameter.parse(texts[0])
+
+
+def _invalid(parameter: Parameter[object], texts: Sequence[str]) -> str:
+    """The error for texts that do not parse. It quotes the first one that is wrong by itself."""
+    rule = f"the parameter '{parameter.name}' must be {parameter.expected}"
+    for text in texts:
+        if _parse(parameter, (text,)) is None:
+            return f"{rule}, not '{printable(text)}'"
+    return f"{rule}; it is given {len(texts)} times"
+
+
+def _wrong_names(declared: Sequence[Parameter[object]], query: Mapping[str, Sequence[str]]) -> list[str]:
+    """The errors for unknown parameters, and for repeated ones that take a single text."""
+    known = {name for each in declared for name in each.spellings}
+    problems = []
+    for name in [name for name in query if name not in known][:MAX_UNKNOWN]:
+        problems.append(f"unknown parameter '{printable(name)}'{did_you_mean(name, [each.name for each in declared])}")
+    for each in declared:
+        if len(query.get(each.name, ())) > 1 and not isinstance(each.parse, Repeated):
+            problems.append(f"the parameter '{each.name}' is given twice")
+    return problems
 
 
 def bad_request(*details: str) -> BadRequest:

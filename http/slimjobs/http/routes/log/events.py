@@ -72,7 +72,7 @@ TYPE_FILTER: Final[parameters.Parameter[frozenset[str] | None]] = parameters.Par
     schema={"type": "string", "pattern": f"^{_TYPE_PATTERN}(,{_TYPE_PATTERN})*$"},
     example="RunFailed,OutputKept",
     description="Only events of these types, separated by commas.",
-    parse=_parse_types,
+    parse=parameters.comma_list(_parse_types),
     default=None,
     expected=f"one or more of {', '.join(_TYPES.values())}, separated by commas",
 )

@@ -92,7 +92,7 @@ STATUSES: Final[parameters.Parameter[tuple[views.HistoryStatus, ...]]] = paramet
     schema={"type": "string", "pattern": "^({0})(,({0}))*$".format("|".join(views.HistoryStatus))},
     example="Failed,Deleted",
     description="Only runs with one of these statuses.",
-    parse=filters.parse_statuses,
+    parse=parameters.comma_list(filters.parse_statuses),
     default=(),
     expected=filters.STATUS_FORMS,
 )
@@ -139,7 +139,7 @@ IDS: Final[parameters.Parameter[tuple[RunId, ...]]] = parameters.Parameter(
     schema={"type": "string", "pattern": f"^[a-z2-7]{{16}}(,[a-z2-7]{{16}}){{0,{MAX_IDS - 1}}}$"},
     example=examples.ID,
     description=f"Only the runs with these ids, at most {MAX_IDS}.",
-    parse=_parse_ids,
+    parse=parameters.comma_list(_parse_ids),
     default=(),
     expected=f"1 to {MAX_IDS} ids with commas, each 16 characters of a-z and 2-7",
 )

@@ -29,6 +29,7 @@ from slimjobs.eventlog.events.definitions import MAX_CONCURRENCY_KEY_BYTES
 from slimjobs.http.responses import schema_name
 from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.triggers.trigger_bodies import GROUP_ITEM
+from slimjobs.projections.runs.parameters import PARAMETER_NAME
 
 WITHOUT_NUL: Final = "^[^\\u0000]*$"
 
@@ -123,7 +124,7 @@ class ResourcesRequest(msgspec.Struct, frozen=True, rename="pascal", forbid_unkn
 
 
 ParameterValues = Annotated[
-    Mapping[Annotated[str, Meta(pattern=f"^{parameters.PARAMETER_NAME}$")], Text | float | bool | None],
+    Mapping[Annotated[str, Meta(pattern=f"^{PARAMETER_NAME}$")], Text | float | bool | None],
     Meta(
         description="Values of the parameters that the job declares, at most 16 KiB in all.",
         max_length=parameters.MAX_PARAMETERS,

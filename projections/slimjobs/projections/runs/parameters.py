@@ -15,6 +15,7 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.roles import Rights
 
 MAX_PARAMETER_INTEGER: Final = 2**63 - 1
+PARAMETER_NAME: Final = "[A-Za-z_][A-Za-z0-9_]{0,127}"
 
 
 def typed_value(kind: ParameterType, text: str) -> str | int | bool | None:

@@ -15,12 +15,11 @@ from slimjobs.core.configuration import readers
 from slimjobs.core.json.credentials import is_hidden_key
 from slimjobs.core.json.tree import JsonLocation, printable
 from slimjobs.eventlog.events.definitions import Parameter, ParameterType, ParameterValue
-from slimjobs.projections.runs.parameters import MAX_PARAMETER_INTEGER, canonical_text, typed_value
+from slimjobs.projections.runs.parameters import MAX_PARAMETER_INTEGER, PARAMETER_NAME, canonical_text, typed_value
 
 MAX_PARAMETERS: Final = 100
 MAX_PARAMETER_BYTES: Final = 16 << 10
 MAX_LISTED_CHOICES: Final = 20
-PARAMETER_NAME: Final = "[A-Za-z_][A-Za-z0-9_]{0,127}"
 
 _RESERVED_NAME: Final = "(?i)SLIM(FAAS|JOBS)_.*|TRACEPARENT|TRACESTATE"
 _KEYS: Final = readers.known_keys("Type", "Required", "Default", "Enum", "Minimum", "Maximum", "Description", "Shown")

@@ -9,7 +9,7 @@ import click
 
 from slimjobs.client import RunFilters
 from slimjobs.client.arguments import run_query
-from slimjobs.deploy.cli.arguments.options import TimeParameter, combine_options
+from slimjobs.deploy.cli.arguments.options import TimeParameter, combine_options, read_parameters
 
 STATUSES: Final = ("Queued", "Pending", "Running", "ImagePullBackOff", "Succeeded", "Failed", "Deleted")
 TIMES: Final = (
@@ -97,6 +97,17 @@ def run_filter(options: RunOptions) -> HistoryFilter:
         concurrency_key=options["concurrency_key"],
         active_at=options["active_at"],
     ).checked()
+
+
+parameter_filter_option: Final = click.option(
+    "--param",
+    "parameters",
+    multiple=True,
+    metavar="NAME=VALUE",
+    callback=read_parameters,
+    help="Only if this parameter has exactly this value. May be repeated for other names.",
+)
+"""The exact filter of runs and schedules. The command gets `parameters`, a dictionary that is empty without it."""
 
 
 run_options: Final = combine_options(

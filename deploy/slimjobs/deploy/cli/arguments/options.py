@@ -286,7 +286,8 @@ def run_argument(text: str, list_command: str = "list") -> str:
     return text if RUN_ID.fullmatch(text) else "/".join(split_name_and_id(text, list_command=list_command))
 
 
-def _read_parameters(_context: click.Context, _option: click.Parameter, words: tuple[str, ...]) -> dict[str, str]:
+def read_parameters(_context: click.Context, _option: click.Parameter, words: tuple[str, ...]) -> dict[str, str]:
+    """The callback of an option that is repeated with `NAME=VALUE`."""
     values: dict[str, str] = {}
     for word in words:
         name, has_value, value = word.partition("=")
@@ -303,6 +304,6 @@ parameters_option: Final = click.option(
     "parameters",
     multiple=True,
     metavar="NAME=VALUE",
-    callback=_read_parameters,
+    callback=read_parameters,
     help="The value of a parameter that the job declares. May be repeated.",
 )

@@ -11,8 +11,8 @@ from decimal import Decimal
 from itertools import zip_longest
 from typing import Final, Literal
 
-from slimjobs.core.configuration.fields.parameters import PARAMETER_NAME
 from slimjobs.core.json.tree import printable
+from slimjobs.projections.runs.parameters import PARAMETER_NAME
 
 _Quoting = Literal[0, 3]  # csv.QUOTE_MINIMAL and csv.QUOTE_NONE
 

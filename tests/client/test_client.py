@@ -33,7 +33,7 @@ from slimjobs.client import (
     UnexpectedServer,
     WaitTimeout,
 )
-from slimjobs.client.blocking.operations import MAX_KEYED_RETRY_SECONDS
+from slimjobs.client.blocking.base import MAX_KEYED_RETRY_SECONDS
 from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
 from tests.support.documents import blocks, table
@@ -314,7 +314,7 @@ def test_unclear_response_leaves_the_outcome_unknown(connect, served, response, 
 
 def test_generated_key_is_not_resent_after_its_time(connect, served, set_constant):
     """As after a first try that hung for longer than the service keeps the key."""
-    set_constant("operations.MAX_KEYED_RETRY_SECONDS", 0)
+    set_constant("base.MAX_KEYED_RETRY_SECONDS", 0)
     with relay(served, cut_after(b"")) as proxy, pytest.raises(ResponseLost):
         connect([proxy.url, proxy.url]).trigger("echo")
     assert len(proxy.requests) == 1

@@ -51,6 +51,8 @@ from .results import (
     WaitCause,
     WorkStatus,
 )
+from .schedule_arguments import ScheduleOptions
+from .schedule_results import JobSchedule
 from .transport import ClientResponse
 
 __all__ = [
@@ -68,6 +70,7 @@ __all__ = [
     "InvalidArgument",
     "InvalidField",
     "JobRun",
+    "JobSchedule",
     "LimitReached",
     "LogEvent",
     "NotFound",
@@ -81,6 +84,7 @@ __all__ = [
     "RunFilters",
     "RunLike",
     "RunRef",
+    "ScheduleOptions",
     "ServerTooOld",
     "ServiceUnreachable",
     "TriggerOptions",

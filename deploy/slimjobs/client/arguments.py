@@ -23,6 +23,9 @@ Instant = datetime | timedelta | int
 RunLike = RunRef | JobRun | str
 """A run: the result of another method, `NAME/ID`, or its id alone."""
 
+ParameterFilter = Mapping[str, Text | bool]
+"""The exact value of each named parameter. All must match."""
+
 WallClock = Callable[[], datetime]
 """Returns the time from which a `timedelta` counts, with a time zone."""
 
@@ -59,6 +62,7 @@ class RunFilters(TypedDict, total=False):
     caller: str | None
     search: Text | None
     concurrency_key: Text | None
+    parameters: ParameterFilter | None
     group: RunLike | None
     ids: RunLike | Iterable[RunLike] | None
 
@@ -71,7 +75,7 @@ def trigger_body(
     args: Sequence[Text] | None, options: TriggerOptions, warn: Callable[[str], None], clock: WallClock
 ) -> dict[str, object]:
     """The JSON of a trigger."""
-    _reject_unknown(options, TriggerOptions.__annotations__)
+    reject_unknown(options, TriggerOptions.__annotations__)
     env, items = options.get("env"), options.get("items")
     fields = {
         "Args": None if args is None else _argument_list(args, warn),
@@ -115,7 +119,7 @@ def restriction_body(until: Instant | None, reason: str | None, clock: WallClock
 
 def run_query(filters: RunFilters, clock: WallClock = system_clock) -> dict[str, object]:
     """The query parameters of these filters."""
-    _reject_unknown(filters, RunFilters.__annotations__)
+    reject_unknown(filters, RunFilters.__annotations__)
     ids, group = filters.get("ids"), filters.get("group")
     return {
         "job": one_value("job", filters.get("job")),
@@ -127,10 +131,31 @@ def run_query(filters: RunFilters, clock: WallClock = system_clock) -> dict[str,
         "schedule": one_value("schedule", filters.get("schedule")),
         "caller": one_value("caller", filters.get("caller")),
         "concurrencyKey": one_value("concurrency_key", filters.get("concurrency_key")),
+        "param": parameter_pairs(filters.get("parameters")),
         "q": one_value("search", filters.get("search")),
         "group": None if group is None else split_run(group)[1],
         "id": None if ids is None else _run_ids(ids),
     }
+
+
+def parameter_pairs(parameters: object) -> list[str] | None:
+    """A filter by parameters as `NAME=VALUE`. An empty one is refused, since it would select everything."""
+    if parameters is None:
+        return None
+    if not isinstance(parameters, Mapping):
+        raise values.wrong_type("parameters", "a mapping", parameters)
+    if not parameters:
+        raise InvalidArgument("parameters", "must name at least one parameter; None selects without this filter")
+    return [_parameter_pair(name, value) for name, value in parameters.items()]
+
+
+def _parameter_pair(key: object, value: object) -> str:
+    name = values.to_text("a key of parameters", key)
+    if "=" in name:  # the service would take the rest of the name for a part of the value
+        raise InvalidArgument("parameters", f"has the name '{name}', but a name cannot contain '='")
+    if isinstance(value, bool):
+        return f"{name}={str(value).lower()}"
+    return f"{name}={values.to_text(f'parameters[{name!r}]', value)}"
 
 
 def _run_ids(ids: object) -> str:
@@ -209,7 +234,7 @@ def without_none(fields: Mapping[str, object]) -> dict[str, object]:
 
 
 # A misspelt filter that was ignored would make a bulk action take more runs than were meant.
-def _reject_unknown(given: Iterable[str], known: Mapping[str, object]) -> None:
+def reject_unknown(given: Iterable[str], known: Mapping[str, object]) -> None:
     for name in given:
         if name not in known:
             raise TypeError(f"unexpected keyword argument '{name}'; expected one of {', '.join(known)}")

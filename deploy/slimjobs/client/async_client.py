@@ -9,11 +9,12 @@ from typing import Self
 
 from . import arguments
 from .asynchronous.operations import AsyncOperations
+from .asynchronous.schedules import AsyncScheduleOperations
 from .errors import ClientError
 from .values import Seconds
 
 
-class AsyncClient(AsyncOperations):
+class AsyncClient(AsyncOperations, AsyncScheduleOperations):
     """A client of a slimjobs service, which the tasks of one event loop may share.
 
         async with AsyncClient("http://127.0.0.1:5000") as client:

@@ -1,9 +1,10 @@
 """`Client`, whose calls block."""
 
 from .blocking.operations import Operations
+from .blocking.schedules import ScheduleOperations
 
 
-class Client(Operations):
+class Client(Operations, ScheduleOperations):
     """A client of a slimjobs service. It needs no closing, and threads may share it.
 
     Args:
@@ -17,8 +18,8 @@ class Client(Operations):
         generate_keys: Give triggers and retries without a `key` a random one, so that they can be sent again after a
             lost response.
         on_retry: Called with the error before each pause. By default it is logged to `slimjobs.client`.
-        on_warning: Called with each of the `Warnings` in the response to a trigger, for gaps in the history, and
-            when the service ignores the token. By default it is logged there too.
+        on_warning: Called with each of the `Warnings` in the response to a trigger or a schedule, for gaps in the
+            history, and when the service ignores the token. By default it is logged there too.
         connector: Replaces `token` and `ca_file`, for other ways to set up TLS or to identify the caller.
         clock: Returns the time from which relative times count, if the service has a virtual clock.
 

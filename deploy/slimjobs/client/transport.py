@@ -66,6 +66,8 @@ class OutgoingRequest(NamedTuple):
     key_seconds: float = math.inf
     turn_seconds: float = math.inf
     """How long it may wait behind the client's other requests."""
+    is_idempotent: bool = False
+    """Whether applying it twice has the same effect as applying it once, without a key."""
 
     @property
     def key(self) -> str | None:
@@ -73,7 +75,7 @@ class OutgoingRequest(NamedTuple):
 
     @property
     def is_repeatable(self) -> bool:
-        return not self.is_write or self.key is not None
+        return not self.is_write or self.is_idempotent or self.key is not None
 
     @property
     def is_long_poll(self) -> bool:
@@ -132,10 +134,14 @@ def parse_url(url: str) -> NodeAddress:
     raise errors.InvalidArgument("url", f"must be http://HOST:PORT, not '{url}'")
 
 
-# Escaping would not help: the service unescapes the path, and 'greet/ID' would be another route.
+# Escaping would not help: the service unescapes the path, and 'greet/ID' would be another route. A proxy resolves '..'.
+def is_one_segment(part: str) -> bool:
+    return part not in ("", ".", "..") and "/" not in part
+
+
 def quote_segment(part: str) -> str:
     """A name or an id as one part of a path, with all special characters escaped. It must have no slash."""
-    if not part or "/" in part:
+    if not is_one_segment(part):
         raise errors.InvalidArgument("", f"expected a name alone, not '{part}'")
     return urllib.parse.quote(part, safe="", errors="surrogateescape")
 
@@ -149,6 +155,6 @@ def checked_path(path: str) -> str:
 
 
 def with_query(path: str, parameters: Mapping[str, object]) -> str:
-    """The path with those parameters that are not None."""
+    """The path with those parameters that are not None. A list repeats its parameter."""
     given = {name: value for name, value in parameters.items() if value is not None}
-    return f"{path}?{urllib.parse.urlencode(given, errors='surrogateescape')}" if given else path
+    return f"{path}?{urllib.parse.urlencode(given, doseq=True, errors='surrogateescape')}" if given else path

@@ -1,12 +1,11 @@
 # Generated from ../asynchronous/operations.py by `python -m tests.client.support.generate`. Do not edit.
-"""The methods of `Client`: one for each task of an operator."""
+"""The methods of `Client` for runs, queues and events: one for each task of an operator."""
 
 from __future__ import annotations
 
-import os
 import urllib.parse
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from contextlib import closing
 from datetime import datetime
 from email.message import Message
 from functools import partial
@@ -14,20 +13,14 @@ from typing import Final, Unpack
 
 from .. import arguments, transport, values
 from ..arguments import (
-    CA_FILE_VARIABLE,
-    DEFAULT_URL,
-    TOKEN_VARIABLE,
-    URL_VARIABLE,
     Instant,
     RunFilters,
     RunLike,
     TriggerOptions,
 )
-from ..connector import Connector
 from ..deadline import WaitDeadline
-from ..errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
+from ..errors import ClientError, InvalidArgument, NotFound, RequestRefused, ServerTooOld
 from ..gaps import describe_gap, gaps_in_period
-from ..per_process import PerProcess
 from ..results import (
     AttentionItem,
     DryRunResult,
@@ -42,67 +35,19 @@ from ..results import (
 )
 from ..values import Seconds, Text
 from . import runtime
+from .base import ClientBase, key_header, log_warning
 from .events import read_events
 from .output import AttemptOutput
-from .transport import HttpTransport
-from .waiters import Waiters
 from .watch import RunWatch, history_output_path, read_run, run_path
 
 PAGE_ROWS: Final = 500
-
-SHORT_LIVED_KEY_PREFIX: Final = "slimjobs-retry-"
-"""The service forgets a key with this prefix after 10 minutes, so generated keys do not use up its limit."""
-
-MAX_KEYED_RETRY_SECONDS: Final = 300.0
-"""A request with a generated key must not be repeated after the service has forgotten the key."""
 
 BULK_TIMEOUT_SECONDS: Final = 120.0
 MAX_STATUS_WAIT_SECONDS: Final = 60
 
 
-class Operations:
-    """The base of `Client`, which describes the settings."""
-
-    def __init__(
-        self,
-        url: str | Sequence[str] | None = None,
-        *,
-        token: str | Callable[[], str] | None = None,
-        ca_file: str | os.PathLike[str] | None = None,
-        timeout: Seconds = 30.0,
-        connect_timeout: Seconds = 5.0,
-        retry_seconds: Seconds = 30.0,
-        generate_keys: bool = True,
-        on_retry: Callable[[ClientError], None] | None = None,
-        on_warning: Callable[[str], None] | None = None,
-        connector: Connector | None = None,
-        clock: Callable[[], datetime] = arguments.system_clock,
-    ) -> None:
-        retry_seconds = values.to_seconds("retry_seconds", retry_seconds)
-        if retry_seconds < 0:
-            raise InvalidArgument("retry_seconds", f"must be 0 or more, not {retry_seconds}")
-        token = os.environ.get(TOKEN_VARIABLE) if token is None else token
-        self._on_warning = on_warning or _log_warning
-        self.transport = HttpTransport(
-            (os.environ.get(URL_VARIABLE) or DEFAULT_URL) if url is None else url,
-            connector or Connector(token, ca_file or os.environ.get(CA_FILE_VARIABLE)),
-            timeout=_timeout("timeout", timeout),
-            connect_timeout=_timeout("connect_timeout", connect_timeout),
-            retry_seconds=retry_seconds,
-            on_retry=on_retry or (lambda error: _log_warning(f"{error}; retrying")),
-            on_warning=self._on_warning,
-        )
-        self._waiters = PerProcess(partial(Waiters, self.transport))
-        self._clock = clock
-        self._generates_keys = generate_keys
-
-    def __repr__(self) -> str:
-        return f"Client({self.url!r})"
-
-    @property
-    def url(self) -> str:
-        """The URLs, separated by commas."""
-        return self.transport.url
+class Operations(ClientBase):
+    """The methods for runs, queues and events."""
 
     # One run ----------------------------------------------------------------------------------------------------------
 
@@ -119,10 +64,9 @@ class Operations:
         `args` replace the job's default arguments. A repeated call with the same `key` returns the first run.
         """
         body = arguments.trigger_body(args, options, self._on_warning, self._clock)
-        created = self._create(f"/job/{_job_path(job, options)}", body, key).body
-        for warning in created.get("Warnings", ()):
-            self._on_warning(warning)
-        return RunRef(values.to_text("job", job), created["Id"])
+        response = self._create(f"/job/{_job_path(job, options)}", body, key)
+        self._report_warnings(response)
+        return RunRef(values.to_text("job", job), response.body["Id"])
 
     def dry_run(
         self,
@@ -133,7 +77,7 @@ class Operations:
         **options: Unpack[TriggerOptions],
     ) -> DryRunResult:
         """What `trigger` would run. Raises what it would raise, and changes nothing."""
-        body, headers = arguments.trigger_body(args, options, self._on_warning, self._clock), _key_header(key)
+        body, headers = arguments.trigger_body(args, options, self._on_warning, self._clock), key_header(key)
         with self._route("make a dry run"):
             path = f"/dry-run/{_job_path(job, options)}"
             return DryRunResult(self.transport.request("POST", path, body, headers, is_write=False).body)
@@ -243,7 +187,7 @@ class Operations:
 
         def report(ref: RunRef, attempt: int, cause: ClientError | str) -> None:
             if on_gap is None:
-                _log_warning(f"the output of attempt {attempt} of {ref} is incomplete: {cause}")
+                log_warning(f"the output of attempt {attempt} of {ref} is incomplete: {cause}")
             else:
                 on_gap(attempt, cause if isinstance(cause, ClientError) else None)
 
@@ -329,8 +273,8 @@ class Operations:
 
     def current_runs(self, job: str, *, status: str | None = None) -> Generator[JobRun, None, None]:
         """The queue of a job in order, then its other runs that have not expired, newest first."""
-        job = values.to_text("job", job)
-        path = transport.with_query(f"/job/{transport.quote_segment(job)}", {"status": status})
+        job, query = values.to_text("job", job), {"status": arguments.one_value("status", status)}
+        path = transport.with_query(f"/job/{transport.quote_segment(job)}", query)
 
         def read() -> Generator[JobRun, None, None]:
             with closing(self.transport.pages(path)) as rows:
@@ -441,7 +385,7 @@ class Operations:
         is logged.
         """
         query = {
-            "from": start,
+            "from": arguments.one_value("start", start),
             "job": arguments.one_value("job", job),
             "type": arguments.comma_separated("types", types),
             "run": None if run is None else arguments.split_run(run)[1],
@@ -449,46 +393,10 @@ class Operations:
             "until": arguments.past_time("until", until, self._clock),
         }
         after = None if after is None else values.to_text("after", after)
-        on_gap = on_gap or (lambda index: _log_warning(f"events before index {index} are missing"))
+        on_gap = on_gap or (lambda index: log_warning(f"events before index {index} are missing"))
         return read_events(self.transport, transport.with_query("/events", query), after, follow=follow, on_gap=on_gap)
 
-    # Any other route --------------------------------------------------------------------------------------------------
-
-    def request(
-        self, method: str, path: str, body: object = None, headers: Mapping[str, Text] | None = None
-    ) -> transport.ClientResponse:
-        """Send any request that has a JSON response, with failover and safe retries. `path` must be escaped."""
-        content = body if isinstance(body, bytes) else values.to_json("body", body)
-        return self.transport.request(method, transport.checked_path(path), content, headers)
-
-    def stream(
-        self,
-        path: str,
-        headers: Mapping[str, Text] | None = None,
-        timeout: Seconds | None = None,
-        on_headers: transport.OnHeaders | None = None,
-    ) -> Generator[bytes, None, None]:
-        """The body of any GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
-        seconds = None if timeout is None else _timeout("timeout", timeout)
-        return self.transport.stream(transport.checked_path(path), headers, seconds, on_headers)
-
-    def _create(
-        self, path: str, body: object, key: Text | None, timeout: float | None = None
-    ) -> transport.ClientResponse:
-        """A POST that creates runs, with the caller's key or a generated one."""
-        if key is None and self._generates_keys:
-            headers = {transport.KEY_HEADER: SHORT_LIVED_KEY_PREFIX + os.urandom(16).hex()}
-            try:
-                return self.transport.request(
-                    "POST", path, body, headers, timeout=timeout, key_seconds=MAX_KEYED_RETRY_SECONDS
-                )
-            except LimitReached as refused:
-                # The key was ours, so if the service has too many keys, send the request without one. That cannot
-                # create a duplicate: had an earlier try's outcome been unknown, the transport would have raised that
-                # error instead.
-                if refused.kind != "too-many-keys":
-                    raise
-        return self.transport.request("POST", path, body, _key_header(key), timeout=timeout)
+    # Shared steps -----------------------------------------------------------------------------------------------------
 
     def _bulk(
         self, action: str, query: Mapping[str, object], dry_run: bool, key: Text | None = None
@@ -526,30 +434,6 @@ class Operations:
             self.get(run)
         return transport.quote_segment(arguments.split_run(run)[1])
 
-    @contextmanager
-    def _route(self, feature: str) -> Iterator[None]:
-        """Raise `ServerTooOld` if the server lacks the route that the block requests.
-
-        Such a server responds with 404 or 405 and no problem type. The 404 for an unknown run or queue has a type.
-        """
-        try:
-            yield
-        except RequestRefused as refused:
-            if refused.status in (404, 405) and refused.kind == "about:blank":
-                raise ServerTooOld(self.url, feature) from None
-            raise
-
-
-def _timeout(name: str, value: Seconds) -> float:
-    seconds = values.to_seconds(name, value)
-    if not 0 < seconds < 1e9:
-        raise InvalidArgument(name, f"must be a positive number of seconds, not {value}")
-    return seconds
-
-
-def _key_header(key: Text | None) -> Mapping[str, str]:
-    return {} if key is None else {transport.KEY_HEADER: values.to_text("key", key)}
-
 
 def _job_segment(job: str) -> str:
     return transport.quote_segment(values.to_text("job", job))
@@ -559,9 +443,3 @@ def _job_path(job: str, options: TriggerOptions) -> str:
     given = options.get("path")
     path = "" if given is None or given is False else values.to_text("path", given)
     return _job_segment(job) + (f"/{urllib.parse.quote(path, errors='surrogateescape')}" if path else "")
-
-
-def _log_warning(message: str) -> None:
-    import logging  # the command line has its own messages, and starts faster without this module
-
-    logging.getLogger("slimjobs.client").warning(message)

@@ -4,7 +4,7 @@
 A request is sent again only if that cannot apply it twice:
 
     no connection, or 503 from a node    nothing was done: always
-    no response, 504, a proxy's 502-504  the outcome is unknown: only reads, and writes with an idempotency key
+    no response, 504, a proxy's 502-504  the outcome is unknown: only reads, idempotent writes, and writes with a key
 
 Every URL is tried once, beginning with the one that responded last. Further rounds follow, with exponential backoff,
 for as long as `Backoff` allows.
@@ -137,7 +137,7 @@ class _Tries:
                 raise self.uncertain from error
             raise error
         if request.is_write and error.outcome_unknown:
-            if request.key is None:
+            if not request.is_repeatable:
                 raise error
             self.uncertain, self._key_expires_at = error, min(self._key_expires_at, began + request.key_seconds)
 
@@ -183,6 +183,7 @@ class HttpTransport:
         is_write: bool | None = None,
         key_seconds: float = math.inf,
         turn_seconds: float = math.inf,
+        is_idempotent: bool = False,
     ) -> ClientResponse:
         """Send a request and read its JSON response. A body of bytes is sent unchanged.
 
@@ -200,6 +201,7 @@ class HttpTransport:
             is_write,
             key_seconds,
             turn_seconds,
+            is_idempotent,
         )
 
         def read(response: OpenResponse) -> ClientResponse:

@@ -1,0 +1,89 @@
+"""The methods of `AsyncClient` for schedules.
+
+Setting, pausing, resuming and removing each ask for a state, so they are sent again after a lost response without a
+key. Only `run_schedule` creates something with each request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
+from datetime import datetime
+from typing import Unpack
+
+from .. import arguments, transport, values
+from ..arguments import ParameterFilter
+from ..errors import ClientError, NotFound
+from ..results import RunRef
+from ..schedule_arguments import ScheduleOptions, schedule_body, schedule_path, schedules_path
+from ..schedule_results import JobSchedule
+from ..values import Text
+from .base import AsyncClientBase
+
+
+class AsyncScheduleOperations(AsyncClientBase):
+    """The methods for schedules. Each `alias` may also be the id of an existing schedule."""
+
+    async def set_schedule(
+        self, job: str, alias: Text, cron: str, args: Sequence[Text] | None = None, **options: Unpack[ScheduleOptions]
+    ) -> JobSchedule:
+        """Create the job's schedule with this alias, or replace it. A call that changes nothing writes nothing.
+
+        What is not given returns to its default, except that the schedule keeps its pause unless `paused` is given.
+        Raises `ServerTooOld` for a node before 0.8.0.
+        """
+        path, body = schedule_path(job, alias), schedule_body(cron, args, options, self._on_warning)
+        with self._route("set a schedule"):
+            response = await self.transport.request("PUT", path, body, is_idempotent=True)
+        self._report_warnings(response)
+        return JobSchedule(response.body)
+
+    async def get_schedule(self, job: str, alias: Text) -> JobSchedule:
+        """One schedule. Raises `NotFound` if the job has none with this alias."""
+        return JobSchedule((await self.transport.request("GET", schedule_path(job, alias))).body)
+
+    def schedules(self, job: str, *, parameters: ParameterFilter | None = None) -> AsyncGenerator[JobSchedule, None]:
+        """The schedules of a job, oldest first. With `parameters`, only those that have exactly these values."""
+        path = transport.with_query(schedules_path(job), {"param": arguments.parameter_pairs(parameters)})
+
+        async def read() -> AsyncGenerator[JobSchedule, None]:
+            async with aclosing(self.transport.pages(path)) as rows:
+                async for row in rows:
+                    yield JobSchedule(row)
+
+        return read()
+
+    async def pause_schedule(self, job: str, alias: Text) -> None:
+        """Let a schedule skip its runs until it is resumed. Runs that it has already queued go on."""
+        await self.transport.request("POST", f"{schedule_path(job, alias)}/pause", is_idempotent=True)
+
+    async def resume_schedule(self, job: str, alias: Text) -> None:
+        """End the pause of a schedule, if it has one. The times that it has skipped are not made up for."""
+        await self.transport.request("POST", f"{schedule_path(job, alias)}/resume", is_idempotent=True)
+
+    async def run_schedule(
+        self, job: str, alias: Text, *, make_up_for: datetime | int | None = None, key: Text | None = None
+    ) -> RunRef:
+        """Enqueue an extra run of a schedule. A repeated call with the same `key` returns the first run.
+
+        With `make_up_for`, the run is for that past time of the schedule. If a recent time has a run already, this
+        returns that run.
+        """
+        query = {"for": arguments.past_time("make_up_for", make_up_for, self._clock)}
+        response = await self._create(transport.with_query(f"{schedule_path(job, alias)}/run", query), None, key)
+        self._report_warnings(response)
+        return RunRef(values.to_text("job", job), response.body["Id"])
+
+    async def remove_schedule(self, job: str, alias: Text) -> None:
+        """Remove a schedule. Its runs go on. Raises `NotFound` if the job has none with this alias.
+
+        If a response was lost and the next try finds no schedule, the first try may have removed it. That is a success.
+        """
+        try:
+            await self.transport.request("DELETE", schedule_path(job, alias), is_idempotent=True)
+        except ClientError as error:
+            # The transport raises the error of the lost response, with the later refusal as its cause.
+            later = error.__cause__
+            is_gone = error.outcome_unknown and isinstance(later, NotFound) and later.kind == "unknown-schedule"
+            if not is_gone:
+                raise

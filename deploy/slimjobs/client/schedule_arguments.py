@@ -1,0 +1,71 @@
+"""Turns the arguments of the methods for schedules into paths and request bodies."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TypedDict
+
+from . import arguments, values
+from .arguments import TriggerOptions
+from .errors import InvalidArgument
+from .transport import is_one_segment, quote_segment
+from .values import Seconds, Text
+
+
+class ScheduleOptions(TypedDict, total=False):
+    """What a schedule may set besides its times and arguments. `overrides` takes any other key of the REST body."""
+
+    time_zone: str | None
+    paused: bool | None
+    concurrency_policy: str | None
+    starting_deadline: Seconds | None
+    parameters: Mapping[str, Text | bool | None] | None
+    env: Mapping[str, Text] | None
+    image: str | None
+    priority: int | None
+    concurrency_key: Text | None
+    overrides: Mapping[str, object] | None
+
+
+def schedules_path(job: str) -> str:
+    return f"/job-schedules/{quote_segment(values.to_text('job', job))}"
+
+
+def schedule_path(job: str, alias: Text) -> str:
+    """The path of one schedule. An alias often comes from a customer's data, and must never lead to another route."""
+    text = values.to_text("alias", alias)
+    if not is_one_segment(text):
+        raise InvalidArgument("alias", f"must begin with a letter or digit, and have no '/': {text!r}")
+    return f"{schedules_path(job)}/{quote_segment(text)}"
+
+
+def schedule_body(
+    cron: str, args: Sequence[Text] | None, options: ScheduleOptions, warn: Callable[[str], None]
+) -> dict[str, object]:
+    """The JSON of a schedule. It has no key for an option that was not given: without `Paused`, a pause is kept."""
+    arguments.reject_unknown(options, ScheduleOptions.__annotations__)
+    of_runs = TriggerOptions(
+        parameters=options.get("parameters"),
+        env=options.get("env"),
+        image=options.get("image"),
+        priority=options.get("priority"),
+        concurrency_key=options.get("concurrency_key"),
+        overrides=options.get("overrides"),
+    )
+    fields = {
+        "Schedule": values.to_text("cron", cron),
+        "TimeZone": values.to_json("time_zone", options.get("time_zone")),
+        "Paused": values.to_json("paused", options.get("paused")),
+        "ConcurrencyPolicy": values.to_json("concurrency_policy", options.get("concurrency_policy")),
+        "StartingDeadlineSeconds": _whole_seconds("starting_deadline", options.get("starting_deadline")),
+    }
+    return {**arguments.trigger_body(args, of_runs, warn, arguments.system_clock), **arguments.without_none(fields)}
+
+
+def _whole_seconds(name: str, duration: Seconds | None) -> int | None:
+    if duration is None:
+        return None
+    seconds = values.to_seconds(name, duration)
+    if not seconds.is_integer():
+        raise InvalidArgument(name, f"must be a whole number of seconds, not {seconds}")
+    return int(seconds)

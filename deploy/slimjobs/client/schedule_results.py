@@ -1,0 +1,59 @@
+"""The typed result of the methods for schedules. `results` explains how such a view reads the service's JSON."""
+
+from __future__ import annotations
+
+from .results import JsonView, _Field, _number, _object, _optional_text, _text, _texts, _time
+
+
+class JobSchedule(JsonView):
+    """A schedule as it was when it was read."""
+
+    _SHOWN = ("job", "id", "alias", "cron", "paused")
+
+    job = _text("Name")
+    """The name of its job."""
+
+    id = _text("Id")
+    """Every method for schedules takes it in the place of the alias."""
+
+    alias = _optional_text("Alias")
+    """The name that it was set with; None if it has none, and for a caller without a role."""
+
+    cron = _text("Schedule")
+    """Its cron expression."""
+
+    time_zone = _text("TimeZone")
+    """The IANA zone of `cron`."""
+
+    paused = _Field("Paused", bool)
+    """Whether it skips its runs."""
+
+    next_at = _time("NextExecutionTimestamp")
+    """When it is next due, also if it is paused."""
+
+    last_at = _time("LastExecutionTimestamp")
+    """The scheduled time of its latest run; None if it has not had one."""
+
+    args = _texts("Args")
+    """The arguments of its runs; empty if they have the job's."""
+
+    parameters = _object("Parameters")
+    """The parameters that it sets, as text. A value is None if the caller may not see it."""
+
+    priority = _number("Priority")
+    """The priority of its runs."""
+
+    concurrency_key = _optional_text("ConcurrencyKey")
+    """The key of its runs."""
+
+    concurrency_policy = _text("ConcurrencyPolicy")
+    """`Allow`, `Forbid` or `Replace`."""
+
+    starting_deadline_seconds = _number("StartingDeadlineSeconds")
+    """How late a run may still be queued."""
+
+    source = _text("Source")
+    """`Api` if it was added at runtime, else what declares it, such as `Configuration`."""
+
+    owner = _optional_text("Owner")
+    """The caller that added or last replaced it. Only administrators see it."""

@@ -12,7 +12,7 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.service import SelectedRuns
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.history.views import RunFilter
-from slimjobs.projections.runs.selection import Selection, candidates, groups_first, matches
+from slimjobs.projections.runs.selection import Selection, candidates, groups_first, matches, parameter_error
 
 RUNS_PER_TURN: Final = 500
 """After so many runs, a few milliseconds of work, other tasks get their turn."""
@@ -30,6 +30,8 @@ async def select_runs(
     if isinstance(refusal := await read_index(), Refusal):
         return refusal
     state, selected = machine.state, Selection()
+    if error := parameter_error(state, where, caller):
+        return Invalid((FieldError("", error),))
     for number, run in enumerate(groups_first(state, candidates(state, where) if among is None else among), 1):
         if matches(state, run, where, caller):
             selected.add(state, run)

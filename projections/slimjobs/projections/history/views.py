@@ -13,6 +13,7 @@ from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.runs.parameter_filter import ParameterFilter
 from slimjobs.projections.views import WhyKind
 
 _T = TypeVar("_T")
@@ -99,6 +100,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     - `caller`: equals the kind, address, pod, service account, user or name of its actor
     - `group`: the run is the last try of an item of this group
     - `text`: occurs in its arguments, literally and ignoring case
+    - `parameters`: the caller sees exactly these values in it
     """
 
     job: str | None = None
@@ -116,6 +118,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     strict_from: bool = False
     concurrency_key: str | None = None
     group: RunId | None = None
+    parameters: ParameterFilter | None = None
 
 
 class WorkState(enum.IntEnum):

@@ -13,6 +13,7 @@ from typing import Final
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Parameter
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.projections.runs.parameters import PARAMETER_NAME, canonical_text, may_see, parameter_values, shown_names
+from slimjobs.projections.state import DEFAULT_DEFINITION
 
 ParameterFilter = tuple[tuple[str, str], ...]
 """Names with the values that they must all have, sorted by name. An empty filter matches everything."""
@@ -65,6 +66,13 @@ def visible_parameter(
     if not may_see(viewer, name, shown_names(definition, present, _NO_OVERRIDES)):
         return None
     return next((each for each in definition.parameters if each.name == name), None)
+
+
+def is_selected(definition_name: str, job: str | None, viewer: Rights, *, is_job_defined: bool) -> bool:
+    """Whether a definition is that of `job`, or without one, of any job that the viewer's role covers."""
+    if job is None:
+        return definition_name == DEFAULT_DEFINITION or viewer.covers(definition_name)
+    return definition_name == job or (definition_name == DEFAULT_DEFINITION and not is_job_defined)
 
 
 def visibility_error(

@@ -8,6 +8,12 @@ from itertools import chain, filterfalse
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, split_ids
 from slimjobs.projections.history.views import HistoryStatus, RunFilter
+from slimjobs.projections.runs.parameter_filter import (
+    ParameterFilter,
+    is_selected,
+    matches_parameters,
+    visibility_error,
+)
 from slimjobs.projections.runs.parameters import may_see, shown_names
 from slimjobs.projections.runs.visibility import covers_items
 from slimjobs.projections.state import Run, State, queued_events, queued_numbers, unpack_queued
@@ -53,10 +59,21 @@ def candidates(state: State, where: RunFilter) -> bytearray:
     return ids
 
 
+def parameter_error(state: State, where: RunFilter, caller: Rights) -> str:
+    """The `visibility_error` for the definitions in the state, including the older ones of its runs."""
+    definitions = (
+        (each.definition, state.present_definition(each))
+        for each in state.versions.values()
+        if is_selected(each.name, where.job, caller, is_job_defined=where.job in state.current)
+    )
+    return visibility_error(where.parameters or (), definitions, caller)
+
+
 def matches(state: State, run_id: RunId, where: RunFilter, caller: Rights) -> bool:
     """Whether a run is in the lists and matches a filter that does not need the history.
 
-    Only runs that the caller's role covers match, and groups only if it covers their items too.
+    Only runs that the caller's role covers match, and groups only if it covers their items too. A group's unfinished
+    items end with it, so it is also left out if one of them has another value of a filtered parameter.
     """
     run = _as_run(state, run_id)
     return (
@@ -70,8 +87,31 @@ def matches(state: State, run_id: RunId, where: RunFilter, caller: Rights) -> bo
         and (where.group is None or (where.group == run.group and run.requeued_as is None))
         and _matches_times(run, where)
         and (not where.text or _has_text(state, state.with_input(run), where.text.casefold(), caller))
+        and (not where.parameters or _has_parameters(state, run, where.parameters, caller))
+        and (not where.parameters or _items_agree(state, run_id, where.parameters, caller))
         and (caller.grant is None or covers_items(state, caller.grant, run_id))
     )
+
+
+def _has_parameters(state: State, run: Run, wanted: ParameterFilter, caller: Rights) -> bool:
+    version = state.versions[run.definition]
+    if not version.definition.parameters:  # its input need not be decoded
+        return False
+    overrides = state.with_input(run).overrides
+    return matches_parameters(wanted, version.definition, state.present_definition(version), overrides, caller)
+
+
+def _items_agree(state: State, run: RunId, wanted: ParameterFilter, caller: Rights) -> bool:
+    """Whether each unfinished item of a group has those of the values that its job declares. True for other runs."""
+    if (group := state.groups.get(run)) is None:
+        return True
+    items = (_as_run(state, each) for each in chain(group.running, group.queued_items(state.queued)))
+    for item in filter(None, items):
+        names = {each.name for each in state.versions[item.definition].definition.parameters}
+        declared = tuple((name, text) for name, text in wanted if name in names)
+        if declared and not _has_parameters(state, item, declared, caller):
+            return False
+    return True
 
 
 def _as_run(state: State, run: RunId) -> Run | None:

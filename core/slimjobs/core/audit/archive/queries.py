@@ -90,6 +90,10 @@ class ArchiveQueries:
         with self._history_of(run) as history:
             return history.output(run, attempt)
 
+    def check_parameters(self, where: views.RunFilter) -> None:
+        """This reads all changes, since a batch has only the definitions of its own runs."""
+        self._all_changes.check_parameters(where)
+
     def runs(
         self, where: views.RunFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[HistoryRunJson]]:

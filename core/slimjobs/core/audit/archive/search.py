@@ -11,6 +11,7 @@ from slimjobs.core.audit.archive.lines import DIGEST_BYTES, DIGEST_PREFIX
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS, of_runs
 from slimjobs.core.node.history.rendering import HistoryRunJson
 from slimjobs.core.node.history.store.tables import Tables
+from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.projections.history.rows import StoredTrigger
 from slimjobs.projections.history.views import RunFilter
 
@@ -25,14 +26,19 @@ class UnsearchedFields:
 
     def __init__(self) -> None:
         self.parameters: set[str] = set()
+        """Those that the text was not searched in."""
+        self.filtered_parameters: set[str] = set()
+        """Those that the exact filter could not compare."""
         self.concurrency_key = False
 
     def add(self, tables: Tables, where: RunFilter) -> None:
         """Add the digested fields that the filter asks about, from the runs in this store."""
         asks_text, asks_key = _is_plain(where.text), _is_plain(where.concurrency_key)
-        if not asks_text and not asks_key:
+        digests = tuple((name, text) for name, text in where.parameters or () if _is_digest(text))
+        asked_names = {name for name, text in where.parameters or () if not _is_digest(text)}
+        if not (asks_text or asks_key or asked_names):
             return
-        rest = of_runs(tables, ALL_ROWS, replace(where, text=None, concurrency_key=None))
+        rest = of_runs(tables, ALL_ROWS, replace(where, text=None, concurrency_key=None, parameters=digests))
         select = f"SELECT body FROM triggers WHERE seq IN (SELECT seq FROM runs WHERE {rest.sql})"
         for trigger in tables.bodies(StoredTrigger, select, rest.parameters):
             given = trigger.overrides
@@ -40,6 +46,15 @@ class UnsearchedFields:
                 self.parameters.update(each.name for each in given.parameters or () if _is_digest(each.value))
             if asks_key and _is_digest(given.concurrency_key):
                 self.concurrency_key = True
+            self.filtered_parameters |= asked_names & {
+                each.name for each in given.parameters or () if _is_digest(each.value)
+            }
+        if asked_names:
+            select = f"SELECT body FROM definitions WHERE number IN (SELECT definition FROM runs WHERE {rest.sql})"
+            for declared in tables.bodies(DefinitionDeclared, select, rest.parameters):
+                self.filtered_parameters |= asked_names & {
+                    each.name for each in declared.definition.parameters if _is_digest(each.default)
+                }
 
     def is_named_by(self, text: str) -> bool:
         """Whether a text is `NAME=value` for one of the parameters. As in a search, the name's end is enough."""

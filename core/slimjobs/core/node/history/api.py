@@ -52,7 +52,7 @@ class HistoryTooLarge(HistoryError):
 
 
 class HistoryRefused(HistoryError):
-    """The cluster could not confirm what is committed, as `refusal` says."""
+    """The cluster could not confirm what is committed, or the filter cannot be used, as `refusal` says."""
 
     def __init__(self, refusal: Refusal) -> None:
         super().__init__(refusal.detail)
@@ -65,6 +65,9 @@ class HistoryLookups(Protocol):
     Lists are in reverse order of the log. `before` is the `next` of the previous page. A page of large rows may have
     fewer than `limit`, so only `next` says whether more follow.
     """
+
+    def check_parameters(self, where: views.RunFilter) -> None:
+        """Raise `HistoryRefused` if the caller may see a parameter of the filter in none of the selected jobs."""
 
     def runs(
         self, where: views.RunFilter, limit: int, before: int | None = None

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from typing import Final, NamedTuple, TypedDict
 
 import click
 
 from slimjobs.client import RunFilters
 from slimjobs.client.arguments import run_query
-from slimjobs.deploy.cli.arguments.options import TimeParameter, combine_options, read_parameters
+from slimjobs.deploy.cli.arguments.options import RUN_ID, TimeParameter, combine_options, read_parameters
 
 STATUSES: Final = ("Queued", "Pending", "Running", "ImagePullBackOff", "Succeeded", "Failed", "Deleted")
 TIMES: Final = (
@@ -33,6 +34,7 @@ class HistoryFilter(NamedTuple):
     kind: str | None = None
     concurrency_key: str | None = None
     group: str | None = None
+    parameter_values: Mapping[str, str] | None = None
 
     def checked(self) -> HistoryFilter:
         """Validate the filter and return it. Raises `click.UsageError`."""
@@ -40,7 +42,8 @@ class HistoryFilter(NamedTuple):
             raise click.UsageError("--since must be earlier than --until.")
         if "" in self:  # it usually comes from an unset shell variable
             raise click.UsageError("A filter must not be empty.")
-        if any(isinstance(value, str) and re.search("[\ud800-\udfff]", value) for value in self):
+        texts = (*self, *(self.parameter_values or {}).values())
+        if any(isinstance(value, str) and re.search("[\ud800-\udfff]", value) for value in texts):
             raise click.UsageError("A filter is not valid UTF-8.")
         return self
 
@@ -57,6 +60,7 @@ class HistoryFilter(NamedTuple):
             group=self.group,
             concurrency_key=self.concurrency_key,
             active_at=self.active_at,
+            parameters=self.parameter_values,
         )
 
     def parameters(self) -> dict[str, object]:
@@ -78,25 +82,42 @@ class RunOptions(TypedDict):
     caller: str | None
     concurrency_key: str | None
     group: str | None
+    parameters: dict[str, str]
 
 
 def run_filter(options: RunOptions) -> HistoryFilter:
     """The filter that these options give. Raises `click.UsageError`."""
     if options["failed"] and options["statuses"]:
         raise click.UsageError("Give only one of --failed and --status.")
+    job, schedule = _job_and_schedule(options["job"], options["schedule"])
     return HistoryFilter(
-        job=options["job"],
+        job=job,
         since=options["since"],
         until=options["until"],
         caller=options["caller"],
         statuses=("Failed",) if options["failed"] else options["statuses"],
         reason=options["reason"],
-        schedule=options["schedule"] and options["schedule"].rpartition("/")[2],
+        schedule=schedule,
         text=options["search"],
         group=options["group"] and options["group"].rpartition("/")[2],
         concurrency_key=options["concurrency_key"],
         active_at=options["active_at"],
+        parameter_values=options["parameters"] or None,
     ).checked()
+
+
+def _job_and_schedule(job: str | None, text: str | None) -> tuple[str | None, str | None]:
+    """The filters for the value of --schedule. An alias belongs to one job, which `NAME/ALIAS` may name."""
+    if text is None:
+        return job, None
+    name, _, schedule = text.rpartition("/")
+    if not schedule or RUN_ID.fullmatch(schedule):
+        return job, schedule
+    if not name and job is None:
+        raise click.UsageError(f"{schedule!r} is not a schedule id. An alias needs its job: --schedule NAME/ALIAS.")
+    if name and job is not None and name.lower() != job.lower():
+        raise click.UsageError(f"--schedule names the job {name!r}, but the runs of {job!r} are selected.")
+    return name or job, schedule
 
 
 parameter_filter_option: Final = click.option(
@@ -120,9 +141,12 @@ run_options: Final = combine_options(
         help=f"Only runs with this status: {', '.join(STATUSES)}. May be repeated.",
     ),
     click.option("--reason", help="Only runs with this reason, such as Cancelled or DeadlineExceeded."),
-    click.option("--schedule", metavar="[NAME/]ID", help="Only runs of this schedule."),
+    click.option(
+        "--schedule", metavar="[NAME/]ID", help="Only runs of this schedule. An alias in place of ID needs the job."
+    ),
     click.option("--group", metavar="[NAME/]ID", help="Only the items of this group."),
-    click.option("--search", "-q", help="Only runs with this text in their arguments or parameters."),
+    parameter_filter_option,
+    click.option("--search", "-q", help="Only runs with this text anywhere in their arguments or parameters."),
     click.option("--concurrency-key", metavar="KEY", help="Only runs with this concurrency key."),
     click.option("--active-at", type=TimeParameter(), help="Only runs that were running at this time."),
 )

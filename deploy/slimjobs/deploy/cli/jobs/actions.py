@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import sys
 import time
 from collections.abc import Callable
@@ -30,6 +31,7 @@ from slimjobs.deploy.streams import print_stderr
 
 STOP_WAIT_SECONDS: Final = 600
 STOP_POLL_SECONDS: Final = 0.5
+ASSIGNMENT: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*=")
 PAST_TENSE: Final = {"retry": "retried", "cancel": "cancelled", "delete": "deleted"}
 EPILOG: Final = (
     "With filters, the command counts the runs and asks before it acts; an argument is then the name of a job, as for "
@@ -160,18 +162,23 @@ def start(*, run: str, url: str, as_json: bool) -> None:
 
 def _target(argument: str | None, options: RunOptions, dry_run: bool) -> str | HistoryFilter:
     """One run as `ID` or `NAME/ID`, or the filters."""
-    where = run_filter(options)
-    if where == HistoryFilter():
+    is_one_run = argument is not None and ("/" in argument or RUN_ID.fullmatch(argument) is not None)
+    is_job = argument is not None and not is_one_run and options["job"] is None
+    where = run_filter({**options, "job": argument} if is_job else options)
+    if where == HistoryFilter(job=argument if is_job else None):
         if argument is None:
             raise click.UsageError("Give a run as NAME/ID, or at least one filter, such as --job NAME.")
         run = run_argument(argument)
         if dry_run:
             raise click.UsageError("--dry-run needs filters, not one run.")
         return run
-    if argument is not None:
-        if "/" in argument or RUN_ID.fullmatch(argument) or where.job is not None:
-            raise click.UsageError("Give either one run or filters; --job names a job that looks like an id.")
-        where = run_filter({**options, "job": argument})
+    if is_one_run and options["parameters"]:
+        raise click.UsageError(
+            "--param selects runs and changes no value, so it does not work with one run. "
+            "For a run with other values, use `slimjobs run --param`."
+        )
+    if argument is not None and not is_job:
+        raise click.UsageError("Give either one run or filters; --job names a job that looks like an id.")
     return where
 
 
@@ -189,6 +196,11 @@ def _act_on_all(
 ) -> None:
     """Apply the client's bulk method `act` to the matching runs, and print their number. Asks first if needed."""
     RemoteHistory(client).check_search(where)
+    if where.text is not None and ASSIGNMENT.match(where.text):
+        print_stderr(
+            f"slimjobs: warning: --search also selects longer values and names that contain {where.text!r}; "
+            "--param NAME=VALUE selects exactly one value"
+        )
     filters = where.for_client()
     try:
         count = act(dry_run=dry_run, **filters) if yes or dry_run else _confirm_and_act(client, verb, act, where)

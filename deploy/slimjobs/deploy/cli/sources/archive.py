@@ -61,11 +61,11 @@ class _ArchivedHistory(OfflineHistory):
 
     def check_search(self, where: HistoryFilter) -> None:
         unsearched = self._queries.unsearched
-        fields = [f"the parameter {name}" for name in sorted(unsearched.parameters)]
+        fields = [f"the parameter {name}" for name in sorted(unsearched.parameters | unsearched.filtered_parameters)]
         if unsearched.concurrency_key:
             fields.append("the concurrency key")
         message = f"could not search {', '.join(fields)}: the archive has only digests of the values"
-        if unsearched.concurrency_key or unsearched.is_named_by(where.text or ""):
+        if unsearched.concurrency_key or unsearched.filtered_parameters or unsearched.is_named_by(where.text or ""):
             raise CommandError(ExitCode.FAILED, f"incomplete: {message}")
         if fields:
             warn(message)

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from slimjobs.core.node.history.api import HistoryError, HistoryLookups, HistoryQueries
+from slimjobs.core.node.history.api import HistoryError, HistoryLookups, HistoryQueries, HistoryRefused
 from slimjobs.core.node.history.csv_export import change_csv, run_csv
 from slimjobs.core.node.history.offline import open_history
 from slimjobs.core.node.history.rendering import (
@@ -26,9 +26,9 @@ from slimjobs.deploy.cli.sources.history_source import PAGE_ROWS, HistorySource,
 from slimjobs.deploy.cli.sources.offline import parse_job_name, plain_json
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
+from slimjobs.eventlog.events.aliases import parse_schedule
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
-from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
 from slimjobs.projections.history import views
 from slimjobs.projections.history.gaps import gaps_of
@@ -89,28 +89,15 @@ class OfflineHistory(HistorySource):
         return None if parsed is None else self._value(query(parsed))
 
     def _runs(self, where: HistoryFilter, limit: int | None) -> Iterator[list[HistoryRunJson]]:
-        schedule = None if where.schedule is None else parse_run_id(where.schedule)
-        if schedule is None and where.schedule is not None:
-            raise CommandError(
-                ExitCode.USAGE, f"'{where.schedule}' is not a schedule id; 'slimjobs schedule list' shows them"
-            )
-        group = None if where.group is None else parse_run_id(where.group)
-        if group is None and where.group is not None:
-            raise CommandError(ExitCode.USAGE, f"'{where.group}' is not the id of a group")
-        run_filter = views.RunFilter(
-            job=where.job and parse_job_name(where.job),
-            statuses=tuple(map(views.HistoryStatus, where.statuses)),
-            reason=where.reason,
-            from_ms=where.since,
-            to_ms=where.until,
-            active_at=where.active_at,
-            schedule=None if schedule is None else ScheduleId(schedule),
-            caller=where.caller,
-            text=where.text,
-            group=group,
-            concurrency_key=where.concurrency_key,
-        )
-        yield from self._pages(partial(self._queries.runs, run_filter), limit)
+        run_filter, is_empty = _run_filter(where), True
+        for page in self._pages(partial(self._queries.runs, run_filter), limit):
+            is_empty = is_empty and not page
+            yield page
+        if is_empty and run_filter.parameters:
+            try:
+                self._queries.check_parameters(run_filter)
+            except HistoryRefused as error:
+                raise CommandError(ExitCode.USAGE, str(error)) from None
 
     def _changes(self, where: HistoryFilter, limit: int | None) -> Iterator[list[ChangeJson]]:
         job, kind = where.job and parse_job_name(where.job), views.ChangeTopic(where.kind) if where.kind else None
@@ -132,6 +119,33 @@ class OfflineHistory(HistorySource):
         self.begins_at, self.partial, self.ends_at = result.start.at, result.start.partial, result.at
         self.gaps = [(gap.from_ms, gap.to_ms) for gap in gaps_of(result.start)] if result.start.gaps else []
         return result.value
+
+
+def _run_filter(where: HistoryFilter) -> views.RunFilter:
+    """Raises `CommandError`."""
+    job = where.job and parse_job_name(where.job)
+    schedule = None if where.schedule is None else parse_schedule(job or "", where.schedule)
+    if schedule is None and where.schedule is not None:
+        raise CommandError(
+            ExitCode.USAGE, f"'{where.schedule}' is not a schedule id or alias; 'slimjobs schedule list' shows them"
+        )
+    group = None if where.group is None else parse_run_id(where.group)
+    if group is None and where.group is not None:
+        raise CommandError(ExitCode.USAGE, f"'{where.group}' is not the id of a group")
+    return views.RunFilter(
+        job=job,
+        statuses=tuple(map(views.HistoryStatus, where.statuses)),
+        reason=where.reason,
+        from_ms=where.since,
+        to_ms=where.until,
+        active_at=where.active_at,
+        schedule=schedule,
+        caller=where.caller,
+        text=where.text,
+        group=group,
+        concurrency_key=where.concurrency_key,
+        parameters=tuple(sorted((where.parameter_values or {}).items())) or None,
+    )
 
 
 class _DirectoryHistory(OfflineHistory):

@@ -17,6 +17,7 @@ from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history import filters, rendering
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.history.csv_export import change_csv, run_csv
+from slimjobs.eventlog.events.aliases import ALIAS_PATTERN, ALIAS_RULE, is_alias, parse_schedule
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
@@ -25,6 +26,7 @@ from slimjobs.http.middleware.read_log import LoggedRead
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
 from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_response
 from slimjobs.http.routes import examples, parameters
+from slimjobs.http.routes.common.parameter_filter import PARAM
 from slimjobs.http.routes.common.run_links import with_logs_url
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.runs.history_lists import CSV_TYPE, LIST_PARAMETERS, HistoryList, start_headers
@@ -96,15 +98,15 @@ STATUSES: Final[parameters.Parameter[tuple[views.HistoryStatus, ...]]] = paramet
     default=(),
     expected=filters.STATUS_FORMS,
 )
-SCHEDULE: Final[parameters.Parameter[ScheduleId | None]] = parameters.Parameter(
+SCHEDULE: Final[parameters.Parameter[str | None]] = parameters.Parameter(
     name="schedule",
     location="query",
-    schema={"type": "string", "pattern": parameters.ID},
+    schema={"type": "string", "pattern": ALIAS_PATTERN},
     example=examples.ID,
-    description="Only runs of this schedule.",
-    parse=lambda text: None if (parsed := parse_run_id(text)) is None else ScheduleId(parsed),
+    description="Only runs of the schedule with this id or alias. An alias needs `job`.",
+    parse=lambda text: text if is_alias(text) or parse_run_id(text) else None,
     default=None,
-    expected="the id of a schedule, 16 characters of a-z and 2-7",
+    expected=f"the id of a schedule (16 characters of a-z and 2-7) or its alias ({ALIAS_RULE})",
 )
 GROUP: Final[parameters.Parameter[RunId | None]] = parameters.Parameter(
     name="group",
@@ -177,6 +179,7 @@ RUN_FILTERS: Final = (
     IDS,
     GROUP,
     CONCURRENCY_KEY,
+    PARAM,
 )
 
 START_HEADERS: Final = (rendering.HISTORY_FROM, rendering.HISTORY_GAPS, rendering.HISTORY_PARTIAL)
@@ -223,6 +226,8 @@ async def search_runs(
     def page(
         history: HistoryQueries, limit: int, before: int | None
     ) -> views.HistoryResult[list[rendering.HistoryRunJson]]:
+        if where.parameters:
+            history.check_parameters(where)
         if extras == views.RunExtras():
             return history.runs(where, limit, before)
         return history.extended_runs(extras, where, limit, before)
@@ -355,7 +360,7 @@ async def list_changes(
 
 
 def run_filter(arguments: parameters.RouteArguments) -> views.RunFilter:
-    """The values of `RUN_FILTERS`."""
+    """The values of `RUN_FILTERS`. Raises BadRequest."""
     return views.RunFilter(
         job=arguments[JOB_FILTER],
         statuses=arguments[STATUSES],
@@ -363,7 +368,7 @@ def run_filter(arguments: parameters.RouteArguments) -> views.RunFilter:
         from_ms=arguments[FROM],
         to_ms=arguments[TO],
         active_at=arguments[ACTIVE_AT],
-        schedule=arguments[SCHEDULE],
+        schedule=_schedule(arguments[SCHEDULE], arguments[JOB_FILTER]),
         caller=arguments[CALLER],
         text=arguments[TEXT_IN_ARGS],
         queued_at=arguments[QUEUED_AT],
@@ -371,7 +376,19 @@ def run_filter(arguments: parameters.RouteArguments) -> views.RunFilter:
         ids=arguments[IDS],
         group=arguments[GROUP],
         concurrency_key=arguments[CONCURRENCY_KEY],
+        parameters=arguments[PARAM] or None,
     )
+
+
+def _schedule(text: str | None, job: str | None) -> ScheduleId | None:
+    if text is None:
+        return None
+    if job is None and is_alias(text):
+        raise parameters.bad_request(
+            f"the parameter 'schedule' must be an id, 16 characters of a-z and 2-7, unless 'job' is given: "
+            f"'{text}' can only be an alias, and an alias belongs to one job"
+        )
+    return parse_schedule(job or "", text)
 
 
 def check_period(arguments: parameters.RouteArguments) -> None:

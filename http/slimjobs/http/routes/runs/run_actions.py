@@ -28,7 +28,7 @@ from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
 from slimjobs.core.decide.runs.delays import START_RULE
 from slimjobs.core.decide.runs.retries import ENDED, REPAIRED_LEVEL, refuse_group_retry, refuse_unfinished_work
 from slimjobs.core.decide.runs.stopping import BulkEnding
-from slimjobs.core.node.history.api import HistoryTooLarge, HistoryUnavailable
+from slimjobs.core.node.history.api import HistoryQueries, HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunId, parse_run_id
@@ -94,6 +94,7 @@ class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 _COUNTED: Final = json_spec(200, "The number of runs.", CountJson(3))
 _FILTERED: Final = "It needs the right `operate`, and at least one of the filters of `GET /runs`."
+_MIXED_GROUPS: Final = "With `param`, a group that would take along items with another value is left out."
 _SPARED: Final = "Unfinished runs that were triggered before `from` are left alone."
 _IN_BATCHES: Final = "An error midway has the `Count` so far; repeat the request for the rest."
 
@@ -273,8 +274,8 @@ async def _not_done(
     ),
     refusals=(*ENQUEUE, 503),
     parameters=(*RUN_FILTERS, INCLUDE_RETRIED, DRY_RUN, KEY),
-    description=f"{_FILTERED} It leaves out unsuccessful runs that have a retry or a replacement, unless "
-    "`includeRetried=true`, and cancelled runs, unless `reason=Cancelled`. "
+    description=f"{_FILTERED} {_MIXED_GROUPS} It leaves out unsuccessful runs that have a retry or a replacement, "
+    "unless `includeRetried=true`, and cancelled runs, unless `reason=Cancelled`. "
     "Runs that are named by `id` are always taken, except groups "
     "whose work is done or under way. "
     f"At most {MAX_BATCH} runs. The `pointer` of an error begins with the id of its run.",
@@ -355,7 +356,13 @@ async def _select_to_retry(
             views.RetrySelection([], views.RetryCounts()), views.HistoryStart(), api.newest_index
         )
     max_bytes = api.settings.max_batch_bytes
-    return await api.read_history(context, lambda history: history.retry_sources(where, skips, MAX_BATCH, max_bytes))
+
+    def select(history: HistoryQueries) -> views.HistoryResult[views.RetrySelection]:
+        if where.parameters:
+            history.check_parameters(where)
+        return history.retry_sources(where, skips, MAX_BATCH, max_bytes)
+
+    return await api.read_history(context, select)
 
 
 def _retry_count_json(counts: views.RetryCounts) -> CountJson:
@@ -369,7 +376,7 @@ def _retry_count_json(counts: views.RetryCounts) -> CountJson:
     _COUNTED,
     refusals=(*WRITE, errors.NotPossible, 503),
     parameters=(*RUN_FILTERS, DRY_RUN),
-    description=f"{_FILTERED} {_SPARED} {_IN_BATCHES}",
+    description=f"{_FILTERED} {_MIXED_GROUPS} {_SPARED} {_IN_BATCHES}",
 )
 async def cancel_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _end_runs(api, context, arguments, delete=False)
@@ -382,7 +389,7 @@ async def cancel_runs(api: ApiContext, context: RequestContext, arguments: Route
     _COUNTED,
     refusals=(*WRITE, errors.NotPossible, 503),
     parameters=(*RUN_FILTERS, DRY_RUN),
-    description=f"{_FILTERED} {_SPARED} {_IN_BATCHES}",
+    description=f"{_FILTERED} {_MIXED_GROUPS} {_SPARED} {_IN_BATCHES}",
 )
 async def delete_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _end_runs(api, context, arguments, delete=True)
@@ -434,7 +441,9 @@ async def _select_to_end(
     except HistoryUnavailable as error:
         advice = "Only the filters 'caller' and 'schedule' need the history: the request works without them."
         raise HistoryUnavailable(f"{str(error).removesuffix('.')}. {advice}") from error
-    return await api.service.select_runs(views.RunFilter(), MAX_SELECTED, context.rights, among=found.value)
+    # Only the state knows which items would end with a group.
+    by_parameters = views.RunFilter(job=where.job, parameters=where.parameters)
+    return await api.service.select_runs(by_parameters, MAX_SELECTED, context.rights, among=found.value)
 
 
 def _interrupted(api: ApiContext, context: RequestContext, reply: Reply, count: int, done: str) -> HttpResponse:

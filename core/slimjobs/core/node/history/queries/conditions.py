@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from slimjobs.core.node.history.queries.parameter_filter import has_value
 from slimjobs.core.node.history.queries.text_search import text_condition
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, OWNER_PREFIX, Tables, Value, json_array
@@ -126,6 +127,9 @@ def of_runs(tables: Tables, scope: Scope, selected: RunFilter, before: int | Non
         # The search in the bytes is fast, and leaves few rows to decode.
         decoded = "CASE WHEN instr(body, CAST(? AS BLOB)) THEN concurrency_key(body) END"
         where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
+    for name, text in selected.parameters or ():
+        clause = has_value(tables, scope.viewer, name, text, job=selected.job)
+        where.add(clause.sql, *clause.values)
     if selected.text:
         has_text = text_condition(scope.viewer)
         where.add(has_text, *[selected.text.casefold()] * has_text.count("?"))

@@ -9,6 +9,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
 
+from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.decide.runs.retries import ItemsToRetry
 from slimjobs.core.json.memory_cost import Shape, cost
 from slimjobs.core.node.history import api, rendering
@@ -18,6 +19,7 @@ from slimjobs.core.node.history.queries.comparison import ComparisonQuery
 from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_and_retries, result_fields, run_detail
 from slimjobs.core.node.history.queries.failures import failure_fields, while_they_fit
 from slimjobs.core.node.history.queries.groups import progress_of, without_hidden_groups
+from slimjobs.core.node.history.queries.parameter_filter import parameter_error
 from slimjobs.core.node.history.queries.triggers import TriggerReader
 from slimjobs.core.node.history.store.schema import is_damage
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array, within
@@ -137,6 +139,12 @@ class HistoryReader:
         return seqs, len(seqs) < len(sizes)
 
     # Runs -----------------------------------------------------------------------------------------------------------
+
+    @_query
+    def check_parameters(self, where: views.RunFilter) -> None:
+        """See `HistoryQueries`."""
+        if error := parameter_error(self.tables, self._scope.viewer, where):
+            raise api.HistoryRefused(Invalid((FieldError("", error),)))
 
     @_query
     def runs(
@@ -320,7 +328,7 @@ class HistoryReader:
     def retry_counts(self, where: views.RunFilter, skips: views.RetrySkips) -> views.HistoryResult[views.RetryCounts]:
         """See `HistoryQueries`."""
         self._require_rows(where)
-        query = retries.RetryQuery(self.tables, *self._search(where), skips)
+        query = retries.RetryQuery(self.tables, *self._search_to_retry(where), skips)
         return self._result(query.counts(query.count_taken()))
 
     @_query
@@ -330,7 +338,7 @@ class HistoryReader:
         """See `HistoryQueries`."""
         self._require_rows(where)
         sources: list[views.RetrySource] = []
-        index, conditions = self._search(where)
+        index, conditions = self._search_to_retry(where)
         query = retries.RetryQuery(self.tables, index, conditions, skips)
         size, triggers = 0, TriggerReader(self.tables, self._take_memory)
         for seqs in self._matches(index, conditions, query.is_taken, limit, 100):
@@ -351,6 +359,11 @@ class HistoryReader:
         return retries.items_to_retry(
             self.tables, TriggerReader(self.tables, self._take_memory), groups, skips, max_bytes
         )
+
+    def _search_to_retry(self, selected: views.RunFilter) -> tuple[str, history_conditions.Conditions]:
+        index, conditions = self._search(selected)
+        retries.skip_mixed_groups(self.tables, conditions, self._scope.viewer, selected.parameters or ())
+        return index, conditions
 
     # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.
     def _require_rows(self, selected: views.RunFilter) -> None:

@@ -17,15 +17,18 @@ from slimjobs.core.decide.runs.retries import ItemsToRetry
 from slimjobs.core.node.history.api import HistoryTooLarge
 from slimjobs.core.node.history.queries.conditions import Conditions
 from slimjobs.core.node.history.queries.groups import ITEMS
+from slimjobs.core.node.history.queries.parameter_filter import has_other_value
 from slimjobs.core.node.history.queries.superseded import select_superseded
 from slimjobs.core.node.history.queries.triggers import TriggerReader
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, Tables, Value, json_array
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus, RetryCounts, RetrySkips, RetrySource, WorkState
 from slimjobs.projections.runs.groups import final_progress
+from slimjobs.projections.runs.parameter_filter import ParameterFilter
 from slimjobs.projections.runs.parameters import showable_names
 
 _SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
@@ -80,6 +83,16 @@ _GROUP_STATE: Final = f"""max({_work_state("runs")}, coalesce(
 A group is under way while one of its items is. Repaired items do not make it done: only a success of the group itself
 does, since that starts its follow-ups.
 """
+
+
+def skip_mixed_groups(tables: Tables, where: Conditions, viewer: Rights, wanted: ParameterFilter) -> None:
+    """Leave out the groups whose retry would repeat an item with another value of a filtered parameter.
+
+    Their matching items are then retried one by one.
+    """
+    for name, text in wanted:
+        differs = has_other_value(tables, viewer, name, text, row="item")
+        where.add(f"NOT EXISTS (SELECT 1 FROM {_failed_items('runs.id')} AND {differs.sql})", *differs.values)
 
 
 class RetryQuery:

@@ -18,12 +18,14 @@ import msgspec
 
 from slimjobs.core.node.history.store.migrations import FIRST_VERSION
 from slimjobs.core.node.history.store.name_index import CREATE_NAME_INDEX
+from slimjobs.eventlog.events.definitions import ParameterType
 from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
 from slimjobs.projections.history.rows import StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.queues.holds import start_time
 from slimjobs.projections.runs.groups import final_progress
+from slimjobs.projections.runs.parameters import canonical_text
 
 STORE_NAME: Final = "history.sqlite"
 
@@ -153,6 +155,7 @@ def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
     )
     try:
         connection.create_function("concurrency_key", 1, _concurrency_key, deterministic=True)
+        connection.create_function("parameter_value", 3, _parameter_value, deterministic=True)
         connection.create_function("is_replaced", 1, _is_replaced, deterministic=True)
         connection.create_function("is_empty_group", 1, _is_empty_group, deterministic=True)
         connection.create_function("scheduled_at", 1, _scheduled_at, deterministic=True)
@@ -166,6 +169,14 @@ def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
 
 def _concurrency_key(trigger: bytes) -> str | None:
     return msgspec.msgpack.decode(trigger, type=StoredTrigger).overrides.concurrency_key
+
+
+def _parameter_value(trigger: bytes, name: str, kind: str) -> str | None:
+    """The `canonical_text` of the value that a trigger gives."""
+    for each in msgspec.msgpack.decode(trigger, type=StoredTrigger).overrides.parameters or ():
+        if each.name == name and each.value is not None:
+            return canonical_text(ParameterType(kind), each.value)
+    return None
 
 
 def _is_replaced(run: bytes) -> bool:

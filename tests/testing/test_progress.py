@@ -24,6 +24,15 @@ def test_each_try_reports_its_last_percentage_while_it_runs():
     assert seen == [(40, "two"), (None, None), (5, "again"), (None, None)]
 
 
+def test_finished_bar_of_a_library_leaves_the_report_of_the_job():
+    bar = "\rweights:   0%|    | 0/3 [00:00<?, ?it/s]\rweights: 100%|####| 3/3 [00:02<00:00,  1.50it/s]\n"
+    with Simulation({"Configurations": JOBS}) as simulation:
+        simulation.job("convert", takes=100, output="5,5\u00a0% Aufnahme\n" + bar)
+        run = simulation.client.trigger("convert")
+        simulation.advance(60)
+        assert progress(simulation, run) == (5.5, "Aufnahme")
+
+
 def test_group_reports_its_ended_items():
     with Simulation({"Configurations": JOBS}) as simulation:
         simulation.job("convert", takes=10, output="90%\n")

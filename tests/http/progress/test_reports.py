@@ -33,6 +33,10 @@ def _no_monitor_thread(monkeypatch):
         (b" 10%\b\b\b\b 20%\b\b\b\b", 20, None),
         (b"\x1b[32m40%\x1b[0m <b>\x07\xff", 40, "<b>\ufffd"),
         (b"5% " + b"x" * 300, 5, "x" * 200),
+        (b"12,5% Seite 1", 12.5, "Seite 1"),
+        (b"33,3333 %", 33.3333, None),
+        ("40\u00a0% Seite 200".encode(), 40, "Seite 200"),
+        ("12,50\u202f%".encode(), 12.5, None),
     ],
 )
 def test_last_line_that_begins_with_a_percentage_counts(output, percent, text):
@@ -40,7 +44,8 @@ def test_last_line_that_begins_with_a_percentage_counts(output, percent, text):
 
 
 @pytest.mark.parametrize(
-    "line", ["", "%", "40", "cpu: 40%", "cpu: 40% | ok", "-5%", "1040%", "1,040%", "20%3A", "nan%", "\u0664%"]
+    "line",
+    ["", "%", "40", "cpu: 40%", "cpu: 40% | ok", "-5%", "1040%", "1,040%", "20%3A", "nan%", "\u0664%", "1,2,3%", "1,%"],
 )
 def test_other_lines_report_nothing(line):
     assert last_report(line.encode()) == NO_REPORT
@@ -51,7 +56,7 @@ def test_line_that_the_limit_cuts_does_not_count():
     assert found == [45, 45, None, None, None]
 
 
-@pytest.mark.parametrize(
+every_style = pytest.mark.parametrize(
     "options",
     [
         {},
@@ -66,6 +71,9 @@ def test_line_that_the_limit_cuts_does_not_count():
     ],
     ids=str,
 )
+
+
+@every_style
 def test_every_state_of_a_tqdm_bar_is_read(options):
     written = io.StringIO()
     with tqdm(total=5000, file=written, mininterval=0, miniters=1, **options) as bar:
@@ -75,6 +83,109 @@ def test_every_state_of_a_tqdm_bar_is_read(options):
             if percent % 7 == 0:
                 bar.write("a message", file=written)
     assert last_report(written.getvalue().encode()).percent == 100
+
+
+class Terminal(io.StringIO):
+    """What a job and its bars have printed."""
+
+    def bar(self, total, **options):
+        return tqdm(total=total, file=self, mininterval=0, miniters=1, **options)
+
+    def draw_whole_bar(self, total, **options):
+        with self.bar(total, **options) as bar:
+            for _ in range(total):
+                bar.update()
+
+    @property
+    def report(self):
+        return last_report(self.getvalue().encode())
+
+
+OWN_LINE, OWN_REPORT = "5% reading\n", (5, "reading")
+
+
+@pytest.fixture
+def terminal():
+    printed = Terminal()
+    printed.write("1% starting\n" + OWN_LINE)
+    return printed
+
+
+@every_style
+@pytest.mark.parametrize("leave", [True, False])
+def test_finished_bars_give_way_to_the_report_before_them(terminal, options, leave):
+    for total in (3, 3, 120):
+        with terminal.bar(total, leave=leave, **options) as bar:
+            assert terminal.report.percent == 0
+            for _ in range(total):
+                bar.update()
+            assert terminal.report == OWN_REPORT
+        assert terminal.report == OWN_REPORT
+
+
+def test_bar_that_is_erased_before_it_shows_100_is_finished(terminal):
+    for _ in tqdm(range(3), file=terminal, leave=False, mininterval=3600):
+        assert terminal.report.percent == 0
+    assert terminal.report == OWN_REPORT
+
+
+def test_bar_is_recognised_through_messages_and_a_changing_description(terminal):
+    with terminal.bar(1000) as bar:
+        for step in (0, 1, 499, 500):
+            bar.set_description(f"layer {step}")
+            bar.update(step)
+            bar.write("a message", file=terminal)
+    assert terminal.report == OWN_REPORT
+
+
+def test_bar_is_recognised_while_its_total_grows(terminal):
+    with terminal.bar(2, desc="Downloading") as bar:
+        bar.update()
+        bar.total = 10
+        bar.update()
+        bar.update(8)
+    assert terminal.report == OWN_REPORT
+
+
+def test_report_that_the_job_prints_during_a_bar_is_its_last(terminal):
+    with terminal.bar(2) as bar:
+        bar.update()
+        bar.write("7% still reading", file=terminal)
+        bar.update()
+    assert terminal.report == (7, "still reading")
+
+
+@pytest.mark.parametrize("leave", [True, False])
+@pytest.mark.parametrize("inner_total", [4, 10])
+@pytest.mark.parametrize("names", [(None, None), ("epochs", "batches")])
+def test_finished_inner_bar_gives_way_to_the_outer_one(terminal, names, inner_total, leave):
+    with terminal.bar(4, desc=names[0]) as outer:
+        for percent in (0, 25, 50, 75):
+            terminal.draw_whole_bar(inner_total, desc=names[1], leave=leave)
+            assert terminal.report.percent == percent
+            outer.update()
+
+
+def test_bars_that_run_side_by_side_give_way_when_all_have_finished(terminal):
+    with terminal.bar(10, desc="a.bin") as first, terminal.bar(10, desc="b.bin") as second:
+        for bar, step in ((first, 5), (second, 3), (second, 3), (first, 5)):
+            bar.update(step)
+        assert terminal.report.percent == 60
+        second.update(4)
+    assert terminal.report == OWN_REPORT
+
+
+def test_last_finished_bar_counts_if_the_lines_that_are_read_have_no_other_report(terminal):
+    terminal.write("x" * TAIL_BYTES + "\n")
+    terminal.draw_whole_bar(3, desc="first")
+    terminal.draw_whole_bar(1000, desc="second")
+    percent, text = terminal.report
+    assert (percent, text.split()[:2]) == (100, ["second:", "1000/1000"])
+
+
+def test_own_report_of_100_gives_way_to_nothing(terminal):
+    terminal.write("100% done\n")
+    assert terminal.report == (100, "done")
 
 
 def test_text_of_a_tqdm_bar_has_its_description_and_counts():

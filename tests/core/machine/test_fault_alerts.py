@@ -454,6 +454,20 @@ def test_rejected_message_holds_back_no_later_one():
     assert summaries(scene.wait(3 * MINUTE)) == [{"Began": [FAILED]}]
 
 
+@pytest.mark.parametrize("restarts", [False, True])
+def test_messages_keep_their_order_after_a_failure_that_delays_no_callback(restarts):
+    scene = AlertScene()
+    scene.errors["ops"], scene.delays_others = "it responded with status 500", False
+    scene.fail_once()
+    scene.wait(10 * MINUTE)
+    if restarts:
+        scene.outage(1)
+        scene.wait(10 * MINUTE)
+    scene.errors.clear()
+    scene.succeed_once()
+    assert summaries(scene.wait(HOUR)) == [{"Began": [FAILED]}, {"Ended": [FAILED]}]
+
+
 def test_message_that_is_longer_than_the_whole_limit_is_still_sent():
     scene = AlertScene(jobs=many_jobs(10), webhooks=("chat", "ops"), max_pending_notifications=2)
     for job in scene.jobs:

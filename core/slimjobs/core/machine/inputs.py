@@ -97,6 +97,8 @@ class DeliveryEnded(msgspec.Struct, frozen=True):
     """The receiver works, but did not take this message, or not for all of its recipients."""
     variables: tuple[EnvironmentVariable, ...] = ()
     """For a webhook with `Job`, nothing was sent. The leader has yet to enqueue a run with these variables."""
+    delays_others: bool = True
+    """False if the failure is no reason to hold back the notifications that were not tried yet."""
 
 
 class WebhooksLoaded(msgspec.Struct, frozen=True):

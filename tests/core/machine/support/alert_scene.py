@@ -49,7 +49,7 @@ class AlertScene(Scene):
     """`errors` has what each failing webhook responds. Without `wakes_when_idle`, days pass quickly."""
 
     def __init__(self, *arguments, webhooks=("ops",), wakes_when_idle=False, **keywords):
-        self.errors, self._received = {}, []
+        self.errors, self.delays_others, self._received = {}, True, []
         super().__init__(*arguments, wakes_when_idle=wakes_when_idle, **keywords)
         self.load(*webhooks)
         self.wait(120)
@@ -98,5 +98,6 @@ class AlertScene(Scene):
             if not error:
                 message = render(started.notification, NotificationLinks("https://jobs.test"), {})
                 self._received.append(Received(self.second, started.webhook, message))
-            self.world.turn(DeliveryEnded(started.webhook, started.id, error, is_rejected=started.id in self.errors))
+            kind = {"is_rejected": started.id in self.errors, "delays_others": self.delays_others}
+            self.world.turn(DeliveryEnded(started.webhook, started.id, error, **kind))
             super()._flush()

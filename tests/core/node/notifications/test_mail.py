@@ -460,3 +460,4 @@ async def test_mail_is_rejected_if_the_server_may_take_the_next(server, refusals
     overdue = Notification("dump", NotifyOutcome.OVERDUE, "", 0, JobOverdue("dump", 0, 60))
     ended = await sender.send(StartDelivery("ops", bytes(10), overdue))
     assert (bool(ended.error), ended.is_rejected) == (True, is_rejected)
+    assert ended.delays_others, "providers limit the attempts of an account"

@@ -344,3 +344,19 @@ async def test_status_tells_a_rejected_message_from_a_receiver_that_is_down(serv
     await sender.configure(Url=server.url)
     server.response = status(code)
     assert (await sender.send(StartDelivery("ops", bytes(10), FAILED))).is_rejected == is_rejected
+
+
+@pytest.mark.parametrize(
+    ("response", "delays_others"),
+    [
+        *((status(code), False) for code in (301, 400, 401, 404, 422, 500)),
+        *((status(code), True) for code in (410, 429, 502, 503, 504)),
+        (status(500, "Retry-After: 5"), True),
+        (b"", True),
+    ],
+)
+async def test_only_a_receiver_that_is_unavailable_delays_other_notifications(server, sender, response, delays_others):
+    await sender.configure(Url=server.url)
+    server.response = response
+    ended = await sender.send(StartDelivery("ops", bytes(10), FAILED))
+    assert (bool(ended.error), ended.delays_others) == (True, delays_others)

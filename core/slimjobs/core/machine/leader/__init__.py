@@ -6,6 +6,6 @@ again. In the same way, a record that finds no disk space is usually just decide
 
 `leader` calls the parts in a fixed order: `reconciler` for runs and their objects (with `follow_ups`, `kept_output`,
 `followed_attempts`, `finishing_runs` and `predecessors`), `scheduler` for schedules, `services` for dependencies,
-`discovery` for CronJobs, and `alerts` and `notifier` for webhooks. `transfer` gives up leadership when another node
-would serve better.
+`discovery` for CronJobs, and `alerts` and `notifier` (with `webhook_pace`) for webhooks. `transfer` gives up leadership
+when another node would serve better.
 """

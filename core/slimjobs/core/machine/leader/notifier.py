@@ -4,12 +4,12 @@ Only the pending notifications are replicated. Requests in flight and back-offs 
 sends again whatever is not recorded as delivered.
 
 Webhooks are independent. Each may always have one request in flight. While its requests succeed it may have more, from
-a pool that all share. After a failure it gets one request at a time, with a back-off, so a dead receiver costs one
-connection however many notifications wait for it. A notification that failed has a back-off of its own, and comes after
-those that were not tried yet, so one that the receiver always rejects holds back no others.
+a pool that all share. After a failure it gets one request at a time, so a dead receiver costs one connection however
+many notifications wait for it. A notification that failed comes after those that were not tried yet, and
+`webhook_pace` has the pauses, so one that the receiver always rejects holds back no others.
 
 Messages about faults go one by one in the order of the log, or an end could arrive before its beginning. Only one that
-the receiver has rejected lets the later ones pass.
+the receiver has rejected for its content lets the later ones pass.
 
 A rate-limited webhook always gets one request at a time, and the next a second after the response.
 
@@ -26,6 +26,7 @@ from typing import Final
 
 from slimjobs.core.machine.inputs import DeliveryEnded, Now
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.webhook_pace import WebhookPace
 from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartDelivery
@@ -43,7 +44,6 @@ from slimjobs.eventlog.events.notifications import (
 )
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.raft.splitmix import SplitMix64
 from slimjobs.projections.notifications.folds import webhooks_in_use
 from slimjobs.projections.notifications.tables import (
     SKIP_WINDOW_MS,
@@ -56,10 +56,6 @@ from slimjobs.projections.notifications.tables import (
 REQUESTS_PER_WEBHOOK: Final = 8
 SHARED_REQUESTS: Final = 12
 """The most requests in flight beyond the first of each webhook."""
-
-MAX_WEBHOOK_BACKOFF_SECONDS: Final = 60
-MAX_NOTIFICATION_BACKOFF_SECONDS: Final = 300
-"""Also the longest `Retry-After` that is honoured."""
 
 RATE_LIMIT_SECONDS: Final = 1
 
@@ -74,40 +70,30 @@ EVENTS_PER_RECORD: Final = 256
 NOTIFICATION_BYTES: Final = 320
 """Only faults or parameters make a notification longer. It then counts as several towards the limit of pending ones."""
 
-_SECOND_NS: Final = 1_000_000_000
-
 
 class _Receiver:
-    """What this leader knows about one webhook.
-
-    `delivered` and `error` are not recorded yet. `retries` has the failures and the next attempt of each notification
-    that failed. `failures` counts the webhook's failures in a row, and is None before its first response.
-    """
+    """What this leader knows about one webhook. `delivered` and `error` are not recorded yet."""
 
     def __init__(self) -> None:
         self.in_flight: set[NotificationId] = set()
         self.delivered: dict[NotificationId, None] = {}
         self.rendered: list[DeliveryEnded] = []  # for its job, and not enqueued yet
-        self.retries: dict[NotificationId, tuple[int, int]] = {}
         self.rejected: set[NotificationId] = set()
-        self.failures: int | None = None
-        self.paused_until_ns = 0
+        self.pace = WebhookPace()
         self.error = ""
         self.is_share_full = False
         self.has_room_since_ms: int | None = None  # in the share of its job; None if it has no job
 
-    def postpone(self, key: NotificationId, now_ns: int) -> None:
-        """Delay only the notification that has failed."""
-        failures = self.retries.get(key, (0, 0))[0] + 1
-        self.retries[key] = failures, now_ns + _backoff_ns(key, failures, MAX_NOTIFICATION_BACKOFF_SECONDS)
+    def succeed(self) -> None:
+        self.pace.succeed()
+        self.error = ""
 
-    def back_off(self, key: NotificationId, error: str, now_ns: int) -> None:
-        """Delay the notification that has failed, and the webhook."""
-        self.postpone(key, now_ns)
-        if now_ns >= self.paused_until_ns:  # requests that fail together count once
-            self.failures = (self.failures or 0) + 1
-            self.paused_until_ns = now_ns + _backoff_ns(key, self.failures, MAX_WEBHOOK_BACKOFF_SECONDS)
-            self.error = error if self.failures >= FAILURES_TO_RECORD else ""
+    def fail(self, key: NotificationId, error: str, now_ns: int, *, delays_others: bool = True) -> None:
+        """Back off. Only a failure that the pace counts changes the error, since each change takes a record."""
+        before = self.pace.failures
+        self.pace.fail(key, now_ns, delays_others=delays_others)
+        if self.pace.failures > before:
+            self.error = error if self.pace.failures >= FAILURES_TO_RECORD else ""
 
 
 class Notifier:
@@ -142,14 +128,14 @@ class Notifier:
             return
         if not ended.error:
             receiver.delivered[ended.notification] = None
-            receiver.failures, receiver.error = 0, ""
+            receiver.succeed()
         else:
-            receiver.back_off(ended.notification, ended.error, now.monotonic_ns)
+            receiver.fail(ended.notification, ended.error, now.monotonic_ns, delays_others=ended.delays_others)
             if ended.is_rejected:
                 receiver.rejected.add(ended.notification)
-        requested_seconds = min(ended.retry_after_seconds, MAX_NOTIFICATION_BACKOFF_SECONDS)
-        pause_seconds = max(requested_seconds, RATE_LIMIT_SECONDS if self._is_rate_limited(ended.webhook) else 0)
-        receiver.paused_until_ns = max(receiver.paused_until_ns, now.monotonic_ns + pause_seconds * _SECOND_NS)
+        receiver.pace.pause(ended.retry_after_seconds, now.monotonic_ns)
+        if self._is_rate_limited(ended.webhook):
+            receiver.pace.pause(RATE_LIMIT_SECONDS, now.monotonic_ns)
 
     def _is_rate_limited(self, webhook: str) -> bool:
         loaded = self._problems.webhooks
@@ -199,14 +185,14 @@ class Notifier:
         )
         if isinstance(decided, DeliveryRefused):
             if decided.affects_all:
-                receiver.back_off(key, decided.error, now.monotonic_ns)
+                receiver.fail(key, decided.error, now.monotonic_ns)
             else:  # external callers must not be able to hold back the alerts of private jobs
-                receiver.postpone(key, now.monotonic_ns)
+                receiver.pace.postpone(key, now.monotonic_ns)
                 receiver.error = decided.error
         elif not self._append_delivery(decided, self._jobs[queue.name], now):
-            receiver.back_off(key, "the log's disk is full", now.monotonic_ns)
+            receiver.fail(key, "the log's disk is full", now.monotonic_ns)
         else:
-            receiver.failures, receiver.error = 0, ""
+            receiver.succeed()
             self._forget(decided)
 
     def _append_delivery(self, events: tuple[Event, ...], job: str, now: Now) -> bool:
@@ -242,7 +228,7 @@ class Notifier:
         None while its receiving job's share of the queue is full, or while this leader knows nothing of its webhook.
         """
         receiver = self._receivers.get(queue.name) or _Receiver()
-        if receiver.is_share_full or (self._problems.webhooks is None and receiver.failures is None):
+        if receiver.is_share_full or (self._problems.webhooks is None and receiver.pace.is_working is None):
             return None
         return max(unpack_notification(packed).pending_since, receiver.has_room_since_ms or 0) + self._deadline_ms
 
@@ -291,26 +277,25 @@ class Notifier:
     def _forget(self, recorded: tuple[Event, ...]) -> None:
         for event in recorded:
             if isinstance(event, NotificationDelivered | NotificationGivenUp):
-                self._receivers[event.webhook].retries.pop(event.notification, None)
+                self._receivers[event.webhook].pace.forget(event.notification)
                 self._receivers[event.webhook].rejected.discard(event.notification)
 
     def _send(self, queue: WebhookQueue, receiver: _Receiver, now: Now) -> None:
-        if receiver.is_share_full or now.monotonic_ns < receiver.paused_until_ns:
+        pace = receiver.pace
+        if receiver.is_share_full or now.monotonic_ns < pace.paused_until_ns:
             return
         shared = sum(len(each.in_flight) - 1 for each in self._receivers.values() if each.in_flight)
-        is_concurrent = (
-            receiver.failures == 0 and not self._is_rate_limited(queue.name) and queue.name not in self._jobs
-        )
+        is_concurrent = pace.is_working and not self._is_rate_limited(queue.name) and queue.name not in self._jobs
         free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if is_concurrent else 0)
         free = min(free, REQUESTS_PER_WEBHOOK - len(receiver.in_flight))
         if not free:
             return
         behind = self._messages_behind(queue, receiver)
-        untried = (key for key in queue.pending if key not in receiver.retries and key not in behind)
+        untried = (key for key in pace.untried(queue.pending, now.monotonic_ns) if key not in behind)
         # Notifications behind one that awaits its output wait too. Otherwise a recovery would overtake its failure.
         complete = takewhile(lambda key: not self._awaits_output(queue.pending[key], now), untried)
-        due = (key for key, (_, at_ns) in receiver.retries.items() if at_ns <= now.monotonic_ns)
-        idle = (key for key in chain(complete, due) if key not in receiver.in_flight and key in queue.pending)
+        due = pace.due_repeats(queue.pending, now.monotonic_ns, REQUESTS_PER_WEBHOOK)
+        idle = (key for key in chain(complete, due) if key not in receiver.in_flight)
         while free and (key := next(idle, None)) is not None:
             notification = unpack_notification(queue.pending[key])
             if notification.index <= self._journal.applied_index:  # another leader may overwrite a later record
@@ -332,10 +317,13 @@ class Notifier:
 
     def on_elected(self) -> None:
         """Forget the back-offs of an earlier term: other leaders may have ended their notifications."""
-        for receiver in self._receivers.values():
-            receiver.retries.clear()
+        queues = self._journal.state.notifications.queues
+        for name in queues.keys() - self._receivers.keys():
+            self._receivers[name] = _Receiver()
+        for name, receiver in self._receivers.items():
+            receiver.pace = WebhookPace(inherited=queues[name].pending if name in queues else ())
             receiver.rejected.clear()
-            receiver.failures, receiver.paused_until_ns, receiver.error = None, 0, ""
+            receiver.error = ""
             receiver.has_room_since_ms = None
 
     @property
@@ -354,10 +342,10 @@ class Notifier:
         """When the next back-off ends, on the monotonic clock."""
         due: list[int] = []
         for receiver in self._receivers.values():
-            if receiver.paused_until_ns > now.monotonic_ns:
-                due.append(receiver.paused_until_ns)
+            if receiver.pace.paused_until_ns > now.monotonic_ns:
+                due.append(receiver.pace.paused_until_ns)
             elif not receiver.in_flight:
-                due += (at_ns for _, at_ns in receiver.retries.values() if at_ns > now.monotonic_ns)
+                due += receiver.pace.ends_of_waits_ns(now.monotonic_ns)
         return min(due, default=None)
 
 
@@ -375,13 +363,6 @@ def _weight(pending: Collection[bytes], limit: int) -> int:
     if max(map(len, pending), default=0) < NOTIFICATION_BYTES:
         return len(pending)
     return sum(min(1 + len(each) // NOTIFICATION_BYTES, limit) for each in pending)
-
-
-# Jitter spreads the retries of requests that failed together. It is derived from the notification's id, a hash.
-def _backoff_ns(key: NotificationId, failures: int, max_seconds: int) -> int:
-    """Exponential back-off from 1 s to `max_seconds`, shortened by up to a quarter."""
-    full_ns = min(1 << min(failures - 1, 16), max_seconds) * _SECOND_NS
-    return full_ns - SplitMix64(int.from_bytes(key) + failures).below(full_ns // 4)
 
 
 def _delivered(queue: WebhookQueue, key: NotificationId) -> NotificationDelivered:

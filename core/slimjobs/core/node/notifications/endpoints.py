@@ -35,6 +35,8 @@ class DeliveryResult(NamedTuple):
     """The receiver's own words. They are for the operator who sends a test message, and never for a log."""
     is_rejected: bool = False
     """See `DeliveryEnded`."""
+    delays_others: bool = True
+    """See `DeliveryEnded`."""
 
 
 class Endpoint(msgspec.Struct, frozen=True):

@@ -40,6 +40,7 @@ OUTPUT_SECONDS: Final = 5.0
 MAX_IDLE_CONNECTIONS: Final = 16
 
 _BAD_CONTENT_STATUSES: Final = (400, 413, 415, 422)
+_UNAVAILABLE_STATUSES: Final = (429, 502, 503, 504)
 _GONE_STATUS: Final = 410
 _GONE: Final = "it responded with status 410 (Gone), so nothing is sent until its URL changes or the leader restarts"
 
@@ -110,7 +111,14 @@ class WebhookSender:
     async def send(self, started: StartDelivery) -> DeliveryEnded:
         """Make one request, to one of the webhooks of the last `reload`."""
         result = await self.deliver(started.webhook, started.id, partial(self._message, started.notification))
-        return DeliveryEnded(started.webhook, started.id, result.error, result.retry_after_seconds, result.is_rejected)
+        return DeliveryEnded(
+            webhook=started.webhook,
+            notification=started.id,
+            error=result.error,
+            retry_after_seconds=result.retry_after_seconds,
+            is_rejected=result.is_rejected,
+            delays_others=result.delays_others,
+        )
 
     async def deliver(
         self, name: str, key: NotificationId, make_message: Callable[[], Awaitable[Message]]
@@ -136,9 +144,14 @@ class WebhookSender:
             self._gone.add(endpoint)
             return DeliveryResult(_GONE, answers=answers)
         hint = ", and redirects are not followed" if 300 <= response.status_code < 400 else ""
-        retry_after = retry_after_seconds(dict(response.headers).get(b"retry-after", b""), self._wall_ms() / 1000)
-        error_text = f"it responded with status {response.status_code}{hint}"
-        return DeliveryResult(error_text, retry_after, answers, response.status_code in _BAD_CONTENT_STATUSES)
+        retry_after = dict(response.headers).get(b"retry-after", b"")
+        return DeliveryResult(
+            error=f"it responded with status {response.status_code}{hint}",
+            retry_after_seconds=retry_after_seconds(retry_after, self._wall_ms() / 1000),
+            answers=answers,
+            is_rejected=response.status_code in _BAD_CONTENT_STATUSES,
+            delays_others=response.status_code in _UNAVAILABLE_STATUSES or bool(retry_after),
+        )
 
     async def render(self, started: StartDelivery) -> DeliveryEnded:
         """Prepare a notification for a webhook with `Job`. The machine then enqueues the run."""

@@ -1,0 +1,127 @@
+"""When a webhook may get its next request. Only the leader knows this, so a new leader starts without any pause.
+
+A *repeat* is a request for a notification that has failed. Each failure delays that notification, and all repeats of
+its webhook, each with a back-off. What else waits depends on the failure:
+
+- If the receiver is down or asks for a pause, everything waits. Rejections do not lengthen that back-off.
+- If the receiver has only rejected this notification, the others are tried at once. A receiver that rejects everything
+  thus gets one request for each new notification, as it would if it worked, and about one repeat a minute.
+
+A new leader cannot know which of the notifications that it *inherits* were rejected before. It tries each of them once,
+with a short pause after a rejection. Thousands of them are then no flood, and newer notifications pass them.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Container, Iterable, Iterator
+from typing import Final, NamedTuple
+
+from slimjobs.eventlog.events.notifications import NotificationId
+from slimjobs.eventlog.raft.splitmix import SplitMix64
+
+MAX_WEBHOOK_BACKOFF_SECONDS: Final = 60
+MAX_NOTIFICATION_BACKOFF_SECONDS: Final = 300
+"""Also the longest `Retry-After` that is honoured."""
+
+_SECOND_NS: Final = 1_000_000_000
+
+INHERITED_PAUSE_NS: Final = _SECOND_NS // 10
+
+
+class _Backoff(NamedTuple):
+    """The failures in a row, and the end of the pause after them on the monotonic clock."""
+
+    failures: int = 0
+    until_ns: int = 0
+
+    # Jitter spreads the retries of requests that failed together. It is derived from the notification's id, a hash.
+    def after_failure(self, key: NotificationId, now_ns: int, max_seconds: int) -> _Backoff:
+        """The pause doubles from 1 s to `max_seconds`, and is shortened by up to a quarter."""
+        failures = self.failures + 1
+        full_ns = min(1 << min(self.failures, 16), max_seconds) * _SECOND_NS
+        jitter_ns = SplitMix64(int.from_bytes(key) + failures).below(full_ns // 4)
+        return _Backoff(failures, now_ns + full_ns - jitter_ns)
+
+
+class WebhookPace:
+    """The pauses of one webhook. `inherited` are its notifications that were pending at the election."""
+
+    def __init__(self, inherited: Iterable[NotificationId] = ()) -> None:
+        self.is_working: bool | None = None
+        """Whether the last request has succeeded. None before the first has ended."""
+        self._of_all = _Backoff()
+        self._of_repeats = _Backoff()
+        self._of_notification: dict[NotificationId, _Backoff] = {}
+        self._inherited = set(inherited)
+        self._inherited_wait_until_ns = 0
+
+    @property
+    def failures(self) -> int:
+        """The webhook's failures in a row. Those during the pause of its repeats do not count."""
+        return self._of_repeats.failures
+
+    @property
+    def paused_until_ns(self) -> int:
+        """No request may start before this time."""
+        return self._of_all.until_ns
+
+    def succeed(self) -> None:
+        """Note a success. The pauses that have begun still last, but the next ones start at a second again."""
+        self.is_working = True
+        self._of_all = _Backoff(0, self._of_all.until_ns)
+        self._of_repeats = _Backoff(0, self._of_repeats.until_ns)
+
+    def fail(self, key: NotificationId, now_ns: int, *, delays_others: bool) -> None:
+        """Delay the notification and all repeats. With `delays_others`, also delay those that were not tried yet."""
+        self.is_working = False
+        self.postpone(key, now_ns)
+        self._inherited_wait_until_ns = now_ns + INHERITED_PAUSE_NS
+        # A failure during a pause does not extend it. So requests that fail together count once, and a stream of
+        # rejected new notifications cannot keep the repeats waiting.
+        if now_ns >= self._of_repeats.until_ns:
+            self._of_repeats = self._of_repeats.after_failure(key, now_ns, MAX_WEBHOOK_BACKOFF_SECONDS)
+        if delays_others and now_ns >= self._of_all.until_ns:
+            self._of_all = self._of_all.after_failure(key, now_ns, MAX_WEBHOOK_BACKOFF_SECONDS)
+
+    def postpone(self, key: NotificationId, now_ns: int) -> None:
+        """Delay only the notification that has failed."""
+        before = self._of_notification.get(key, _Backoff())
+        self._of_notification[key] = before.after_failure(key, now_ns, MAX_NOTIFICATION_BACKOFF_SECONDS)
+
+    def pause(self, seconds: int, now_ns: int) -> None:
+        """Delay every request, as the receiver wants."""
+        until_ns = now_ns + min(seconds, MAX_NOTIFICATION_BACKOFF_SECONDS) * _SECOND_NS
+        self._of_all = _Backoff(self._of_all.failures, max(self._of_all.until_ns, until_ns))
+
+    def forget(self, key: NotificationId) -> None:
+        """Note that a notification is no longer pending."""
+        self._of_notification.pop(key, None)
+        self._inherited.discard(key)
+        if not self._inherited:
+            self._inherited = set()  # a set does not shrink
+
+    def untried(self, pending: Iterable[NotificationId], now_ns: int) -> Iterator[NotificationId]:
+        """The notifications that have not failed under this leader and need not wait, in their order."""
+        waiting = self._inherited if now_ns < self._inherited_wait_until_ns else ()
+        return (key for key in pending if key not in self._of_notification and key not in waiting)
+
+    def due_repeats(self, pending: Container[NotificationId], now_ns: int, limit: int) -> Iterator[NotificationId]:
+        """The repeats that may start, with the fewest failures first.
+
+        In the order of their age, a few that are always rejected would take every turn from one that has failed once.
+        """
+        if now_ns < self._of_repeats.until_ns:
+            return
+        failed = self._of_notification.items()
+        due = ((backoff, key) for key, backoff in failed if backoff.until_ns <= now_ns and key in pending)
+        yield from (key for _, key in heapq.nsmallest(limit, due))
+
+    def ends_of_waits_ns(self, now_ns: int) -> Iterator[int]:
+        """The later times at which `untried` or `due_repeats` may have more."""
+        if self._inherited and now_ns < self._inherited_wait_until_ns:
+            yield self._inherited_wait_until_ns
+        if now_ns < self._of_repeats.until_ns:
+            yield self._of_repeats.until_ns
+        else:
+            yield from (each.until_ns for each in self._of_notification.values() if each.until_ns > now_ns)

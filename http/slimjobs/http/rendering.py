@@ -108,6 +108,7 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     """One schedule: its settings and when it fires. Without overrides, `Args` is null and the others are omitted.
 
     Administrators get `Owner`, the caller that added it: the name of a token, or a text such as `(user NAME)`.
+    Every role gets `Alias`, and the values of parameters with `Shown`. Only the response to `PUT` can have `Warnings`.
     """
 
     id: str
@@ -122,6 +123,8 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     starting_deadline_seconds: int
     args: Sequence[str] | None
     owner: str | None = None
+    alias: str | None = None
+    warnings: Sequence[str] | None = None
 
 
 @schema_name("QueuePause")
@@ -307,7 +310,7 @@ def definition_json(definition: Definition, viewer: Rights) -> DefinitionJson:
 def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
     """A schedule, as this caller may see it."""
     plan = row.plan
-    overrides = {_ATTRIBUTES[key]: value for key, value in render_overrides(plan.overrides, viewer).items()}
+    overrides = {_ATTRIBUTES[key]: value for key, value in render_overrides(plan.overrides, viewer, row.shown).items()}
     return ScheduleJson(
         id=row.id,
         name=row.job,
@@ -321,6 +324,7 @@ def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
         starting_deadline_seconds=plan.starting_deadline_seconds,
         args=overrides.pop("args", None),
         owner=row.added_by if viewer.is_admin and row.added_by else None,
+        alias=row.alias if viewer.has_role and row.alias else None,
         **overrides,
     )
 

@@ -166,6 +166,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
 
 
 @added(4, "added_by", optional=True)
+@added(8, "alias", "shown", optional=True)
 class ScheduleRow(msgspec.Struct, frozen=True):
     """A schedule in a list. `next_due` is when it fires next, or would if it were not paused."""
 
@@ -177,6 +178,9 @@ class ScheduleRow(msgspec.Struct, frozen=True):
     last_fired: int
     paused: bool
     added_by: str = ""
+    alias: str = ""
+    shown: tuple[str, ...] = ()
+    """The parameters whose values every role may see."""
 
 
 class ScheduleList(msgspec.Struct, frozen=True, tag="ScheduleList"):

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from slimjobs.core.decide.commands import AddSchedule, RestoreBackup, Restored, ScheduleCreated
-from slimjobs.core.machine.leader.leader import BACKUP_WAIT_NS
+from slimjobs.core.machine.leader.scheduler import BACKUP_WAIT_NS
 from slimjobs.core.machine.requests.queries import ListSchedules, ShowBackup
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import decode_record

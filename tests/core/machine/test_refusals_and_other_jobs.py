@@ -5,7 +5,7 @@ import pytest
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules.management import decide_add_schedule
+from slimjobs.core.decide.schedules.addition import decide_add_schedule
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import Grant, Role

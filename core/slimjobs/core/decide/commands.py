@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.roles import EXTERNAL, CarriesRights, Grant, Privi
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup
-from slimjobs.projections.views import Restriction
+from slimjobs.projections.views import Restriction, ScheduleRow
 
 MAX_PATH_CHARACTERS: Final = 4096
 """The maximum length of the part of a trigger's path that follows the job's name."""
@@ -236,6 +236,26 @@ class AddSchedule(CarriesRights, Command, frozen=True, tag="AddSchedule"):
     administrator: str = ""
 
 
+@added(8, name="setting a schedule")
+class SetSchedule(CarriesRights, Command, frozen=True, tag="SetSchedule"):
+    """Replace a schedule, or add it if the caller has named it by an alias. For the other fields, see `AddSchedule`."""
+
+    schedule: ScheduleId
+    job: str
+    plan: Plan
+    internal: bool
+    alias: str = ""
+    """Empty if the caller has named the schedule by its id."""
+    paused: bool | None = None
+    """None keeps the pause of a schedule that exists."""
+    was_read: bool = False
+    """The plan is an edited copy of what the caller has read, so it lacks the values that were hidden."""
+    problems: tuple[FieldError, ...] = ()
+    repeated: bool = False
+    grant: Grant | None = None
+    administrator: str = ""
+
+
 @added(3, "grant", name="roles")
 class RemoveSchedule(CarriesRights, Command, frozen=True, tag="RemoveSchedule"):
     """Remove a schedule."""
@@ -385,11 +405,22 @@ class DelayEnded(Result, frozen=True, tag="DelayEnded"):
     """The run is due, or has a slot."""
 
 
+@added(8, "double_of", optional=True)
 class ScheduleCreated(Result, frozen=True, tag="ScheduleMade"):
     """The schedule is in force. `replayed`: by an earlier request with the same key."""
 
     schedule: ScheduleId
     replayed: bool = False
+    double_of: ScheduleId | None = None
+    """An older schedule of the same caller with the same times and input."""
+
+
+@added(8)
+class ScheduleInForce(Result, frozen=True, tag="ScheduleInForce"):
+    """The schedule is as requested. `is_new`: this command has added it."""
+
+    row: ScheduleRow
+    is_new: bool
 
 
 class ScheduleUpdated(Result, frozen=True, tag="ScheduleSet"):

@@ -98,7 +98,7 @@ class UnknownPool(msgspec.Struct, frozen=True, tag="UnknownPool"):
 
 
 class DeclaredElsewhere(msgspec.Struct, frozen=True, tag="DeclaredElsewhere"):
-    """Callers may not remove this schedule: the configuration or a CronJob declares it."""
+    """Callers may not remove or replace this schedule: the configuration or a CronJob declares it."""
 
     job: str
     schedule: ScheduleId

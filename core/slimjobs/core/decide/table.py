@@ -14,7 +14,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, restrictions, trigger
 from slimjobs.core.decide.runs.finishing import IsSpared
-from slimjobs.core.decide.schedules import make_up, management, restore
+from slimjobs.core.decide.schedules import addition, make_up, management, restore
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import State
@@ -77,9 +77,22 @@ def _decide_trigger(command: commands.Trigger, ctx: DecisionContext) -> Decision
 
 
 def _decide_add_schedule(command: commands.AddSchedule, ctx: DecisionContext) -> Decision | Refusal:
-    decision = management.decide_add_schedule(
+    decision = addition.decide_add_schedule(
         ctx.state, command, ctx.limits, ctx.leader.calendar, ctx.leader.image_required, ctx.wall_ms
     )
+    return _unless_plan_forged(decision, command, ctx)
+
+
+def _decide_set_schedule(command: commands.SetSchedule, ctx: DecisionContext) -> Decision | Refusal:
+    decision = addition.decide_set_schedule(
+        ctx.state, command, ctx.limits, ctx.leader.calendar, ctx.leader.image_required, ctx.wall_ms
+    )
+    return _unless_plan_forged(decision, command, ctx)
+
+
+def _unless_plan_forged(
+    decision: Decision | Refusal, command: addition.NewPlan, ctx: DecisionContext
+) -> Decision | Refusal:
     request = commands.RunRequest(RunId(command.schedule), command.job, command.plan.overrides)
     return _unless_forged(decision, (request,), command.rights, ctx)
 
@@ -213,6 +226,14 @@ _ROWS: Final = (
         commands.ScheduleCreated,
         decide=_decide_add_schedule,
         validate=validation.validate_add_schedule,
+        is_repeatable=True,
+        is_new_work=True,
+    ),
+    CommandSpec(
+        commands.SetSchedule,
+        commands.ScheduleInForce,
+        decide=_decide_set_schedule,
+        validate=validation.validate_set_schedule,
         is_repeatable=True,
         is_new_work=True,
     ),

@@ -15,6 +15,7 @@ from slimjobs.core.configuration.fields.job_fields import concurrency_key_error
 from slimjobs.core.configuration.names import dependency_name_error
 from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.decide import commands
+from slimjobs.eventlog.events.aliases import id_of_alias, is_alias
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.events.names import is_job_name
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
@@ -80,6 +81,21 @@ def validate_add_schedule(command: commands.AddSchedule) -> str:
         or validate_plan(command.plan)
         or validate_overrides(command.plan.overrides, refused=bool(command.problems))
     )
+
+
+def validate_set_schedule(command: commands.SetSchedule) -> str:
+    return (
+        validate_schedule_id(command.job, command.schedule)
+        or validate_alias(command.job, command.schedule, command.alias)
+        or validate_plan(command.plan)
+        or validate_overrides(command.plan.overrides, refused=bool(command.problems))
+    )
+
+
+def validate_alias(job: str, schedule: bytes, alias: str) -> str:
+    if alias and not (is_alias(alias) and id_of_alias(job, alias) == schedule):
+        return "a schedule whose alias does not fit its id"
+    return ""
 
 
 def validate_schedule_run(command: commands.RunSchedule) -> str:

@@ -19,6 +19,7 @@ from slimjobs.core.machine.disk_gauge import DiskGauge
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.finishing_runs import FinishingRuns
 from slimjobs.core.machine.leader.leader import Leader
+from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
 from slimjobs.core.machine.memory_gauge import MemoryGauge
@@ -92,7 +93,9 @@ class Components:
         )
         self.holdups = HoldupTracker(raft, journal, supervisor)
         finishing = FinishingRuns(journal, supervisor, memory, settings)
+        scheduler = Scheduler(journal, timetables, memory, settings, finishing)
         self.executor = executor = CommandExecutor(
+            scheduler=scheduler,
             finishing=finishing,
             problems=problems,
             holdups=self.holdups,
@@ -136,6 +139,7 @@ class Components:
         self.compaction = compaction = Compaction(raft, journal, checkpoints, members, reports, outbox)
         self.retention = retention = RetentionTimer(journal, checkpoints, reports, outbox, settings.retention_days)
         self.leader = Leader(
+            scheduler=scheduler,
             finishing=finishing,
             raft=raft,
             journal=journal,

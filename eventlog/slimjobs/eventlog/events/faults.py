@@ -64,10 +64,12 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 @event_part(
-    archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command"
+    archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command "
+    "schedule"
 )
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
+@added(8, "schedule", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -91,6 +93,8 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Does the work of the failed runs again. Empty if `remedy` does that, or if it is not needed."""
     list_command: str = ""
     """Lists the `failures`."""
+    schedule: ScheduleId | None = None
+    """The schedule that it is about, if that has an alias. The fold looks the alias up, so no event repeats it."""
 
 
 @event_part(archive="count listed")

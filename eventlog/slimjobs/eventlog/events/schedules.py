@@ -23,7 +23,7 @@ from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 
 ScheduleId = NewType("ScheduleId", bytes)
-"""10 bytes, shown like a run's id. Random for schedules from the API, derived for those from the configuration."""
+"""10 bytes, shown like a run's id. Derived for a declared schedule and from an alias, otherwise random."""
 
 
 def schedule_id_text(schedule: ScheduleId) -> str:
@@ -90,12 +90,14 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @event(
     "ScheduleAdded",
     archive="schedule job source plan next_due last_fired paused_since unfinished>RunUnfinished author owner "
-    "administrator missed_at",
+    "administrator missed_at alias:secret replaces",
 )
 @added(2, "author", optional=True)
 @added(3, "owner", name="roles")
 @added(4, "administrator", optional=True)
 @added(5, "missed_at", optional=True)
+@added(8, "alias", name="the alias of a schedule", show_in_text=True)
+@added(8, "replaces", name="replacing a schedule", show_in_text=True)
 class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=False):
     """A schedule is in force from here on.
 
@@ -120,6 +122,10 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     administrator: str = ""
     missed_at: int | None = None
     """Taken over from the replaced schedule: its latest instant, if that was missed and has not been run since."""
+    alias: str = ""
+    """See `aliases`."""
+    replaces: bool = False
+    """The schedule is in force already. It gets this plan, next instant and owner, and keeps all else."""
 
 
 def added_by(author: Author | None, owner: str, administrator: str) -> str:

@@ -53,6 +53,7 @@ def rows_of_state(state: State, schedules: Iterable[Schedule], first_index: int)
             author=each.author,
             owner=each.owner,
             administrator=each.administrator,
+            alias=each.alias,
         )
         key = value_key(ChangeTopic.SCHEDULE, schedule_id_text(each.schedule))
         number = state.current.get(each.job, state.current.get(DEFAULT_DEFINITION))

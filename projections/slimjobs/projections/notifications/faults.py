@@ -28,6 +28,7 @@ There may be 10,000 names with a schedule, so the oldest failure is forgotten fi
 
 @added(FAULTS_LEVEL)
 @added(7, "parameters", "unreported_since")
+@added(8, "schedule")
 class JobFailures(msgspec.Struct, array_like=True, gc=False):
     """The last final failure under one job name, and how many failures no message has counted yet."""
 
@@ -37,6 +38,8 @@ class JobFailures(msgspec.Struct, array_like=True, gc=False):
     """The shown values of `last`."""
     unreported_since: int | None = None
     """When the first of the unreported failures happened; None if that is unknown."""
+    schedule: ScheduleId | None = None
+    """The schedule of `last`, if that has an alias."""
 
 
 @added(FAULTS_LEVEL)
@@ -65,11 +68,13 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         row, failures = self.by_key.get(key), self.failures.get(job) if key == failure_key(job) else None
         return (row is not None and row.awaits_end) or (failures is not None and failures.unreported > 0)
 
-    def add_failure(self, job: str, run: FailedRun, parameters: tuple[SentValue, ...], level: int) -> None:
+    def add_failure(
+        self, job: str, run: FailedRun, parameters: tuple[SentValue, ...], schedule: ScheduleId | None, level: int
+    ) -> None:
         row = self.failures.pop(job, None) or JobFailures(run)
         is_first = level >= OUTCOMES_LEVEL and self.webhooks and not row.unreported
         since = run.ended_at if is_first else row.unreported_since
-        self.failures[job] = JobFailures(run, row.unreported + bool(self.webhooks), parameters, since)
+        self.failures[job] = JobFailures(run, row.unreported + bool(self.webhooks), parameters, since, schedule)
         if len(self.failures) > FAILING_JOBS_KEPT:
             del self.failures[next(iter(self.failures))]
 

@@ -21,7 +21,7 @@ from slimjobs.eventlog.events.schedules import ScheduleId, ScheduleSkipped, Skip
 from slimjobs.projections.notifications import tables, undone_folds
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
-from slimjobs.projections.notifications.parameters import parameters_of_faults, values_to_send
+from slimjobs.projections.notifications.parameters import aliases_to_send, parameters_of_faults, values_to_send
 from slimjobs.projections.notifications.undone import FaultWork
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table, one_per_block
@@ -35,7 +35,7 @@ def notify_of_end(state: State, run: Run, schedule: ScheduleId | None) -> None:
     `schedule` is the one for which the run was pending.
     """
     if run.reason == CANCELLED:
-        _notify_of_cancellation(state, run, CANCELLED)
+        _notify_of_cancellation(state, run, schedule, CANCELLED)
         return
     version = state.versions[run.definition]
     before = state.health.of(version.name)
@@ -51,25 +51,37 @@ def notify_of_end(state: State, run: Run, schedule: ScheduleId | None) -> None:
     elif state.level >= FAULTS_LEVEL:
         # Any caller can choose new names under `Default`, so only those with a schedule get their own row.
         job = run.job if any(failed_schedules(state, run.job)) else version.name
-        state.faults.add_failure(job, _failed_run(run), values_to_send(state, run), state.level)
+        aliased = schedule if aliases_to_send(state, (schedule,)) else None
+        state.faults.add_failure(job, _failed_run(run), values_to_send(state, run), aliased, state.level)
         undone_folds.note_failure(state, job, run, schedule)
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:
-            _notify(state, subscription, run, outcome, run.reason)
+            _notify(state, subscription, run, schedule, outcome, run.reason)
 
 
-def notify_of_deletion(state: State, run: Run) -> None:
+def notify_of_deletion(state: State, run: Run, schedule: ScheduleId | None) -> None:
     """Notify of a run that was deleted before its end. As in the history, it has no reason."""
-    _notify_of_cancellation(state, run, "")
+    _notify_of_cancellation(state, run, schedule, "")
 
 
-def _notify_of_cancellation(state: State, run: Run, reason: str) -> None:
+def _notify_of_cancellation(state: State, run: Run, schedule: ScheduleId | None, reason: str) -> None:
     for subscription in state.versions[run.definition].definition.notify:
         if NotifyOutcome.CANCELLED in subscription.on:
-            _notify(state, subscription, run, NotifyOutcome.CANCELLED, reason)
+            schedule = schedule or _schedule_of_stopped(state, run)
+            _notify(state, subscription, run, schedule, NotifyOutcome.CANCELLED, reason)
 
 
-def _notify(state: State, subscription: Subscription, run: Run, outcome: NotifyOutcome, reason: str) -> None:
+# A cancelled run is no longer pending while it stops, so only its schedule's ledger still has it.
+def _schedule_of_stopped(state: State, run: Run) -> ScheduleId | None:
+    if run.stop is None or run.scheduled_at is None:
+        return None
+    first = run.first_try or run.run
+    return next((each.schedule for each in state.schedules.of(run.job) if each.alias and first in each.ledger), None)
+
+
+def _notify(
+    state: State, subscription: Subscription, run: Run, schedule: ScheduleId | None, outcome: NotifyOutcome, reason: str
+) -> None:
     values = values_to_send(state, run)
     notification = tables.Notification(
         job=run.job,
@@ -81,6 +93,7 @@ def _notify(state: State, subscription: Subscription, run: Run, outcome: NotifyO
         requeues=run.requeues,
         first_try=run.first_try,
         parameters=((run.run, values),) if values else (),
+        aliases=aliases_to_send(state, (schedule,)),
     )
     state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
 
@@ -125,7 +138,10 @@ def notify_of_skip(state: State, event: ScheduleSkipped) -> None:
     if version is None or event.reason is SkipReason.PAUSED:
         return
     skipped = tables.SkippedInstants(event.schedule, event.first, event.last, event.count)
-    notification = tables.Notification(job, NotifyOutcome.SCHEDULE_SKIPPED, event.reason.value, state.at, skipped)
+    aliases = aliases_to_send(state, (event.schedule,))
+    notification = tables.Notification(
+        job, NotifyOutcome.SCHEDULE_SKIPPED, event.reason.value, state.at, skipped, aliases=aliases
+    )
     for each in version.definition.notify:
         if notification.outcome in each.on:
             state.notifications.add_skip(each.webhook, version.name, notification, state.cluster, state.index, state.at)
@@ -161,9 +177,16 @@ def _faults_changed(state: State, event: FaultsChanged) -> None:
 
 def _message_queued(state: State, event: FaultMessageQueued) -> None:
     state.faults.note_message(event.webhooks, event.written_at, event.follows_loss)
-    content, parameters = replace(event, webhooks=()), parameters_of_faults(state, event)
+    faults = (*event.began.listed, *event.ended.listed, *event.ongoing.listed, *event.notices.listed)
     notification = tables.Notification(
-        "", NotifyOutcome.FAULTS, "", event.written_at, content, output_lines=event.output_lines, parameters=parameters
+        job="",
+        outcome=NotifyOutcome.FAULTS,
+        reason="",
+        at=event.written_at,
+        details=replace(event, webhooks=()),
+        output_lines=event.output_lines,
+        parameters=parameters_of_faults(state, event),
+        aliases=aliases_to_send(state, (each.schedule for each in faults)),
     )
     for webhook in event.webhooks:
         state.notifications.add(webhook, notification, state.cluster, state.index, state.at)

@@ -1,15 +1,17 @@
-"""The values of `Shown` parameters that a message about a run carries.
+"""What a message carries to say whose work it is about: the values of `Shown` parameters, and aliases of schedules.
 
-The fold copies them from the run, so they are in no further event, and a message needs no history for them.
+The fold copies them from the state, so they are in no further event, and a message needs no history for them.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome
 from slimjobs.eventlog.events.faults import FaultMessageQueued
-from slimjobs.projections.notifications.tables import RunParameters, SentValue
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.notifications.tables import RunParameters, SentAlias, SentValue
 from slimjobs.projections.runs.parameters import shown_values
 from slimjobs.projections.state import Run, State
 
@@ -35,6 +37,12 @@ def values_to_send(state: State, run: Run) -> tuple[SentValue, ...]:
         if total <= MAX_VALUE_BYTES:
             kept[name] = values[name]
     return tuple(SentValue(name, kept.get(name)) for name in values)
+
+
+def aliases_to_send(state: State, schedules: Iterable[ScheduleId | None]) -> tuple[SentAlias, ...]:
+    """The aliases of those of these schedules that have one, and are still in force."""
+    found = (state.schedules.by_id.get(each) for each in dict.fromkeys(schedules) if each is not None)
+    return tuple(SentAlias(each.schedule, each.alias) for each in found if each is not None and each.alias)
 
 
 def cancellation_bytes(definition: Definition) -> int:

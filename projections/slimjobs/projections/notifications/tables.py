@@ -68,6 +68,14 @@ class SentValue(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """None if it is too long."""
 
 
+@added(8)
+class SentAlias(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The alias of a schedule, in a message."""
+
+    schedule: ScheduleId
+    alias: str
+
+
 RunParameters = tuple[tuple[RunId, tuple[SentValue, ...]], ...]
 """The runs of a message that have shown values, each with its values."""
 
@@ -75,6 +83,7 @@ RunParameters = tuple[tuple[RunId, tuple[SentValue, ...]], ...]
 @added(2)
 @added(3, "output_lines", "requeues")
 @added(7, "first_try", "parameters")
+@added(8, "aliases")
 class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What happened at the time `at`. It is pending since the record of `index`, whose time was `pending_since`.
 
@@ -94,6 +103,8 @@ class Notification(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """See `Run`."""
     parameters: RunParameters = ()
     """Kept apart from `details`, whose digest is the public id. An archive must derive that id without the values."""
+    aliases: tuple[SentAlias, ...] = ()
+    """Those of the schedules that it is about, kept apart like `parameters`. Only one about faults can have several."""
 
     def parameters_of(self, run: RunId | None) -> dict[str, str | None]:
         """The shown values of one of its runs, by name."""

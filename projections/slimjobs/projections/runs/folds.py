@@ -276,13 +276,14 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
 
 
 def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
+    schedule = state.owed.schedule_of(event.run)
     work.note_stop(state, event)
     state.schedules.finished(event.run)
     if is_group := event.run in state.groups:
         groups.stop_group(state, event.run)
     if event.run in state.queued:
         numbers, queued = tables.leave_queue(state, event.run)
-        notify_of_deletion(state, _unadmitted_run(state, event.run, numbers, queued))
+        notify_of_deletion(state, _unadmitted_run(state, event.run, numbers, queued), schedule)
         _count(state.queue_of(numbers.definition).counters.outcomes, DELETED)
         if is_group:
             tables.enter_deleted(state, projection_state.DeletedRun(event.run, queued.job, queued.job, "", False))
@@ -294,7 +295,7 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     held_slot = run.run in state.active
     queue = state.queue_of(run.definition)
     if held_slot:
-        notify_of_deletion(state, run)
+        notify_of_deletion(state, run, schedule)
         tables.leave_active(state, run)
         _count(queue.counters.outcomes, DELETED)
     if run.uid or is_group:

@@ -30,7 +30,7 @@ from slimjobs.projections.runs.usage import usage_of
 from slimjobs.projections.runs.visibility import count_runs, is_private_run, owner_of, places_outside, private_places
 from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import why_queued, why_stopping
-from slimjobs.projections.schedules.listing import schedule_row
+from slimjobs.projections.schedules.listing import schedule_row, shown_parameters
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import (
     DEFAULT_DEFINITION,
@@ -441,6 +441,7 @@ def _status_of_definition(
     waiting = (queue.order.run_at(place) for place in islice(places_outside(queue.order, -1, hidden), queued_rows))
     active = (state.active[run] for run in holders if run in state.active)
     schedules = (schedule for schedule in _schedules_under(state, version.name) if is_visible(schedule.job))
+    shown = shown_parameters(state, version.name)
     finished = (unpack_finished(state.finished[run]) for run in reversed(queue.finished))
     ended = next((run for run in finished if _is_shown(state, run, viewer)), None)
     return DefinitionStatus(
@@ -453,7 +454,7 @@ def _status_of_definition(
             queued_row(state, run, estimates) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)
         ),
         active=tuple(admitted_row(state, run) for run in islice(active, rows) if is_visible(run.job)),
-        schedules=tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
+        schedules=tuple(schedule_row(each, shown) for each in islice(schedules, MAX_STATUS_ROWS)),
         is_removed=version.name not in state.current,
         pause=state.restrictions.pauses.get(version.name),
         limit=state.restrictions.limits.get(version.name),

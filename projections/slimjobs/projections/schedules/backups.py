@@ -27,6 +27,7 @@ QueueRestriction = QueuePaused | QueueLimitChanged | PoolPaused
 @added(2, "author", optional=True)
 @added(3, "owner", name="roles")
 @added(4, "administrator", optional=True)
+@added(8, "alias", name="the alias of a schedule")
 class BackupSchedule(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A schedule and its progress (Unix ms; -1: never, or not paused). Instants before `next_due` are accounted for."""
 
@@ -39,6 +40,7 @@ class BackupSchedule(msgspec.Struct, frozen=True, array_like=True, gc=False):
     author: Author | None = None
     owner: str = ""
     administrator: str = ""
+    alias: str = ""
 
     @property
     def added_by(self) -> str:
@@ -76,9 +78,8 @@ def backup_of(state: State) -> Backup:
 def _backup_schedule(schedule: Schedule) -> BackupSchedule:
     progress = schedule.next_due, schedule.last_fired, schedule.paused_since
     author = schedule.author if schedule.author is Author.EXTERNAL or schedule.owner else None
-    return BackupSchedule(
-        schedule.schedule, schedule.job, schedule.plan, *progress, author, schedule.owner, schedule.administrator
-    )
+    callers = author, schedule.owner, schedule.administrator
+    return BackupSchedule(schedule.schedule, schedule.job, schedule.plan, *progress, *callers, schedule.alias)
 
 
 def backup_view(state: State) -> BackupView:

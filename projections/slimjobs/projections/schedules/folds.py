@@ -7,7 +7,16 @@ from typing import Final
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.projections.notifications.folds import notify_of_skip
-from slimjobs.projections.schedules.tables import LATE_MS, NEVER, LedgerOutcome, Schedule, from_snapshot, to_snapshot
+from slimjobs.projections.schedules.tables import (
+    LATE_MS,
+    NEVER,
+    LedgerOutcome,
+    Schedule,
+    added_schedule,
+    from_snapshot,
+    replaced,
+    to_snapshot,
+)
 from slimjobs.projections.state import ClockState, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import FireOutcome
@@ -16,25 +25,19 @@ from slimjobs.projections.work.owed import Claim, Pending
 
 
 def _added(state: State, event: schedules.ScheduleAdded) -> None:
+    if event.replaces:
+        _replaced(state, event)
+        return
     if event.schedule in state.schedules.by_id:
         state.schedules.leave(event.schedule)
-    schedule = Schedule(
-        schedule=event.schedule,
-        job=event.job,
-        source=event.source,
-        plan=event.plan,
-        added_at=state.at,
-        next_due=event.next_due,
-        last_fired=event.last_fired,
-        paused_since=event.paused_since,
-        unfinished=event.unfinished,
-        author=event.author,
-        owner=event.owner,
-        administrator=event.administrator,
-        missed_at=NEVER if event.missed_at is None else event.missed_at,
-    )
-    state.schedules.enter(schedule)
+    state.schedules.enter(added_schedule(event, state.at))
     work.note_addition(state, event)
+
+
+def _replaced(state: State, event: schedules.ScheduleAdded) -> None:
+    former = state.schedules.by_id[event.schedule]
+    state.schedules.replace(replaced(former, event), state.at)
+    work.note_edit(state, former, event)
 
 
 def _removed(state: State, event: schedules.ScheduleRemoved) -> None:

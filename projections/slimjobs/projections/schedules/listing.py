@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.roles import EXTERNAL, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.projections.runs.parameter_filter import ParameterFilter, matches_parameters, visibility_error
 from slimjobs.projections.schedules.backups import Backup
 from slimjobs.projections.schedules.tables import LATE_MS, NEVER, ROWS_KEPT, SKIPS, LedgerOutcome, LedgerRow, Schedule
 from slimjobs.projections.state import State
@@ -17,12 +19,35 @@ _REASONS: Final = {outcome: reason.value for reason, outcome in SKIPS.items()}
 _OUTCOMES: Final = {LedgerOutcome.REPLACED: FireOutcome.REPLACED, LedgerOutcome.MADE_UP: FireOutcome.MADE_UP}
 
 
-def schedules_of(state: State, job: str) -> ScheduleList:
-    return ScheduleList(tuple(map(schedule_row, state.schedules.of(job))))
+def schedules_of(state: State, job: str, wanted: ParameterFilter = (), viewer: Rights = EXTERNAL) -> ScheduleList:
+    """The schedules of a job whose next runs have these values, as far as the viewer may see them."""
+    found = state.schedules.of(job)
+    if wanted:
+        version = state.definition_for(job)
+        if version is None:
+            return ScheduleList(())
+        present = version.definition
+        found = (each for each in found if matches_parameters(wanted, present, present, each.plan.overrides, viewer))
+    shown = shown_parameters(state, job)
+    return ScheduleList(tuple(schedule_row(each, shown) for each in found))
+
+
+def filter_error(state: State, jobs: Iterable[str], wanted: ParameterFilter, viewer: Rights) -> str:
+    """Why the viewer cannot filter the schedules of these jobs by these values; empty if it can."""
+    versions = filter(None, map(state.definition_for, jobs))
+    return visibility_error(wanted, ((each.definition, each.definition) for each in versions), viewer)
+
+
+def shown_parameters(state: State, job: str) -> tuple[str, ...]:
+    """The parameters whose values every role may see in a job's schedules, as it would in their next runs."""
+    version = state.definition_for(job)
+    if version is None:
+        return ()
+    return tuple(each.name for each in version.definition.parameters if each.shown)
 
 
 # After a clock reset, a paused schedule gets no next instant until it is resumed. Its `next_due` is only a lower bound.
-def schedule_row(schedule: Schedule) -> ScheduleRow:
+def schedule_row(schedule: Schedule, shown: tuple[str, ...]) -> ScheduleRow:
     return ScheduleRow(
         schedule_id_text(schedule.schedule),
         schedule.job,
@@ -32,6 +57,8 @@ def schedule_row(schedule: Schedule) -> ScheduleRow:
         schedule.last_fired,
         schedule.is_paused,
         schedule.added_by,
+        schedule.alias,
+        shown,
     )
 
 
@@ -40,7 +67,8 @@ def schedules_added_by(backup: Backup, owner: str) -> Iterator[ScheduleRow]:
     for each in backup.schedules:
         if each.added_by == owner:
             progress = each.next_due, each.last_fired, each.paused_since != NEVER
-            yield ScheduleRow(schedule_id_text(each.schedule), each.job, Source.API, each.plan, *progress, owner)
+            text = schedule_id_text(each.schedule)
+            yield ScheduleRow(text, each.job, Source.API, each.plan, *progress, owner, each.alias)
 
 
 def fires_of(schedule: Schedule, from_ms: int, to_ms: int, limit: int) -> FireList:

@@ -22,6 +22,7 @@ from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
+from slimjobs.projections.schedules.doubles import DoubleIndex, is_double
 from slimjobs.projections.schedules.inputs import effective_input, input_matcher, is_by_hand
 from slimjobs.projections.work import usual_time
 
@@ -88,12 +89,13 @@ _NO_DEFAULTS: Final = Definition()
 @added(4, "administrator", optional=True)
 @added(SKIPS_LEVEL, "missed_at", "was_run_by_hand")
 @added(usual_time.USUAL_TIME_LEVEL, "successes")
+@added(8, "alias")
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
     `private` is set when its job's definition is removed, if that definition was private or the schedule has an
     `owner`.
-    `author`, `owner`, `administrator`: see `ScheduleAdded`.
+    `author`, `owner`, `administrator`, `alias`: see `ScheduleAdded`.
     `needs_retiming`: after a clock reset, `next_due` is only a lower bound. The next instant needs a calendar, so the
     leader records it when that bound is due.
     """
@@ -125,6 +127,7 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     """
     successes: bytes = b""
     """How long its runs take (see `usual_time`)."""
+    alias: str = ""
 
     @property
     def added_by(self) -> str:
@@ -229,6 +232,44 @@ def from_snapshot(saved: Schedule) -> Schedule:
     return msgspec.structs.replace(saved, ledger=b"".join(starmap(_pack_row, _SNAPSHOT_ROW.iter_unpack(saved.ledger))))
 
 
+def added_schedule(event: schedules.ScheduleAdded, at: int) -> Schedule:
+    """The schedule that an event adds at this time."""
+    return Schedule(
+        schedule=event.schedule,
+        job=event.job,
+        source=event.source,
+        plan=event.plan,
+        added_at=at,
+        next_due=event.next_due,
+        last_fired=event.last_fired,
+        paused_since=event.paused_since,
+        unfinished=event.unfinished,
+        author=event.author,
+        owner=event.owner,
+        administrator=event.administrator,
+        missed_at=NEVER if event.missed_at is None else event.missed_at,
+        alias=event.alias,
+    )
+
+
+def replaced(schedule: Schedule, event: schedules.ScheduleAdded) -> Schedule:
+    """The schedule after an event that `replaces` it."""
+    plan = event.plan
+    has_same_times = (plan.expression, plan.time_zone) == (schedule.plan.expression, schedule.plan.time_zone)
+    tracks_runs = plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
+    return msgspec.structs.replace(
+        schedule,
+        plan=plan,
+        next_due=event.next_due,
+        needs_retiming=False,
+        author=event.author,
+        owner=event.owner,
+        administrator=event.administrator,
+        unfinished=schedule.unfinished if tracks_runs else (),
+        missed_at=schedule.missed_at if has_same_times else NEVER,  # only an instant of the plan can be made up for
+    )
+
+
 def override_bytes(plan: schedules.Plan) -> int:
     """The size of a plan's overrides as stored."""
     return 0 if plan.overrides == _NO_OVERRIDES else len(encode(plan.overrides))
@@ -245,7 +286,7 @@ class Schedules:
 
     `expected` is the backup found at the founding and not restored yet, `restored` the last one that was. No schedule
     was removed after `removed_at` (the log's time), which a restored snapshot sets to its own time. `switched_at`: when
-    a schedule was last paused or resumed, if that was after the snapshot of the time `snapshot_at`.
+    a schedule was last paused, resumed or replaced, if that was after the snapshot of the time `snapshot_at`.
     `ledger_growth`: the bytes of memory that the ledgers and `successes` will still take until they are full.
     `largest_input`: no schedule has more `override_bytes`. No fold may depend on it.
     """
@@ -258,6 +299,7 @@ class Schedules:
         self.override_bytes = self.ledger_growth = self.largest_input = 0
         self.removed_at = self.snapshot_at = NEVER
         self.switched_at: dict[schedules.ScheduleId, int] = {}
+        self.doubles = DoubleIndex()
         self._due: list[tuple[int, schedules.ScheduleId]] = []
         self._unfinished: dict[RunId, schedules.ScheduleId] = {}
         self._skipped_work: dict[int, int] = {}
@@ -279,6 +321,13 @@ class Schedules:
         """Whether a removed private definition left schedules behind."""
         return any(schedule.private for schedule in self.of(job))
 
+    def double_of(self, job: str, added_by: str, plan: schedules.Plan) -> Schedule | None:
+        """The first schedule with the same times and input that this caller has added to the job."""
+        if not self.doubles.may_have(job, added_by, plan):
+            return None
+        own = (each for each in self.of(job) if each.source is Source.API and each.added_by == added_by)
+        return next((each for each in own if is_double(each.plan, plan)), None)
+
     def time_zones(self) -> set[str]:
         """The time zones that schedules use."""
         return {each.plan.time_zone for each in self.by_id.values()}
@@ -287,35 +336,59 @@ class Schedules:
         """The time and id of the schedule that is due first, except paused ones; None if there is none."""
         return self._due[0] if self._due else None
 
+    def changed_at(self, schedule: Schedule) -> int:
+        """No caller has paused, resumed or replaced the schedule after this time, or added it again by its alias."""
+        switched_at = self.switched_at.get(schedule.schedule, self.snapshot_at)
+        return max(switched_at, schedule.added_at) if schedule.alias else switched_at
+
     def enter(self, schedule: Schedule) -> None:
         """Adds a schedule to all tables."""
         schedule.job = next((sibling.job for sibling in self.of(schedule.job)), schedule.job)  # shares the string
-        schedule.plan = _interned(schedule.plan)
         self.by_id[schedule.schedule] = schedule
-        self.override_bytes += (size := override_bytes(schedule.plan))
-        self.largest_input = max(self.largest_input, size)
-        self.ledger_growth += _ledger_growth(schedule)
         self.by_job.setdefault(schedule.job, {})[schedule.schedule] = None
-        self._unfinished.update(dict.fromkeys(schedule.unfinished, schedule.schedule))
-        self._count_skipped(schedule, 1)
+        self._index(schedule)
+        self.push_due(schedule)
+
+    def replace(self, schedule: Schedule, at: int) -> None:
+        """Puts a new form of a schedule in the place of the old one."""
+        self._unindex(self.by_id[schedule.schedule])
+        self.by_id[schedule.schedule] = schedule
+        self.switched_at[schedule.schedule] = at
+        self._index(schedule)
         self.push_due(schedule)
 
     def leave(self, schedule: schedules.ScheduleId) -> None:
         """Removes a schedule from all tables. Raises KeyError if it is unknown."""
         removed = self.by_id.pop(schedule)
-        self._count_skipped(removed, -1)
+        self._unindex(removed)
         self.switched_at.pop(schedule, None)
-        self.override_bytes -= override_bytes(removed.plan)
-        self.largest_input = min(self.largest_input, self.override_bytes)
-        self.ledger_growth -= _ledger_growth(removed)
         of_job = self.by_job[removed.job]
         del of_job[schedule]
         if not of_job:
             del self.by_job[removed.job]
             self._indexed_with.pop(removed.job, None)
-        for run in removed.unfinished:
-            del self._unfinished[run]
         self._drop_stale()
+
+    def _index(self, schedule: Schedule) -> None:
+        schedule.plan = _interned(schedule.plan)
+        schedule.owner, schedule.administrator = sys.intern(schedule.owner), sys.intern(schedule.administrator)
+        self.override_bytes += (size := override_bytes(schedule.plan))
+        self.largest_input = max(self.largest_input, size)
+        self.ledger_growth += _ledger_growth(schedule)
+        self._unfinished.update(dict.fromkeys(schedule.unfinished, schedule.schedule))
+        self._count_skipped(schedule, 1)
+        if schedule.source is Source.API:
+            self.doubles.add(schedule.job, schedule.added_by, schedule.plan)
+
+    def _unindex(self, schedule: Schedule) -> None:
+        self.override_bytes -= override_bytes(schedule.plan)
+        self.largest_input = min(self.largest_input, self.override_bytes)
+        self.ledger_growth -= _ledger_growth(schedule)
+        for run in schedule.unfinished:
+            del self._unfinished[run]
+        self._count_skipped(schedule, -1)
+        if schedule.source is Source.API:
+            self.doubles.remove(schedule.job, schedule.added_by, schedule.plan)
 
     def record_run(self, schedule: Schedule, instant: int, run: RunId, outcome: LedgerOutcome, *, late_ms: int) -> None:
         """Adds an instant that got a run to the ledger of its schedule."""

@@ -90,6 +90,11 @@ def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
     if (former := state.owed.edited.pop(event.schedule, None)) is None:
         return
     state.schedules.set_successes(state.schedules.by_id[event.schedule], former.successes)
+    note_edit(state, former, event)
+
+
+def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) -> None:
+    """Notes that a retry would repeat the old input, if an edit has changed it."""
     if event.schedule in state.owed.by_id and input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
         state.undone.mark_outdated(event.job, event.schedule)

@@ -49,7 +49,7 @@ def note_success(state: State, job: str) -> None:
 
 def note_addition(state: State, event: ScheduleAdded) -> None:
     """Ends a mark that would cover a schedule from a backup. Its pause is old, but the operator has not seen it."""
-    is_paused_by_api = event.source is Source.API and event.paused_since != NEVER
+    is_paused_by_api = event.source is Source.API and event.paused_since != NEVER and not event.alias
     if is_paused_by_api and is_marked(state, event.job, _PAUSED_SCHEDULE, event.paused_since):
         _unmark(state, event.job, _PAUSED_SCHEDULE)
 

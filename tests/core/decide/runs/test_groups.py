@@ -10,7 +10,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.recovery import recover
 from slimjobs.core.decide.runs.group_ends import next_group_step
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules.management import decide_add_schedule
+from slimjobs.core.decide.schedules.addition import decide_add_schedule
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised

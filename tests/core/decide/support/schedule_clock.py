@@ -11,8 +11,9 @@ from slimjobs.core.decide.commands import AddSchedule, PauseSchedule, RemoveSche
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.trigger import decide_trigger
+from slimjobs.core.decide.schedules.addition import decide_add_schedule
 from slimjobs.core.decide.schedules.firing import FiringContext, RunFactory, decide_due, runs_to_replace
-from slimjobs.core.decide.schedules.management import decide_add_schedule, decide_pause, decide_remove_schedule
+from slimjobs.core.decide.schedules.management import decide_pause, decide_remove_schedule
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
 from slimjobs.eventlog.events.schedules import Plan, ScheduleFired, ScheduleId, ScheduleSkipped

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -10,7 +10,7 @@ import msgspec
 from slimjobs.core.configuration.fields import job_fields
 from slimjobs.eventlog.events import definitions
 from slimjobs.eventlog.events.roles import Rights
-from slimjobs.projections.runs.parameters import typed_value
+from slimjobs.projections.runs.parameters import may_see, typed_value
 
 _Job = TypeVar("_Job", bound=definitions.Definition | definitions.Overrides)
 
@@ -136,11 +136,23 @@ def render_definition(definition: definitions.Definition, viewer: Rights) -> dic
     return {field.key: _render(field, getattr(visible, field.name)) for field in job_fields.DEFINITION_FIELDS}
 
 
-def render_overrides(overrides: definitions.Overrides, viewer: Rights) -> dict[str, Any]:
-    """The overridden fields by key, as this caller may see them."""
-    visible = overrides if viewer.is_admin else redact(overrides)
+def render_overrides(overrides: definitions.Overrides, viewer: Rights, shown: Container[str] = ()) -> dict[str, Any]:
+    """The `visible_overrides` by key."""
+    visible = visible_overrides(overrides, shown, viewer)
     values = ((field, getattr(visible, field.name)) for field in _ORDERED_OVERRIDES)
     return {field.key: _render(field, value) for field, value in values if value is not None}
+
+
+def visible_overrides(overrides: definitions.Overrides, shown: Container[str], viewer: Rights) -> definitions.Overrides:
+    """The overrides as this caller may see them. `shown` names the parameters whose values every role may see."""
+    if viewer.is_admin:
+        return overrides
+    visible = redact(overrides)
+    if not overrides.parameters:
+        return visible
+    pairs = zip(overrides.parameters, visible.parameters or (), strict=True)
+    values = tuple(plain if may_see(viewer, plain.name, shown) else hidden for plain, hidden in pairs)
+    return msgspec.structs.replace(visible, parameters=values)
 
 
 def redact(job: _Job) -> _Job:

@@ -4,6 +4,7 @@ The state has the next instant of each schedule. When it is due, one record fire
 one, so the log accounts for every instant. The id of a fired run is derived from its instant: two leaders that fire the
 same instant create the same run.
 
-`management` adds, pauses and removes schedules, and `firing` decides due instants. `make_up` runs a missed instant on
-request, `pairing` recognizes an edited schedule, and `restore` adds the schedules of a backup.
+`addition` adds and replaces schedules, `management` pauses and removes them, and `firing` decides due instants.
+`make_up` runs a missed instant on request, `pairing` recognizes an edited schedule, and `restore` adds the schedules of
+a backup.
 """

@@ -1,4 +1,4 @@
-"""Schedules that callers add, pause, run and remove, and those that the configuration or a CronJob declares."""
+"""Schedules that callers pause, run and remove, and those that the configuration or a CronJob declares."""
 
 from __future__ import annotations
 
@@ -11,10 +11,8 @@ import msgspec
 
 from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.decide import access, commands, errors
-from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs import trigger as run_trigger
-from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
-from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.core.decide.schedules.pairing import pair_schedules, timing
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
@@ -34,8 +32,8 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleSkipped,
     SkipReason,
 )
-from slimjobs.projections.schedules.tables import NEVER, Schedule, override_bytes
-from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.schedules.tables import NEVER, Schedule
+from slimjobs.projections.state import State
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 
 Calendar = Callable[[Plan], Timetable]
@@ -46,93 +44,6 @@ KnownInstants = Mapping[tuple[str, str], int]
 
 NO_INSTANTS: Final[KnownInstants] = {}
 REMOVAL_DETAIL: Final = "removed or changed before the service saw that it was due"
-
-
-def decide_add_schedule(
-    state: State, command: commands.AddSchedule, limits: Limits, calendar: Calendar, image_required: bool, wall_ms: int
-) -> Decision | errors.Refusal:
-    """Add a schedule, if a trigger with its overrides would be allowed. A repeated request gets the first result."""
-    if (forbidden := access.forbid_new_runs(state, command.rights, Right.OPERATE, command.job)) is not None:
-        return forbidden
-    at = max(state.at, wall_ms)
-    previous = previous_result(state, command.key, at)
-    if isinstance(previous, errors.KeyReused):
-        return previous
-    if previous is not None or command.schedule in state.schedules.by_id:
-        schedule = ScheduleId(previous) if previous is not None else command.schedule
-        return Decision(commands.ScheduleCreated(schedule, replayed=previous is not None))
-    # An earlier delivery may have added the schedule, and another caller removed it since. It must stay removed.
-    if command.repeated and state.schedules.removed_at > at - run_trigger.REPEATED_WITHIN_MS:
-        return errors.OutcomeUnknown()
-    if (undeclared := run_trigger.refuse_undeclared(state, (command.job,))) is not None:
-        return undeclared
-    version = state.definition_for(command.job)
-    if version is None:
-        return errors.NOT_CONFIGURED
-    is_external, owner = not command.rights.has_role, "" if command.rights.grant is None else command.rights.grant.owner
-    request = commands.RunRequest(RunId(command.schedule), command.job, command.plan.overrides, owner=owner)
-    names = access.known_names(state, command.rights)
-    resolved = [(request, version)]
-    items = GroupItems(state, resolved, names, is_trusted=command.rights.is_admin)
-    refused = forbid_items(command.rights, resolved) or run_trigger.validate_runs(
-        [*resolved, *items],
-        (*command.problems, *items.problems),
-        image_required,
-        names,
-        is_trusted=command.rights.is_admin,
-    )
-    if refused is not None:
-        return refused
-    limits = limits.of(may_use_reserve=not is_external)
-    key_refusal = None if command.key is None else too_many_keys(state, version.name, limits, wall_ms)
-    full = key_refusal or _over_limits(state, version.name, command, limits)
-    if full is not None:
-        return full
-    added = _added(command.schedule, command.job, Source.API, command.plan, calendar, at)
-    author, paused_since = Author.EXTERNAL if is_external else Author.INTERNAL, at if command.paused else NEVER
-    events: tuple[Event, ...] = (
-        msgspec.structs.replace(
-            added, paused_since=paused_since, author=author, owner=owner, administrator=command.administrator
-        ),
-    )
-    if command.key is not None:
-        events += (key_used(state, command.key, command.schedule, version.name, limits),)
-    return Decision(commands.ScheduleCreated(command.schedule), events)
-
-
-# Schedules that the configuration declares count towards the limits, but are never refused.
-def _over_limits(
-    state: State, definition: str, command: commands.AddSchedule, limits: Limits
-) -> errors.QueueFull | None:
-    total, size = len(state.schedules.by_id), override_bytes(command.plan)
-    if total >= limits.schedules:
-        usage = f"{run_trigger.shown_total(command.rights, total)} schedules exist"
-        return _full(errors.QueueLimit.SCHEDULES, usage, limits.schedules, "SlimFaas__MaxSchedules")
-    of_definition = _schedules_of(state, definition)
-    if of_definition >= limits.schedules_per_job:
-        usage = f"{of_definition} schedules of '{definition}' exist"
-        return _full(
-            errors.QueueLimit.SCHEDULES_OF_DEFINITION, usage, limits.schedules_per_job, "SlimFaas__MaxSchedulesPerJob"
-        )
-    if state.schedules.override_bytes + size > limits.queued_bytes:
-        taken = run_trigger.shown_total(command.rights, state.schedules.override_bytes, "too many")
-        usage = f"The overrides of all schedules take {taken} bytes"
-        return _full(errors.QueueLimit.SCHEDULE_BYTES, usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes")
-    return None
-
-
-def _schedules_of(state: State, definition: str) -> int:
-    """The number of schedules of this definition, including those of all names that fall back to it."""
-    if definition != DEFAULT_DEFINITION:
-        return len(state.schedules.by_job.get(definition, ()))
-    return sum(
-        len(each) for job, each in state.schedules.by_job.items() if job not in state.current or job == definition
-    )
-
-
-def _full(kind: errors.QueueLimit, usage: str, limit: int, setting: str) -> errors.QueueFull:
-    detail = f"{usage}; the limit is {limit} ({setting}). Nothing was added; remove some first."
-    return errors.QueueFull(detail, limit=kind)
 
 
 def decide_remove_schedule(
@@ -148,7 +59,10 @@ def decide_remove_schedule(
         )
     if found.source is not Source.API:
         return errors.DeclaredElsewhere(command.job, command.schedule, found.source)
-    return Decision(commands.ScheduleUpdated(), tuple(_removal(found, calendar, max(state.at, wall_ms))))
+    at = max(state.at, wall_ms)
+    if command.repeated and found.alias and may_undo_change(state, found, at):
+        return errors.OutcomeUnknown()
+    return Decision(commands.ScheduleUpdated(), tuple(_removal(found, calendar, at)))
 
 
 def decide_pause(
@@ -161,15 +75,24 @@ def decide_pause(
     if command.paused == found.is_paused:
         return Decision(commands.ScheduleUpdated())
     at = max(state.at, wall_ms)
-    # An earlier delivery may have been applied, and another caller reverted it since. Do not overwrite that.
-    switched_at = state.schedules.switched_at.get(command.schedule, state.schedules.snapshot_at)
-    if command.repeated and switched_at > at - run_trigger.REPEATED_WITHIN_MS:
+    if command.repeated and may_undo_change(state, found, at):
         return errors.OutcomeUnknown()
     skipped = _skip_due(found, calendar, at, SkipReason.PAUSED)
     if command.paused:
         return Decision(commands.ScheduleUpdated(), (*skipped, SchedulePaused(command.schedule, command.job)))
     next_due = next_instant(calendar(found.plan), at)
     return Decision(commands.ScheduleUpdated(), (*skipped, ScheduleResumed(command.schedule, next_due, command.job)))
+
+
+def may_undo_change(state: State, schedule: Schedule, at: int) -> bool:
+    """Whether another caller may have changed the schedule since the first delivery of a repeated command."""
+    return state.schedules.changed_at(schedule) > at - run_trigger.REPEATED_WITHIN_MS
+
+
+def skip_before_change(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]:
+    """Skip the due instants of a schedule whose plan ends now."""
+    reason, detail = (SkipReason.PAUSED, "") if schedule.is_paused else (SkipReason.NO_LEADER, REMOVAL_DETAIL)
+    return _skip_due(schedule, calendar, at, reason, detail)
 
 
 # A new leader may handle a command before it checks the schedules. Overdue instants must still be recorded.
@@ -189,8 +112,7 @@ def _with_next_instant(schedule: Schedule, calendar: Calendar) -> Schedule:
 
 
 def _removal(schedule: Schedule, calendar: Calendar, at: int, successor: ScheduleId | None = None) -> Iterator[Event]:
-    reason, detail = (SkipReason.PAUSED, "") if schedule.is_paused else (SkipReason.NO_LEADER, REMOVAL_DETAIL)
-    yield from _skip_due(schedule, calendar, at, reason, detail)
+    yield from skip_before_change(schedule, calendar, at)
     yield ScheduleRemoved(schedule.schedule, schedule.job, successor)
 
 
@@ -312,10 +234,6 @@ def with_declared_ids(
             encoded = encode((source, job, plan))
             yield ScheduleId(_digest(encode((encoded, seen[encoded])))), (job, plan)
             seen[encoded] += 1
-
-
-def _added(schedule: ScheduleId, job: str, source: Source, plan: Plan, calendar: Calendar, at: int) -> ScheduleAdded:
-    return ScheduleAdded(schedule, job, source, plan, next_instant(calendar(plan), at))
 
 
 def next_instant(timetable: Timetable, at: int) -> int:

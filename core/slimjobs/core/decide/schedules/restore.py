@@ -49,7 +49,11 @@ def validate_restore(command: RestoreBackup) -> str:
 def _validate_schedule(saved: BackupSchedule) -> str:
     if not validation.are_valid_ids(saved.job, saved.schedule):
         return "a backup with an invalid job name or schedule id"
-    return validation.validate_plan(saved.plan) or validation.validate_overrides(saved.plan.overrides, refused=False)
+    return (
+        validation.validate_alias(saved.job, saved.schedule, saved.alias)
+        or validation.validate_plan(saved.plan)
+        or validation.validate_overrides(saved.plan.overrides, refused=False)
+    )
 
 
 def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wall_ms: int) -> Decision:
@@ -94,6 +98,7 @@ def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Ev
         author=saved.author,
         owner=saved.owner,
         administrator=saved.administrator,
+        alias=saved.alias,
     )
     if due != NEVER and due <= at and saved.paused_since == NEVER:
         yield skip_until_restore(saved.schedule, saved.job, timetable, due, at)

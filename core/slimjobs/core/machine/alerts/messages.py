@@ -20,8 +20,11 @@ from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.faults import Fault, FaultList, FaultMessageQueued, FaultOutcome, ReportedFault
-from slimjobs.eventlog.events.schedules import Author
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.schedules import Author, ScheduleId
+from slimjobs.projections.notifications.parameters import aliases_to_send
 from slimjobs.projections.state import State
+from slimjobs.projections.work.folds import owing
 
 MAX_LISTED: Final = 10
 
@@ -107,10 +110,26 @@ class MessageWriter:
             command = failures_command(fault.job, failures.unreported_since)
             entry = replace(entry, failures=failures.unreported, list_command=command)
         if isinstance(described, ReportedFault):
-            return entry
-        run = failures.last if failures and failures.last.id == described.subject else None
-        page = _page(described) if run is None else f"{run.job}/{run.id}"
-        return replace(entry, remedy=described.remedy, page=page, failed_run=run)
+            return replace(entry, schedule=self._with_alias(described.schedule))
+        if failures is not None and failures.last.id == described.subject:
+            run = failures.last
+            page = f"{run.job}/{run.id}"
+            return replace(entry, remedy=described.remedy, page=page, failed_run=run, schedule=failures.schedule)
+        schedule = self._with_alias(self._schedule_of(described))
+        return replace(entry, remedy=described.remedy, page=_page(described), schedule=schedule)
+
+    # A job's fault can cover many schedules. Another one than that of the text would name the wrong customer.
+    def _schedule_of(self, entry: AttentionEntry) -> ScheduleId | None:
+        """The schedule that is the entry's subject, or whose run is."""
+        if not entry.job or (subject := parse_run_id(entry.subject)) is None:
+            return None
+        if subject in self._state.schedules.by_id:
+            return ScheduleId(subject)
+        unmet = (each.schedule for each, owed in owing(self._state, entry.job) if subject in owed.packed_unmet)
+        return self._state.owed.schedule_of(subject) or next(unmet, None)
+
+    def _with_alias(self, schedule: ScheduleId | None) -> ScheduleId | None:
+        return schedule if aliases_to_send(self._state, (schedule,)) else None
 
     def _time_zone(self, fault: AnyFault) -> str:
         of_job = (each for each in self._state.schedules.of(fault.job) if each.author is not Author.EXTERNAL)

@@ -47,9 +47,9 @@ def count_missed(state: State) -> int:
 
 
 def schedule_items(state: State, schedules: Iterable[Schedule], remedies: Remedies) -> Iterator[AttentionItem]:
-    """At most one item for each of these schedules."""
+    """At most one item for each of these schedules. The pause of one with an alias is its application's business."""
     for each in schedules:
-        if each.is_paused:
+        if each.is_paused and not each.alias:
             kind, describe = AttentionKind.SCHEDULE_PAUSED, partial(_paused, each)
             yield AttentionItem(kind, False, each.job, each.paused_since, describe, each.schedule)
         elif (skip := _skip(state, each)) is not None:

@@ -75,9 +75,6 @@ GROUP_EVENTS_PER_CALL = 250
 
 MAX_REASON_LENGTH = 500
 
-BACKUP_WAIT_NS = 30_000_000_000
-"""How long a leader holds schedules back for the backup that a new cluster expects. It may never be restored."""
-
 CONFIGURATION_WAIT_MS = 5000
 """How long nodes may take to propose their configuration again at a new event level. They check every second."""
 
@@ -111,6 +108,7 @@ class Leader:
         holdups: HoldupTracker,
         finishing: FinishingRuns,
         reporter: FaultReporter,
+        scheduler: Scheduler,
         timetables: TimetableCache,
         outbox: Outbox,
         founding_id: str,
@@ -140,7 +138,7 @@ class Leader:
             outbox=outbox,
             settings=settings,
         )
-        self._scheduler = Scheduler(journal, timetables, memory, settings, finishing)
+        self._scheduler = scheduler
         self.services = ServiceTracker(journal, outbox, settings.owns_services)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
         self.notifier = Notifier(journal, outbox, problems, memory, self._reconciler.may_keep_output, settings)
@@ -317,7 +315,7 @@ class Leader:
         self._reconciler.fail_overdue_starts(now)
         if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
             journal.record(give_up_overdue_pulls(journal.state, wall_ms), causes.TIME, wall_ms)
-        if self._has_enough_voters and not self._awaits_backup(now):
+        if self._has_enough_voters and not self._scheduler.awaits_backup(now):
             self._scheduler.fire(now)
         self.services.scale(now)
         self._reporter.run(self._scheduler.next_due_ms, now)
@@ -329,11 +327,6 @@ class Leader:
         if not self._members.all_connected or self._members.peer_has_cluster:
             return False
         return self._journal.record(self._members.founding_events(self._founding_id), causes.FOUNDING, now.wall_ms)
-
-    # The backup may pause a queue. A declared schedule of that queue must not start a run before the pause is back.
-    def _awaits_backup(self, now: Now) -> bool:
-        is_expected = self._journal.state.schedules.expected is not None
-        return is_expected and now.monotonic_ns - self._elected_ns < BACKUP_WAIT_NS
 
     # A Job that is missing from a list is gone only if it existed when the list began. So the leader starts a new list
     # once it knows every Job that the log has bound.

@@ -29,11 +29,14 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 
 MAX_FIRES_PER_BATCH: Final = 256
 """At most this many per call; the rest wait for the next one. Ten thousand would delay heartbeats by a second."""
+
+BACKUP_WAIT_NS: Final = 30_000_000_000
+"""How long a leader holds schedules back for the backup that a new cluster expects. It may never be restored."""
 
 
 class SchedulerJournal(Protocol):
@@ -80,14 +83,14 @@ class Scheduler:
         self._memory = memory
         self._settings = settings
         self._finishing = finishing
-        self._leader_since_ms = 0
+        self._leader_since_ms = self._elected_ns = 0
         self._to_recheck: list[ScheduleId] = []
         self._blocked: dict[ScheduleId, None] = {}
         self.has_more = False
 
     def on_elected(self, now: Now) -> None:
         """Start to lead. Instants before now had no leader to fire them."""
-        self._leader_since_ms = now.wall_ms
+        self._leader_since_ms, self._elected_ns = now.wall_ms, now.monotonic_ns
         zones = ((each.schedule, each.plan.time_zone) for each in self._journal.state.schedules.by_id.values())
         self._to_recheck = [schedule for schedule, zone in zones if zone != "UTC" and is_time_zone(zone)]
         schedules = self._journal.state.schedules.by_id.values()
@@ -101,12 +104,15 @@ class Scheduler:
         due = self._journal.state.schedules.next_due()
         return None if due is None else due[0]
 
+    # The backup may pause a queue. A declared schedule of that queue must not start a run before the pause is back.
+    def awaits_backup(self, now: Now) -> bool:
+        """Whether a new cluster still waits for the backup of its schedules."""
+        is_expected = self._journal.state.schedules.expected is not None
+        return is_expected and now.monotonic_ns - self._elected_ns < BACKUP_WAIT_NS
+
     def fire(self, now: Now) -> None:
         """Fire or skip everything that is due, up to a limit. If that is reached, it `has_more`."""
-        state = self._journal.state
-        record_ms = max(state.at, now.wall_ms)
-        self._leader_since_ms = min(self._leader_since_ms, record_ms)  # the clock may have been reset
-        context = firing.FiringContext(state.cluster, record_ms, self._leader_since_ms, state.clock.resets)
+        state, context = self._journal.state, self._context(now)
         self._recheck_time_zones(context.at, now)
         self._catch_up(context, now)
         self.has_more = bool(self._to_recheck)
@@ -120,6 +126,21 @@ class Scheduler:
             elif not self._fire(schedule, context, now):
                 return
         self.has_more = True
+
+    def fire_one(self, schedule_id: ScheduleId, now: Now) -> None:
+        """Fire or skip one schedule ahead of the others, if it is due."""
+        schedule, context = self._journal.state.schedules.by_id.get(schedule_id), self._context(now)
+        if schedule is None or schedule.is_paused or not is_time_zone(schedule.plan.time_zone):
+            return
+        while NEVER != schedule.next_due <= context.at:  # after a clock reset, the first turn only retimes it
+            if not self._fire(schedule, context, now):
+                return
+
+    def _context(self, now: Now) -> firing.FiringContext:
+        state = self._journal.state
+        record_ms = max(state.at, now.wall_ms)
+        self._leader_since_ms = min(self._leader_since_ms, record_ms)  # the clock may have been reset
+        return firing.FiringContext(state.cluster, record_ms, self._leader_since_ms, state.clock.resets)
 
     def _recheck_time_zones(self, at: int, now: Now) -> None:
         """Correct next instants that were computed with older time zone data, by another leader or before a restart."""

@@ -13,11 +13,12 @@ from slimjobs.core.decide.commands import (
     Deleted,
     DeleteRun,
     RunSchedule,
+    SetSchedule,
     Transferred,
     Trigger,
 )
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal
+from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown, Refusal, Unavailable, UnavailableKind
 from slimjobs.core.decide.runs.dry_run import dry_run_of
 from slimjobs.core.decide.runs.stopping import run_to_stop
 from slimjobs.core.decide.table import COMMANDS, DecisionContext, LeaderContext
@@ -30,6 +31,7 @@ from slimjobs.core.machine.inputs import CommandRequest, Now, Token
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.finishing_runs import FinishingRuns
 from slimjobs.core.machine.leader.first_instants import FirstInstants
+from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
 from slimjobs.core.machine.memory_gauge import HeldTrigger, MemoryGauge
@@ -49,6 +51,7 @@ from slimjobs.eventlog.raft import Index, Term
 from slimjobs.projections.views import DryRun
 
 _DELETION_UNCONFIRMED = Deleted(promised=False)
+_AWAITS_BACKUP = Unavailable("the schedules are being restored from a backup", kind=UnavailableKind.NOT_READY)
 
 
 class _DeletionWait(msgspec.Struct, frozen=True):
@@ -74,6 +77,7 @@ class CommandExecutor:
         problems: KnownProblems,
         holdups: HoldupTracker,
         finishing: FinishingRuns,
+        scheduler: Scheduler,
         timetables: TimetableCache,
         responses: PendingResponses,
         outbox: Outbox,
@@ -83,6 +87,7 @@ class CommandExecutor:
         self._journal = journal
         self._supervisor = supervisor
         self._finishing = finishing
+        self._scheduler = scheduler
         self._gate = gate
         self._memory = memory
         self._responses = responses
@@ -122,7 +127,8 @@ class CommandExecutor:
         if request.token == self._waiting_for_disk and journal.disk.is_preallocating:
             return False  # every turn of the machine asks again, and deciding a large batch takes 0.2 s
         level = journal.state.level
-        decision = self._gate.refusal(command, message.actor, level) or self._decide(command, request.token, now)
+        refusal = self._gate.refusal(command, message.actor, level) or self._settle_schedule(command, now)
+        decision = refusal or self._decide(command, request.token, now)
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, message.actor, level, decision.events) or decision
         if isinstance(decision, Decision) and self._finishing.deleted_by(decision.events):
@@ -157,6 +163,16 @@ class CommandExecutor:
         if decision.events and (journal.disk.is_full or journal.quorum_lacks_space):
             return DiskFull()
         return dry_run_of(journal.state, query.trigger, decision, journal.observed, now.wall_ms)
+
+    # A restore adds only the schedules that are missing. One that is set before it would lose its pause.
+    def _settle_schedule(self, command: Command, now: Now) -> Unavailable | None:
+        """Bring a schedule up to date before it is set: it must have been restored, and have fired if it is due."""
+        if type(command) is not SetSchedule:
+            return None
+        if self._scheduler.awaits_backup(now):
+            return _AWAITS_BACKUP
+        self._scheduler.fire_one(command.schedule, now)
+        return None
 
     def _decide(self, command: Command, token: Token, now: Now) -> Decision | Refusal:
         decide, state = COMMANDS[type(command)].decide, self._journal.state

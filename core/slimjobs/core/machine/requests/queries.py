@@ -14,6 +14,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history.views import HistoryCondition
 from slimjobs.projections.metrics.gauges import Gauges
+from slimjobs.projections.runs.parameter_filter import ParameterFilter
 from slimjobs.projections.schedules.backups import BackupView
 from slimjobs.projections.views import DryRun, FireList, RunDetail, RunPage, RunStatus, ScheduleList, Status
 
@@ -66,12 +67,15 @@ class CheckTrigger(Query, frozen=True, tag="CheckTrigger"):
 
 
 @added(3, "grant", name="roles")
+@added(8, "schedule", "parameters", optional=True)  # each node serves this query itself, at any level
 class ListSchedules(CarriesRights, Query, frozen=True, tag="ListSchedules"):
-    """The schedules of a job."""
+    """The schedules of a job that have these values of `parameters`, or only the one with the id `schedule`."""
 
     job: str
     internal: bool
     grant: Grant | None = None
+    schedule: ScheduleId | None = None
+    parameters: ParameterFilter = ()
 
 
 @added(3, "grant", name="roles")

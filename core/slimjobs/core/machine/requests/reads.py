@@ -24,7 +24,7 @@ from slimjobs.projections.queues.pools import status_of_pools
 from slimjobs.projections.queues.slots import pool_holders
 from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.visibility import is_private_run
-from slimjobs.projections.schedules.listing import fires_of, schedules_of
+from slimjobs.projections.schedules.listing import filter_error, fires_of, schedule_row, schedules_of, shown_parameters
 from slimjobs.projections.state import State
 from slimjobs.projections.views import (
     DefinitionStatus,
@@ -80,7 +80,17 @@ def show_run(query: queries.ShowRun, ctx: ReadContext) -> RunDetail | Refusal:
 
 
 def list_schedules(query: queries.ListSchedules, ctx: ReadContext) -> ScheduleList | Refusal:
-    return _refuse_list(ctx.state, query.rights, Right.READ, query.job) or schedules_of(ctx.state, query.job)
+    state, job = ctx.state, query.job
+    if (refusal := _refuse_list(state, query.rights, Right.READ, job)) is not None:
+        return refusal
+    if query.schedule is not None:
+        found = state.schedules.by_id.get(query.schedule)
+        if found is None or found.job != job:
+            return UnknownSchedule(job, query.schedule)
+        return ScheduleList((schedule_row(found, shown_parameters(state, job)),))
+    if error := filter_error(state, (job,), query.parameters, query.rights):
+        return Invalid((FieldError("", error),))
+    return schedules_of(state, job, query.parameters, query.rights)
 
 
 def list_fires(query: queries.ListFires, ctx: ReadContext) -> FireList | Refusal:

@@ -22,6 +22,7 @@ from slimjobs.core.json.comments import without_comments, without_trailing_comma
 from slimjobs.core.json.relaxed import RelaxedDocument
 from slimjobs.core.json.sizes import count_contents
 from slimjobs.core.json.tree import JsonLocation
+from slimjobs.eventlog.events.aliases import ALIAS_RULE, id_of_alias, is_alias
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, PoolPaused, QueueLimitChanged, QueuePaused
@@ -30,8 +31,8 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL, Backup, BackupSchedule, QueueRestriction
 
-FORMAT: Final = 4
-"""The newest format. Format N has the additions of event level N.
+FORMAT: Final = 8
+"""The newest format. Format N has the additions of event level N; levels 5 to 7 have added nothing.
 
 A backup is written in the oldest format that can hold it.
 """
@@ -60,7 +61,7 @@ MAX_COMMENTED_BYTES: Final = 1 << 20
 That takes a few copies of the content, which a node cannot afford for a large file that is merely damaged.
 """
 
-_KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author", "Owner", "Administrator")
+_KEYS: Final = readers.known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author", "Owner", "Administrator", "Alias")
 _QUEUE_KEYS: Final = readers.known_keys("Job", "Pool", "Limit", "Until", "Reason")
 
 
@@ -130,9 +131,9 @@ def head_of(backup: Backup) -> BackupHead:
 
 
 def _format_of(schedule: BackupSchedule) -> int:
-    if schedule.administrator:
-        return 4
     least = 1 if schedule.author is None and is_basic_name(schedule.job) else 2
+    if schedule.administrator:
+        least = 4
     return max([least, *(each.level for each in blocking(schedule, FIRST_LEVEL))])
 
 
@@ -324,6 +325,7 @@ def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
     return {
         "Id": schedule_id_text(saved.schedule),
         "Job": saved.job,
+        **({"Alias": saved.alias} if saved.alias else {}),
         "Schedule": plan.expression,
         "TimeZone": plan.time_zone,
         "ConcurrencyPolicy": plan.concurrency,
@@ -345,11 +347,18 @@ def _read_schedule(location: JsonLocation) -> BackupSchedule | None:
     )
     author = fields.get("Author", readers.one_of(Author))
     owner, administrator = (fields.get_or(key, readers.read_string, "") for key in ("Owner", "Administrator"))
+    alias = fields.get_or("Alias", readers.checked_string(_alias_error), "")
     if schedule is None or job is None or declared is None:
         return None
+    if alias:  # the job or the alias may have been edited
+        schedule = id_of_alias(job, alias)
     return BackupSchedule(
-        schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author, owner, administrator
+        schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author, owner, administrator, alias
     )
+
+
+def _alias_error(alias: str) -> str | None:
+    return None if is_alias(alias) else f"is no alias: {ALIAS_RULE}"
 
 
 def _read_id(location: JsonLocation) -> ScheduleId | None:

@@ -44,7 +44,7 @@ def render_event(cursor: Cursor, record: Record, event: Event, job: str | None, 
     """An event of a record, and of this job if it has one.
 
     Only administrators see the values of variables, pod templates, names of Secrets, actors, and causes other than
-    `external`. Any role sees an operator's note.
+    `external`. Any role sees an operator's note, and the alias of a schedule.
     """
     fields: EventJson = {"Index": str(cursor), "At": record.at}
     if viewer.is_admin or record.cause == causes.EXTERNAL:
@@ -151,6 +151,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "detail": redacted,
     "error": redacted,
     "note": lambda note, viewer: note if viewer.has_role else None,
+    "alias": lambda alias, viewer: alias if viewer.has_role else None,
     "warning": lambda warning, viewer: warning if viewer.is_admin else None,
     "cpu_ms": lambda cpu_ms, _: None if cpu_ms is None else cpu_ms / 1000,
     "output": _output,

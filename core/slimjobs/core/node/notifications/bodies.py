@@ -33,6 +33,8 @@ class RunData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     logs_url: str | UnsetType = UNSET
     output: str | UnsetType | None = UNSET
     """Only with `OutputLines`. Null if the output is unavailable."""
+    alias: str | UnsetType = UNSET
+    """That of the run's schedule."""
 
 
 class OverdueData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -54,6 +56,8 @@ class SkippedData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     instant: int
     until: int
     url: str | UnsetType = UNSET
+    alias: str | UnsetType = UNSET
+    """That of `Schedule`, which was skipped last."""
 
 
 class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
@@ -78,6 +82,8 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     output: str | UnsetType | None = UNSET
     url: str | UnsetType = UNSET
     logs_url: str | UnsetType = UNSET
+    alias: str | UnsetType = UNSET
+    """That of the schedule that `Text` is about."""
 
 
 class FaultsData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):

@@ -16,10 +16,11 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.node.notifications.bodies import FaultData, FaultsData
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.parameter_text import parameters_line
+from slimjobs.core.node.notifications.parameter_text import alias_line, parameters_line
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued, FaultOutcome
 from slimjobs.eventlog.events.runs import INTERRUPTED, RunId
+from slimjobs.eventlog.events.schedules import ScheduleId
 
 MAX_SUBJECT_LENGTH: Final = 100
 
@@ -77,11 +78,13 @@ class FaultMessage:
         links: NotificationLinks,
         outputs: Mapping[RunId, str],
         parameters_of: Callable[[RunId], dict[str, str | None]],
+        aliases: Mapping[ScheduleId, str],
     ) -> None:
         self._queued = queued
         self._links = links
         self._outputs = outputs
         self._parameters_of = parameters_of
+        self._aliases = aliases
 
     def subject(self) -> str:
         """The subject line. It names the first new fault, or else an ongoing one, a notice or one that has ended."""
@@ -134,6 +137,7 @@ class FaultMessage:
             yield f"{fault.outcome or label}: {fault.job or 'the service'} (was: {_local_text(fault)}){nodes}"
         else:
             yield f"{fault.outcome or label}: {f'{fault.job}: ' if fault.job else ''}{_local_text(fault)}{nodes}"
+        yield alias_line(self._alias(fault))
         if run is not None:
             yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"
             yield parameters_line(self._parameters_of(run.run))
@@ -145,6 +149,9 @@ class FaultMessage:
         if run is not None:
             yield (logs := self._logs(fault)) and f"Logs: {logs}"
             yield (output := self._outputs.get(run.run)) and f"Its last output:\n{output}"
+
+    def _alias(self, fault: Fault) -> str:
+        return "" if fault.schedule is None else self._aliases.get(fault.schedule, "")
 
     def _logs(self, fault: Fault) -> str | None:
         run, template = fault.failed_run, self._links.logs_url
@@ -179,6 +186,7 @@ class FaultMessage:
             outcome=UNSET if fault.outcome is None else fault.outcome.value,
             url=self._links.page(fault.page) or UNSET,
             logs_url=self._logs(fault) or UNSET,
+            alias=self._alias(fault) or UNSET,
         )
         if (run := fault.failed_run) is None:
             return entry

@@ -17,7 +17,7 @@ from slimjobs.core.configuration.fields.webhooks import WebhookFormat
 from slimjobs.core.job_context import NOTIFICATION_VARIABLES
 from slimjobs.core.node.notifications import bodies
 from slimjobs.core.node.notifications.links import NotificationLinks
-from slimjobs.core.node.notifications.parameter_text import parameters_line
+from slimjobs.core.node.notifications.parameter_text import alias_line, parameters_line
 from slimjobs.core.retries import describe_attempt
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, NotifyOutcome
@@ -88,13 +88,17 @@ def render(notification: Notification, links: NotificationLinks, outputs: Mappin
     if isinstance(details, FaultMessageQueued):
         from slimjobs.core.node.notifications.fault_messages import FaultMessage  # most nodes never need it
 
-        faults = FaultMessage(details, links, lines, notification.parameters_of)
+        aliases = {each.schedule: each.alias for each in notification.aliases}
+        faults = FaultMessage(details, links, lines, notification.parameters_of, aliases)
         body = bodies.FaultsBody("service.faults", utc_millis(notification.at), faults.data())
         return Message(faults.subject(), faults.text(), body)
     output = None if notification.run is None else lines.get(notification.run)
     link, logs = links.dashboard(notification), links.log_store(notification)
     shown = parameters_line(notification.parameters_of(notification.run))
-    text = "\n".join(filter(None, (_sentence(notification, details), shown, link, logs and f"Logs: {logs}", output)))
+    may_cover_several = isinstance(details, SkippedInstants) and details.count > 1
+    alias = alias_line(_alias(notification), "Last skipped schedule" if may_cover_several else "Schedule")
+    parts = _sentence(notification, details), alias, shown, link, logs and f"Logs: {logs}", output
+    text = "\n".join(filter(None, parts))
     subject = f"{notification.job} {_SUBJECTS[notification.outcome]}"
     if isinstance(details, RunEnding):
         return Message(subject, text, _run_body(notification, details, link, logs, output))
@@ -112,6 +116,10 @@ def message_headers(key: NotificationId, body: bytes, secrets: Sequence[bytes], 
         signatures = (f"v1,{b64encode(hmac.digest(secret, signed, 'sha256')).decode()}" for secret in secrets)
         headers.append(("webhook-signature", " ".join(signatures)))
     return headers
+
+
+def _alias(notification: Notification) -> str:
+    return next((each.alias for each in notification.aliases), "")
 
 
 def _last_lines(output: bytes, count: int) -> str:
@@ -141,6 +149,7 @@ def _run_body(
         url=link or UNSET,
         logs_url=logs or UNSET,
         output=output if notification.output_lines else UNSET,
+        alias=_alias(notification) or UNSET,
     )
     return bodies.RunBody(kind, utc_millis(notification.at), data)
 
@@ -164,6 +173,7 @@ def _skipped_body(notification: Notification, skipped: SkippedInstants, link: st
         instant=skipped.first,
         until=skipped.last,
         url=link or UNSET,
+        alias=_alias(notification) or UNSET,
     )
     return bodies.SkippedBody("schedule.skipped", utc_millis(notification.at), data)
 

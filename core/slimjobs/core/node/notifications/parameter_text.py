@@ -1,4 +1,4 @@
-"""Writes a run's parameters into the text of a message. Callers choose the values, and a chat may display them."""
+"""Writes parameters and aliases into the text of a message. Callers choose them, and a chat may display them."""
 
 from __future__ import annotations
 
@@ -15,6 +15,11 @@ def parameters_line(values: Mapping[str, str | None]) -> str:
     """One line such as `Parameters: CUSTOMER="acme", NOTE=(too long)`. Empty if there are none."""
     pairs = (f"{name}={'(too long)' if value is None else _quoted(value)}" for name, value in values.items())
     return f"Parameters: {', '.join(pairs)}" if values else ""
+
+
+def alias_line(alias: str, label: str = "Schedule") -> str:
+    """One line such as `Schedule: "customer-17"`. Empty without an alias."""
+    return f"{label}: {_quoted(alias)}" if alias else ""
 
 
 def _quoted(value: str) -> str:

@@ -1,4 +1,4 @@
-"""The body that adds a schedule. It has the fields of a schedule in the configuration, and `Paused`."""
+"""The body that adds or sets a schedule. It has the fields of a schedule in the configuration, and `Paused`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ PAUSED: Final = Field("Paused", read_boolean, default=False)
 SCHEDULE_BODY: Final = Body(
     "ScheduleAsked",
     "When to trigger the job, and overrides of its definition for these runs. "
-    "The other keys of a listed schedule, such as `Id`, are ignored.",
+    "The other keys of a listed schedule, such as `Id`, are ignored. Without `Paused`, `PUT` keeps a pause.",
     *schedules.FIELDS,
     PAUSED,
     inherited=override_fields(RECURRING_FIELDS),
@@ -33,30 +33,44 @@ SCHEDULE_BODY: Final = Body(
 )
 
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), PAUSED.key)
-_LISTED_SCHEDULE_KEYS: Final = known_keys(
-    *SCHEDULE_KEYS.values(), "Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp"
-)
+_READ_ONLY_KEYS: Final = ("Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp", "Owner", "Alias")
+_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, "Warnings")
 """In an item of a list that is posted back, the keys that only the service sets are ignored."""
 
 
-class ParsedSchedule(msgspec.Struct, frozen=True):
-    """A schedule, and whether it starts paused."""
+class DigestedSchedule(msgspec.Struct, frozen=True):
+    """What an idempotency key remembers of a body. Its digest is stored, so the fields must not change."""
 
     plan: Plan
     paused: bool
+
+
+class ParsedSchedule(msgspec.Struct, frozen=True):
+    """The body of a request."""
+
+    plan: Plan
+    paused: bool | None
+    """None if the body does not say."""
+    has_id: bool
+    """The body is a schedule that the caller has read."""
+
+    @property
+    def digested(self) -> DigestedSchedule:
+        return DigestedSchedule(self.plan, bool(self.paused))
 
 
 def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     """Read a schedule: when it fires, and the overrides of its runs. Raises BadBody."""
     document = BodyDocument()
     root = bodies.root_object(document, body)
-    is_listed = any(key.lower() in ("id", "source") for key, _ in root.members())
+    keys = {key.lower() for key, _ in root.members()}
+    is_listed = "id" in keys or "source" in keys
     fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS)
     if is_listed:
         fields.get("Environments", _report_masked_variables)
         fields.get("Parameters", _report_masked_parameters)
-    declared, paused = schedules.read_schedule(fields), bool(PAUSED.value_in(fields))
-    parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused)]
+    declared, paused = schedules.read_schedule(fields), fields.get(PAUSED.key, read_boolean)
+    parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused, "id" in keys)]
     bodies.raise_errors(document, parsed)
     return parsed[0]
 

@@ -1,4 +1,4 @@
-"""The routes of schedules: create, list, show, remove, pause, resume, run now, and the outcomes of their instants."""
+"""The routes of schedules that exist: list, show, remove, pause, resume, run now, and their past instants."""
 
 from __future__ import annotations
 
@@ -7,31 +7,26 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.advice.job_warnings import step_warnings
-from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.decide import commands
-from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, KeyReused, QueueFull, TooManyKeys, UnknownSchedule
-from slimjobs.core.json.tree import printable
+from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, UnknownSchedule
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules, ShowBackup
-from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.aliases import parse_schedule
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
-from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.long_json import json_array_response
-from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
+from slimjobs.http.problems import refusal_response
 from slimjobs.http.rendering import ScheduleJson, schedule_json
 from slimjobs.http.responses import HttpResponse, StreamingResponse, json_response, schema_name
 from slimjobs.http.routes import examples
-from slimjobs.http.routes.bodies import BadBody, problems_of_unexpected_body
-from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, created, not_created
+from slimjobs.http.routes.bodies import problems_of_unexpected_body
+from slimjobs.http.routes.common.creation import created, not_created
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems
-from slimjobs.http.routes.common.query_warnings import query_warnings
-from slimjobs.http.routes.common.run_warnings import run_warnings
+from slimjobs.http.routes.common.parameter_filter import PARAM
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import (
-    ID,
     JOB,
     KEY,
     STALE,
@@ -39,11 +34,10 @@ from slimjobs.http.routes.parameters import (
     Parameter,
     RouteArguments,
     bad_request,
-    in_path,
     instant,
     integer,
 )
-from slimjobs.http.routes.schedules.schedule_body import SCHEDULE_BODY, SCHEDULE_KEYS, ParsedSchedule, read_schedule
+from slimjobs.http.routes.schedules.references import SCHEDULE, invalid_reference, schedule_refusal
 from slimjobs.http.routes.triggers.triggers import ENQUEUED
 from slimjobs.projections.schedules.backups import BackupView
 from slimjobs.projections.schedules.listing import schedules_added_by
@@ -52,7 +46,6 @@ from slimjobs.projections.views import Fire, FireList, ScheduleList
 MAX_FIRES: Final = 1000
 MAX_MS: Final = 999_999_999_999_999
 
-SCHEDULE: Final = in_path("id", ID, examples.ID, "The id of a schedule.")
 FROM: Final = integer("from", 0, MAX_MS, 0, 0, "Start of the period (Unix ms).")
 TO: Final = integer("to", 0, MAX_MS, MAX_MS, MAX_MS, "End of the period (Unix ms).")
 LIMIT: Final = integer("limit", 1, MAX_FIRES, MAX_FIRES, 10, "Maximum number, latest first.")
@@ -86,57 +79,6 @@ class FiresJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 @group.add(
-    "POST /job-schedules/{name}",
-    "addSchedule",
-    "Add a schedule to a job",
-    ResponseSpec(
-        201,
-        "The schedule was added.",
-        {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))},
-        REPLAYABLE,
-        ("showSchedule", "listFires", "pauseSchedule", "resumeSchedule", "runSchedule", "removeSchedule"),
-    ),
-    refusals=(*WRITE, KeyReused, QueueFull, TooManyKeys),
-    parameters=(JOB, KEY),
-    body=SCHEDULE_BODY,
-    ignores_query=True,
-)
-async def add(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    job, key, body = arguments[JOB], arguments[KEY], arguments.request.body
-    problems = key_problems(key)
-    parsed: ParsedSchedule | None
-    try:
-        parsed = read_schedule(body, api.settings.default_time_zone)
-    except BadBody as error:
-        problems += error.problems
-        parsed = next((each for each in error.partial if isinstance(each, ParsedSchedule)), None)
-    if parsed is None:
-        return await api.forbidden(job, context) or refusal_response(Invalid(tuple(problems)), context.path)
-    [new_id] = api.service.new_run_ids(1)
-    digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", context, parsed)
-    credential = context.caller.credential
-    command = commands.AddSchedule(
-        ScheduleId(new_id),
-        job,
-        parsed.plan,
-        key=digests,
-        problems=tuple(problems),
-        paused=parsed.paused,
-        administrator=credential.owner if credential is not None and context.rights.is_admin else "",
-        **context.rights.as_fields(),
-    )
-    reply = await api.command(command, context)
-    if isinstance(reply.value, commands.ScheduleCreated):
-        warnings = (
-            *query_warnings(arguments.request.query, SCHEDULE_KEYS),
-            *(each.text for each in step_warnings(job, parse_cron(parsed.plan.expression))),
-            *run_warnings(api, context, [(job, parsed.plan.overrides)]),
-        )
-        return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index, warnings)
-    return not_created(api, context, reply, f"/job-schedules/{job}", new_id)
-
-
-@group.add(
     "GET /job-schedules",
     "listSchedulesOfOwner",
     "List the schedules that one caller has added, to any job",
@@ -164,13 +106,14 @@ async def list_of_owner(
     ResponseSpec(200, "The schedules, oldest first.", {JSON_TYPE: (Sequence[ScheduleJson], [examples.SCHEDULE])}),
     right=Right.READ,
     refusals=READ,
-    parameters=(JOB, STALE),
+    parameters=(JOB, PARAM, STALE),
     shared=True,
 )
 async def list_schedules(
     api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    reply = await api.view(ListSchedules(arguments[JOB], **context.rights.as_fields()), arguments[STALE])
+    query = ListSchedules(arguments[JOB], parameters=arguments[PARAM], **context.rights.as_fields())
+    reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return api.refusal(reply, context)
     return json_array_response((schedule_json(row, context.rights) for row in reply.value.rows), reply.index)
@@ -187,14 +130,12 @@ async def list_schedules(
 )
 async def show(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
-    if (schedule := _schedule_id(text)) is None:
-        return await _invalid_id(api, context, job, text)
-    reply = await api.view(ListSchedules(job, **context.rights.as_fields()), arguments[STALE])
+    if (schedule := parse_schedule(job, text)) is None:
+        return await invalid_reference(api, context, job, text)
+    reply = await api.view(ListSchedules(job, schedule=schedule, **context.rights.as_fields()), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
-        return api.refusal(reply, context)
-    row = next((row for row in reply.value.rows if row.id == text), None)
-    if row is None:
-        return api.refusal(Reply(reply.index, UnknownSchedule(job, schedule)), context)
+        return schedule_refusal(api, context, reply, text)
+    [row] = reply.value.rows
     return json_response(200, schedule_json(row, context.rights), reply.index)
 
 
@@ -209,8 +150,8 @@ async def show(api: ApiContext, context: RequestContext, arguments: RouteArgumen
 )
 async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
-    if (schedule := _schedule_id(text)) is None:
-        return await _invalid_id(api, context, job, text)
+    if (schedule := parse_schedule(job, text)) is None:
+        return await invalid_reference(api, context, job, text)
     query = ListFires(
         job,
         schedule,
@@ -221,7 +162,7 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
     )
     reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, FireList):
-        return api.refusal(reply, context)
+        return schedule_refusal(api, context, reply, text)
     return json_response(200, FiresJson(reply.value.fires, reply.value.kept_from), reply.index)
 
 
@@ -236,11 +177,11 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
 )
 async def remove(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
-    if (schedule := _schedule_id(text)) is None:
-        return await _invalid_id(api, context, job, text)
+    if (schedule := parse_schedule(job, text)) is None:
+        return await invalid_reference(api, context, job, text)
     reply = await api.command(commands.RemoveSchedule(job, schedule, **context.rights.as_fields()), context)
     if not isinstance(reply.value, commands.ScheduleUpdated):
-        return api.refusal(reply, context)
+        return schedule_refusal(api, context, reply, text)
     return HttpResponse(204, b"", index=reply.index)
 
 
@@ -274,15 +215,15 @@ async def _set_paused(
     api: ApiContext, context: RequestContext, arguments: RouteArguments, *, paused: bool
 ) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
-    schedule, problems = _schedule_id(text), problems_of_unexpected_body(arguments.request.body)
+    schedule, problems = parse_schedule(job, text), problems_of_unexpected_body(arguments.request.body)
     if schedule is None:
-        return await _invalid_id(api, context, job, text)
+        return await invalid_reference(api, context, job, text)
     if problems:
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
     reply = await api.command(commands.PauseSchedule(job, schedule, paused, **context.rights.as_fields()), context)
     if not isinstance(reply.value, commands.ScheduleUpdated):
-        return api.refusal(reply, context)
-    return json_response(200, PausedJson(text, paused), reply.index)
+        return schedule_refusal(api, context, reply, text)
+    return json_response(200, PausedJson(schedule_id_text(schedule), paused), reply.index)
 
 
 @group.add(
@@ -295,14 +236,15 @@ async def _set_paused(
 )
 async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text, key = arguments[JOB], arguments[SCHEDULE], arguments[KEY]
-    schedule, problems = _schedule_id(text), (*key_problems(key), *problems_of_unexpected_body(arguments.request.body))
-    if schedule is None:
-        return await _invalid_id(api, context, job, text)
+    problems = (*key_problems(key), *problems_of_unexpected_body(arguments.request.body))
+    if (schedule := parse_schedule(job, text)) is None:
+        return await invalid_reference(api, context, job, text)
     if problems:
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
     [run] = api.service.new_run_ids(1)
     missed = arguments[FOR]
-    digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, () if missed is None else (missed,))
+    path = f"/job-schedules/{job}/{schedule_id_text(schedule)}/run"
+    digests = idempotency_key(key, path, context, () if missed is None else (missed,))
     reply = await api.command(
         commands.RunSchedule(job, schedule, run, key=digests, instant=missed, **context.rights.as_fields()),
         context,
@@ -310,6 +252,8 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
     if isinstance(reply.value, commands.RunsAccepted):
         warnings = _owed_warnings(job, text, reply.value)
         return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index, warnings)
+    if isinstance(reply.value, UnknownSchedule):
+        return schedule_refusal(api, context, reply, text)
     return not_created(api, context, reply, f"/job/{job}", run)
 
 
@@ -325,12 +269,3 @@ def _owed_warnings(job: str, schedule: str, accepted: commands.RunsAccepted) -> 
         f"SLIMFAAS_SCHEDULED_AT, and a later make-up would run it again. If the job needs the time, use "
         f"'slimjobs {make_up}' instead",
     )
-
-
-def _schedule_id(text: str) -> ScheduleId | None:
-    return None if (run := parse_run_id(text)) is None else ScheduleId(run)
-
-
-async def _invalid_id(api: ApiContext, context: RequestContext, job: str, text: str) -> HttpResponse:
-    detail = f"No schedule '{printable(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
-    return await api.forbidden(job, context) or problem(PROBLEM_TYPES[UnknownSchedule], detail, context.path, {})

@@ -86,13 +86,14 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Dependency": "ready reason since",
     "DroppedFollowUps": "count at parent detail",
     "Histogram": "bounds counts total",
-    "JobFailures": "last unreported parameters unreported_since",
+    "JobFailures": "last unreported parameters unreported_since schedule",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
     "failures_in_a_row successes measured_since earlier_pauses",
     "Lag": "longest_ms shortest_ms shrank_at",
     "LoggedEvent": "index at event",
-    "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters",
+    "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters "
+    "aliases",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
     "Owed": "packed_pending packed_unmet by_hand last_pause lag",
     "PoolHolds": "seconds releases",
@@ -107,7 +108,8 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "newer_run chosen_pod first_try tried_ms",
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "
-    "needs_retiming owner administrator missed_at was_run_by_hand successes",
+    "needs_retiming owner administrator missed_at was_run_by_hand successes alias:secret",
+    "SentAlias": "schedule alias:secret",
     "SentValue": "name value:secret",
     "SkippedInstants": "schedule first last count",
     "Tombstone": "job at deleted index private",

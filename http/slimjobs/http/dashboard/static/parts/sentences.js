@@ -82,8 +82,8 @@ const SENTENCES = {
   PoolResumed: (event) => `The pool ${event.Pool} was resumed`,
   PoolRetired: (event) => `The pool ${event.Pool} is no longer declared, but still limits the jobs in it`,
 
-  ScheduleAdded: ({ Plan: plan }) =>
-    `A schedule was added: ${describeSchedule({ Schedule: plan.Expression, TimeZone: plan.TimeZone })}`,
+  ScheduleAdded: ({ Plan: plan, Replaces: replaces }) =>
+    `A schedule was ${replaces ? "changed" : "added"}: ${describeSchedule({ Schedule: plan.Expression, TimeZone: plan.TimeZone })}`,
   ScheduleRemoved: () => "A schedule was removed",
   SchedulePaused: () => "A schedule was paused",
   ScheduleResumed: () => "A schedule was resumed",

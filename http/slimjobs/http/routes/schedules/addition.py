@@ -1,0 +1,151 @@
+"""The routes that add a schedule (POST), and that add or replace one (PUT)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.configuration.advice.job_warnings import step_warnings
+from slimjobs.core.configuration.cron import parse_cron
+from slimjobs.core.decide import commands, errors
+from slimjobs.core.json.tree import printable
+from slimjobs.eventlog.events.aliases import ALIAS_RULE, is_alias, parse_schedule
+from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.schedules import Plan, ScheduleId, schedule_id_text
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.problems import refusal_response
+from slimjobs.http.rendering import ScheduleJson, schedule_json
+from slimjobs.http.responses import JSON, HttpResponse, json_body
+from slimjobs.http.routes import examples
+from slimjobs.http.routes.bodies import BadBody
+from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, created, not_created
+from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems
+from slimjobs.http.routes.common.query_warnings import query_warnings
+from slimjobs.http.routes.common.run_warnings import run_warnings
+from slimjobs.http.routes.declaration import JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
+from slimjobs.http.routes.parameters import JOB, KEY, RouteArguments, bad_request
+from slimjobs.http.routes.schedules.references import SCHEDULE, not_found
+from slimjobs.http.routes.schedules.schedule_body import SCHEDULE_BODY, SCHEDULE_KEYS, ParsedSchedule, read_schedule
+
+_LINKS: Final = ("showSchedule", "listFires", "pauseSchedule", "resumeSchedule", "runSchedule", "removeSchedule")
+
+group: Final = RouteGroup("schedules", right=Right.OPERATE)
+
+
+@group.add(
+    "POST /job-schedules/{name}",
+    "addSchedule",
+    "Add a schedule to a job",
+    ResponseSpec(
+        201, "The schedule was added.", {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))}, REPLAYABLE, _LINKS
+    ),
+    refusals=(*WRITE, errors.KeyReused, errors.QueueFull, errors.TooManyKeys),
+    parameters=(JOB, KEY),
+    body=SCHEDULE_BODY,
+    ignores_query=True,
+)
+async def add(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    job, key = arguments[JOB], arguments[KEY]
+    parsed, body_problems = _parse(api, arguments)
+    problems = (*key_problems(key), *body_problems)
+    if parsed is None:
+        return await api.forbidden(job, context) or refusal_response(errors.Invalid(problems), context.path)
+    [new_id] = api.service.new_run_ids(1)
+    digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", context, parsed.digested)
+    command = commands.AddSchedule(
+        ScheduleId(new_id),
+        job,
+        parsed.plan,
+        key=digests,
+        problems=problems,
+        paused=bool(parsed.paused),
+        administrator=_administrator(context),
+        **context.rights.as_fields(),
+    )
+    reply = await api.command(command, context)
+    if not isinstance(reply.value, commands.ScheduleCreated):
+        return not_created(api, context, reply, f"/job-schedules/{job}", new_id)
+    warnings = (
+        *query_warnings(arguments.request.query, SCHEDULE_KEYS),
+        *_plan_warnings(api, context, job, parsed.plan),
+        *_double_warnings(job, parsed, reply.value),
+    )
+    return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index, warnings)
+
+
+def _double_warnings(job: str, parsed: ParsedSchedule, result: commands.ScheduleCreated) -> Iterator[str]:
+    if parsed.has_id:
+        yield (
+            "'Id' was ignored, and this is a further schedule. To change a schedule, use "
+            f"PUT /job-schedules/{job}/ID or 'slimjobs schedule set'"
+        )
+    if result.double_of is not None:
+        yield (
+            f"you have already added the schedule {schedule_id_text(result.double_of)} with the same times and input, "
+            f"and both will run. To send a schedule repeatedly, use PUT /job-schedules/{job}/ALIAS or "
+            "'slimjobs schedule set'"
+        )
+
+
+@group.add(
+    "PUT /job-schedules/{name}/{id}",
+    "setSchedule",
+    "Add or replace the schedule with an alias, or replace one by its id",
+    json_spec(200, "The schedule was replaced, or was like this already.", examples.SCHEDULE),
+    ResponseSpec(201, "The schedule was added.", {JSON_TYPE: (ScheduleJson, examples.SCHEDULE)}, ("Location",), _LINKS),
+    refusals=(*WRITE, errors.UnknownSchedule, errors.DeclaredElsewhere, errors.QueueFull, errors.NotPossible),
+    parameters=(JOB, SCHEDULE),
+    body=SCHEDULE_BODY,
+    external_error="Only internal callers may set a schedule.",
+    description="A replaced schedule keeps its id and its past times, and the caller becomes its owner. A body with "
+    "`Id` is refused if the schedule has values that are hidden from the caller.",
+)
+async def set_schedule(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    job, text = arguments[JOB], arguments[SCHEDULE]
+    if (schedule := parse_schedule(job, text)) is None:
+        raise bad_request(f"'{printable(text)}' is neither the id of a schedule nor an alias: {ALIAS_RULE}")
+    parsed, problems = _parse(api, arguments)
+    if parsed is None:
+        return refusal_response(errors.Invalid(problems), context.path)
+    command = commands.SetSchedule(
+        schedule,
+        job,
+        parsed.plan,
+        alias=text if is_alias(text) else "",
+        paused=parsed.paused,
+        was_read=parsed.has_id,
+        problems=problems,
+        administrator=_administrator(context),
+        **context.rights.as_fields(),
+    )
+    reply = await api.command(command, context)
+    if isinstance(reply.value, errors.UnknownSchedule):
+        advice = f"This text has the form of an id. If it is meant as an alias, give it a prefix, as in 'id-{text}'."
+        return replace(not_found(context, f"{reply.value.detail} {advice}"), index=reply.index)
+    if not isinstance(reply.value, commands.ScheduleInForce):
+        return api.failure(reply, context, "The schedule may or may not have been set. It is safe to send it again.")
+    row, warnings = reply.value.row, _plan_warnings(api, context, job, parsed.plan)
+    body = json_body(replace(schedule_json(row, context.rights), warnings=warnings or None))
+    if reply.value.is_new:
+        return HttpResponse(201, body, JSON, ((b"location", f"/job-schedules/{job}/{row.id}".encode()),), reply.index)
+    return HttpResponse(200, body, JSON, index=reply.index)
+
+
+def _parse(api: ApiContext, arguments: RouteArguments) -> tuple[ParsedSchedule | None, tuple[errors.FieldError, ...]]:
+    """The body as far as it can be read, and its errors. The leader adds those that depend on the definition."""
+    try:
+        return read_schedule(arguments.request.body, api.settings.default_time_zone), ()
+    except BadBody as error:
+        return next((each for each in error.partial if isinstance(each, ParsedSchedule)), None), tuple(error.problems)
+
+
+def _administrator(context: RequestContext) -> str:
+    credential = context.caller.credential
+    return credential.owner if credential is not None and context.rights.is_admin else ""
+
+
+def _plan_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:
+    of_steps = (each.text for each in step_warnings(job, parse_cron(plan.expression)))
+    return (*of_steps, *run_warnings(api, context, [(job, plan.overrides)]))

@@ -295,6 +295,11 @@ class Run(msgspec.Struct, array_like=True):
         enqueued = self.events[0].event
         return enqueued.requeues if type(enqueued) is RunEnqueued else 0
 
+    @property
+    def first_id(self) -> RunId | None:
+        """The run with which the work began, if that is known. Its notifications name the same one."""
+        return self.first_try if self.requeues else self.run
+
 
 decode_run = msgspec.msgpack.Decoder(Run).decode
 

@@ -14,11 +14,12 @@ from tests.support.clusters import cluster
 from tests.support.nodes import SLIMJOBS, node, slimjobs
 
 SHOW = {"Command": ["sh", "-c", 'env; test "$SLIMFAAS_JOB_ATTEMPT" != 1']}
+OWN = ("SLIMJOBS_URL", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_JOB_FIRST_ID")
 JOBS = {
     "default": SHOW,
     "own": {
         **SHOW,
-        "Environments": [{"name": name, "value": "own"} for name in ("SLIMJOBS_URL", "SLIMFAAS_JOB_ATTEMPT")],
+        "Environments": [{"name": name, "value": "own"} for name in OWN],
     },
     "caller": {"Command": [*SLIMJOBS, "run", "own", "--wait"], "Visibility": "Private", "BackoffLimit": 0},
 }
@@ -43,6 +44,7 @@ def test_made_up_run_on_a_shared_runner_knows_its_context(tmp_path):
         assert served.client.request("POST", target).body["Id"] == run
         assert environment_of(served, "monthly", run) == {
             "SLIMFAAS_JOB_ID": run,
+            "SLIMFAAS_JOB_FIRST_ID": run,
             "SLIMFAAS_JOB_PATH": "",
             "SLIMFAAS_JOB_NAME": "monthly",
             "SLIMFAAS_JOB_ATTEMPT": "2",
@@ -57,10 +59,11 @@ def test_made_up_run_on_a_shared_runner_knows_its_context(tmp_path):
         assert json.loads(line).items() >= {"Verdict": "MadeUp", "Id": run, "Instant": 1_709_161_200_000}.items()
         retried = served.client.request("POST", f"/runs/{run}/retry").body["Id"]
         again = environment_of(served, "monthly", retried)
+        assert again["SLIMFAAS_JOB_FIRST_ID"] == retried
         assert again["SLIMFAAS_SCHEDULED_AT"] == "2024-02-28T23:00:00Z"
         assert again["SLIMFAAS_SCHEDULED_DATE"] == "2024-02-29"
         own = environment_of(served, "own", served.trigger("own"))
-        assert (own["SLIMJOBS_URL"], own["SLIMFAAS_JOB_ATTEMPT"]) == ("own", "own")
+        assert {own[name] for name in OWN} == {"own"}
         assert not own.keys() & {"SLIMFAAS_SCHEDULED_AT", "SLIMFAAS_SCHEDULED_DATE"}
 
 

@@ -79,6 +79,7 @@ HARMLESS_NAMES = """
     "name",
     [
         "SLIMFAAS_JOB_NAME",
+        "SLIMFAAS_JOB_FIRST_ID",
         "SLIMFAAS_JOB_ATTEMPT",
         "SLIMFAAS_SCHEDULED_AT",
         "SLIMFAAS_SCHEDULED_DATE",

@@ -79,6 +79,18 @@ def test_only_a_real_follow_up_has_a_parent_in_a_later_snapshot(log, level, clus
         assert [history.run(run).value.parent for run in both] == [variable.value, ""]
 
 
+def test_tries_keep_their_first_id_through_recoveries(log):
+    story = log.builder
+    story.append((LevelRaised(7),))
+    story.configure({"flaky": Definition("a", requeue=Requeue(9, 1), ttl_seconds_after_finished=0)})
+    first = latest = story.enqueue("flaky")
+    for cluster in ("c2", "c3"):
+        latest = story.fail(latest)[0].run
+        restore_as(story, cluster)
+        story.wait(100)
+        assert story.state.active[latest].first_id == first
+
+
 @pytest.mark.parametrize("has_second_gap", [False, True])
 def test_status_finds_the_try_after_a_gap_and_a_recovery(log, has_second_gap):
     story = log.builder

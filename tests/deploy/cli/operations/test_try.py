@@ -149,6 +149,13 @@ def test_undeclared_job_runs_as_default_without_its_further_tries():
 
 @pytest.mark.release_check
 @pytest.mark.usefixtures("scratch")
+def test_job_is_its_own_first_try():
+    write({"pay": shell('test "${SLIMFAAS_JOB_FIRST_ID:?}" = "$SLIMFAAS_JOB_ID"')})
+    assert slimjobs_in_process("try", "jobs.json", "pay").returncode == 0
+
+
+@pytest.mark.release_check
+@pytest.mark.usefixtures("scratch")
 def test_missing_engine_is_an_error_and_no_wait():
     write({"image": {"Image": "a:1"}})
     result = slimjobs_in_process("try", "--orchestrator", "docker", "jobs.json", "image")

@@ -73,6 +73,7 @@ def check(
     is_trusted: bool,
     image_required: bool = False,
     has_owner: bool = False,
+    is_stored: bool = False,
     wall_ms: int = 0,
 ) -> Violations:
     """Every rule that these overrides break, each with a JSON pointer (RFC 6901) that begins with `pointer`.
@@ -80,13 +81,13 @@ def check(
     With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `is_trusted`: the
     overrides were written by an administrator. `wall_ms`: the time from which a delay counts. `has_owner`: they were
     written by a caller that is no administrator but can reach private jobs. A private job allows such a caller only
-    what its `AllowedOverrides` lists.
+    what its `AllowedOverrides` lists. `is_stored`: see `external_violations`.
     """
     if definition.group_of and (unused := tuple(_not_for_groups(overrides, pointer))):
         return Violations(unused)
     delay_seconds = 0 if overrides.not_before is None else -((wall_ms - overrides.not_before) // 1000)
     invalid = _invalid_values(definition, overrides, pointer, image_required, delay_seconds)
-    forbidden = () if is_trusted else _forbidden_keys(definition, overrides, pointer, has_owner)
+    forbidden = () if is_trusted else _forbidden_keys(definition, overrides, pointer, has_owner, is_stored)
     if forbidden:
         # No value would make a forbidden key acceptable, so errors in its value are not reported.
         keys = tuple(f"{each.pointer}/" for each in forbidden)
@@ -131,13 +132,13 @@ def _invalid_values(
 
 
 def _forbidden_keys(
-    definition: Definition, overrides: Overrides, pointer: str, has_owner: bool
+    definition: Definition, overrides: Overrides, pointer: str, has_owner: bool, is_stored: bool
 ) -> tuple[FieldError, ...]:
     """The overrides that only an administrator may give."""
     if has_owner and definition.visibility is Visibility.PRIVATE and definition.allowed_overrides is None:
         return tuple(unlisted_violations(overrides, pointer))
     if overrides.environments or overrides.concurrency_key or definition.allowed_overrides is not None:
-        return tuple(external_violations(definition, overrides, pointer))
+        return tuple(external_violations(definition, overrides, pointer, is_stored=is_stored))
     return ()
 
 

@@ -26,7 +26,7 @@ from slimjobs.core.decide.overrides import references, violations
 from slimjobs.core.decide.overrides.images import segments_match, split_pattern
 from slimjobs.core.decide.overrides.unsafe_variables import HARMLESS, is_unsafe, normalized
 from slimjobs.core.decide.overrides.violations import VariableRule
-from slimjobs.core.job_context import CONTEXT_VARIABLES
+from slimjobs.core.job_context import CONTEXT_VARIABLES, CONTEXT_VARIABLES_OF_STORED_INPUT
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
@@ -52,8 +52,13 @@ _NOT_INPUT: Final = (
 _UNCHANGED: Final = (None, "", Resources())
 
 
-def external_violations(definition: Definition, overrides: Overrides, pointer: str = "") -> Iterator[FieldError]:
-    """The overrides that an external caller has no right to, each with a JSON pointer that begins with `pointer`."""
+def external_violations(
+    definition: Definition, overrides: Overrides, pointer: str = "", *, is_stored: bool = False
+) -> Iterator[FieldError]:
+    """The overrides that an external caller has no right to, each with a JSON pointer that begins with `pointer`.
+
+    `is_stored`: they were accepted earlier, for a schedule or for a run that is retried.
+    """
     allowed = definition.allowed_overrides
     if allowed is not None:
         for field in OVERRIDE_FIELDS:
@@ -65,12 +70,13 @@ def external_violations(definition: Definition, overrides: Overrides, pointer: s
     if not overrides.environments:
         return
     defined, selects = references.defined_variables(definition), _selector(allowed or ())
+    context = CONTEXT_VARIABLES_OF_STORED_INPUT if is_stored else CONTEXT_VARIABLES
     for position, variable in enumerate(overrides.environments):
         variable_pointer, entry = f"{pointer}/Environments/{position}", VARIABLE_PREFIX + variable.name
         selected = _is_trace_context(variable) or selects(variable.name)
         if allowed is not None and not selected and ALL_VARIABLES not in allowed:
             yield violations.override_not_listed(variable_pointer, entry, allowed)
-        elif (rule := _broken_rule(definition, defined, variable, selected)) is not None:
+        elif (rule := _broken_rule(definition, defined, variable, selected, context)) is not None:
             yield violations.variable_not_allowed(variable_pointer, variable.name, rule)
 
 
@@ -112,7 +118,11 @@ def _is_trace_context(variable: EnvironmentVariable) -> bool:
 
 
 def _broken_rule(
-    definition: Definition, defined: references.DefinedVariables, variable: EnvironmentVariable, selected: bool
+    definition: Definition,
+    defined: references.DefinedVariables,
+    variable: EnvironmentVariable,
+    selected: bool,
+    context: frozenset[str],
 ) -> VariableRule | None:
     name, reference = variable.name, references.reference_of(variable)
     if (
@@ -130,7 +140,7 @@ def _broken_rule(
     if "*" in name or VARIABLE_PREFIX + name not in (definition.allowed_overrides or ()):
         if is_unsafe(name):
             return VariableRule.UNSAFE
-        if normalized(name) in CONTEXT_VARIABLES:
+        if normalized(name) in context:
             return VariableRule.CONTEXT
     # Kubernetes lets `env` win over `envFrom`. If the definition sets this variable itself, any import of that name is
     # hidden already.

@@ -89,7 +89,9 @@ def decide_trigger(
         unreadable = {each.pointer + name for each in problems for name in ("", "/Name")}
         problems += tuple(each for each in items.problems if each.pointer not in unreadable)
         all_runs = [*resolved, *items]
-    refused = validate_runs(all_runs, problems, image_required, names, is_trusted=is_trusted, wall_ms=wall_ms)
+    refused = validate_runs(
+        all_runs, problems, image_required, names, is_trusted=is_trusted, is_stored=author is not None, wall_ms=wall_ms
+    )
     if refused is not None:
         return refused
     events = _enqueue(state, resolved, wall_ms)
@@ -155,11 +157,13 @@ def validate_runs(
     names: Collection[str],
     *,
     is_trusted: bool,
+    is_stored: bool = False,
     wall_ms: int = 0,
 ) -> errors.Refusal | None:
     """Why the runs are not allowed, including the `problems` already found; None if they are.
 
-    `names`: the jobs that a message to this caller may mention. `is_trusted`, `wall_ms`: see `check`.
+    `names`: the jobs that a message to this caller may mention. `is_trusted`, `is_stored`, `wall_ms`: see `check`.
+    The input of a retry or of a scheduled run always counts as stored.
     """
     invalid, forbidden = ErrorList(problems), ErrorList()
     for requested, version in resolved:
@@ -175,6 +179,7 @@ def validate_runs(
             image_required=image_required,
             is_trusted=_is_trusted(requested, is_trusted),
             has_owner=bool(requested.owner),
+            is_stored=is_stored or requested.retry_of is not None or requested.scheduled_at is not None,
             wall_ms=wall_ms,
         )
         if found is NO_VIOLATIONS:

@@ -229,7 +229,9 @@ def lookup_in(journal: Journal, settings: MachineSettings) -> RunLookup:
             job=active.job,
             path="",
             definition=definition,
-            context=run_context(active.job, active.scheduled_at, active.scheduled_date, settings.service_variables),
+            context=run_context(
+                active.job, active.first_id, active.scheduled_at, active.scheduled_date, settings.service_variables
+            ),
             store_output_days=_days_to_store(journal, active.job, definition),
             gates_pods=settings.gate_pods and state.level >= GATES_LEVEL,
             has_built_in_resources=has_built_in_resources(version.name, version.definition),

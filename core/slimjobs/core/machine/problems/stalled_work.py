@@ -180,6 +180,7 @@ class StalledWork:
             self._settings.image_required,
             (),
             is_trusted=author.is_admin,
+            is_stored=True,
         )
         return "" if refusal is None else refusal.detail
 

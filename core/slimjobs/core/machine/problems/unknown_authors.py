@@ -39,7 +39,7 @@ def _find_problems(state: State) -> Iterator[str]:
     for schedule in state.schedules.by_id.values():
         if schedule.overrides_author is not None or (version := state.definition_for(schedule.job)) is None:
             continue
-        violation = next(external_violations(version.definition, schedule.plan.overrides), None)
+        violation = next(external_violations(version.definition, schedule.plan.overrides, is_stored=True), None)
         if violation is None:
             continue
         count += 1

@@ -18,6 +18,7 @@ from slimjobs.deploy.cli.printing.tables import print_line
 from slimjobs.deploy.cli.sources.event_log import LOG_ERRORS, LogCompacted, Replayer, open_replayer, retry_if_compacted
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
+from slimjobs.eventlog.events.aliases import ALIAS_RULE, parse_schedule
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft import Index
@@ -32,24 +33,39 @@ _BeginPass = Callable[[], "Replayer | ArchiveReplayer"]
 FAILING_VERDICTS: Final = frozenset({InstantOutcome.UNACCOUNTED, InstantOutcome.TWICE})
 
 
-def audit(directory: LogLocation, from_ms: int, to_ms: int, job: str | None, as_json: bool) -> None:
+def audit(
+    directory: LogLocation, from_ms: int, to_ms: int, job: str | None, as_json: bool, schedule: str | None = None
+) -> None:
     """Print a line for each instant; instants that were skipped together share one.
 
     Raises `CommandError`: 1 if an instant is unaccounted for or fired twice, or if the log does not cover the period; 4
     if the log cannot be read. The defaults, 0 and `MAX_MS`, stand for the beginning and the end of the log.
+    `schedule` is an id or an alias.
     """
+    if schedule is not None and parse_schedule(job or "", schedule) is None:
+        raise CommandError(ExitCode.USAGE, f"--schedule takes an id or an alias, not '{schedule}': {ALIAS_RULE}")
     with _open(directory, (from_ms, to_ms)) as begin_pass:
-        _audit(directory, begin_pass, from_ms, to_ms, job, as_json)
+        _audit(directory, begin_pass, (from_ms, to_ms), job, schedule, as_json)
 
 
 def _audit(
-    directory: LogLocation, begin_pass: _BeginPass, from_ms: int, to_ms: int, job: str | None, as_json: bool
+    directory: LogLocation,
+    begin_pass: _BeginPass,
+    period: tuple[int, int],
+    job: str | None,
+    schedule: str | None,
+    as_json: bool,
 ) -> None:
+    from_ms, to_ms = period
     counts: Counter[InstantOutcome] = Counter()
+
+    def is_selected(line: AuditLine) -> bool:
+        is_schedule = schedule is None or parse_schedule(line.job, schedule) == line.schedule
+        return job in (None, line.job) and is_schedule
 
     def show(lines: Iterable[AuditLine]) -> None:
         for line in lines:
-            if job in (None, line.job) and from_ms <= line.until and line.instant <= to_ms:
+            if is_selected(line) and from_ms <= line.until and line.instant <= to_ms:
                 counts[line.outcome] += line.count
                 print_line(_format_json(line) if as_json else _format_text(line))
 

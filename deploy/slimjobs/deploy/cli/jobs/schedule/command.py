@@ -3,117 +3,33 @@
 from __future__ import annotations
 
 import json
-import sys
-from collections.abc import Iterator, Sequence
 from datetime import date
-from typing import Final
 
 import click
 
 from slimjobs.client import Client, RequestRefused, ServerTooOld
-from slimjobs.client.json_reader import JsonReader
-from slimjobs.client.transport import quote_segment, with_query
+from slimjobs.client.schedule_arguments import schedule_path
+from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments import options
-from slimjobs.deploy.cli.client import Row, connect, print_warnings, read_json, warn_if_restricted
+from slimjobs.deploy.cli.client import Row, connect, print_warnings, read_json
+from slimjobs.deploy.cli.jobs.schedule.add_and_set import add_schedule, set_schedule
+from slimjobs.deploy.cli.jobs.schedule.listing import list_schedules
 from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
 from slimjobs.deploy.cli.jobs.schedule.make_up_requests import RemoteSchedule, trigger_schedule
 from slimjobs.deploy.cli.printing.json_stream import print_array
-from slimjobs.deploy.cli.printing.run_text import parameter_words
-from slimjobs.deploy.cli.printing.tables import local_time, print_table
 from slimjobs.deploy.streams import print_stderr, printable
-
-COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS", "PRIORITY")
 
 
 @click.group("schedule")
 def schedules() -> None:
-    """List, add, change and audit schedules."""
+    """List, add, change and audit schedules.
 
-
-@schedules.command("list")
-@click.argument("name", required=False)
-@options.client_options
-def list_schedules(url: str, name: str | None, as_json: bool) -> None:
-    """List the schedules of the job NAME, or of all jobs.
-
-    Without NAME, shows at most 100 schedules of each job.
+    The alias that `set` has given a schedule works in the place of its ID.
     """
-    path = "/jobs/status" if name is None else f"/job-schedules/{quote_segment(name)}"
-    client = connect(url)
-    with read_json(client, path) as reader:
-        rows = _schedules_in_status(reader) if name is None else reader.values()
-        if as_json:
-            has_rows = print_array(rows)
-        else:
-            nothing = "no schedules" if name is None else f"no schedules of '{name}'"
-            has_rows = print_table(COLUMNS, map(_columns, rows), nothing, optional_last=True)
-    if not has_rows:
-        warn_if_restricted(client)
 
 
-def _schedules_in_status(reader: JsonReader) -> Iterator[Row]:
-    for _ in reader.member("Definitions"):
-        for _ in reader.elements():
-            for _ in reader.member("Schedules"):
-                yield from reader.values()
-
-
-def _columns(row: Row) -> tuple[str, ...]:
-    when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
-    next_time = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
-    last = local_time(row["LastExecutionTimestamp"], dated=True)
-    arguments, priority = " ".join((*(row["Args"] or ()), *parameter_words(row))), str(row.get("Priority") or "")
-    # Scripts read the piped table, so only a terminal gets the owner.
-    source = f"{row['Source']}: {row['Owner']}" if "Owner" in row and sys.stdout.isatty() else row["Source"]
-    return f"{row['Name']}/{row['Id']}", when, next_time, last, source, arguments, priority
-
-
-# Unlike `run`, this rejects unknown options. A typo that became an argument would go unnoticed until the job fires.
-@schedules.command("add")
-@click.argument("name")
-@click.argument("expression")
-@click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
-@options.parameters_option
-@click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC].")
-@click.option("--concurrency-key", metavar="KEY", help="What its runs work on, such as a customer.")
-@click.option("--priority", type=options.PRIORITY, help="Runs with a higher priority start first [0].")
-@click.option(
-    "--key", help="Any text, such as an order number: repeating the command with the same key adds no second schedule."
-)
-@options.client_options
-def add_schedule(
-    url: str,
-    name: str,
-    expression: str,
-    arguments: Sequence[str],
-    *,
-    parameters: dict[str, str],
-    time_zone: str | None,
-    priority: int | None,
-    concurrency_key: str | None,
-    key: str | None,
-    as_json: bool,
-) -> None:
-    """Trigger the job NAME on a schedule.
-
-    EXPRESSION is a cron expression, such as '30 6 * * MON-FRI'. ARGS replace the job's default arguments; put `--`
-    before any that begin with '-'.
-    """
-    body: dict[str, object] = {"Schedule": expression}
-    if arguments:
-        body["Args"] = list(arguments)
-    if parameters:
-        body["Parameters"] = parameters
-    if time_zone is not None:
-        body["TimeZone"] = time_zone
-    if priority is not None:
-        body["Priority"] = priority
-    if concurrency_key is not None:
-        body["ConcurrencyKey"] = concurrency_key
-    headers = {"Idempotency-Key": key} if key is not None else {}
-    created = connect(url).request("POST", f"/job-schedules/{quote_segment(name)}", body, headers).body
-    print_warnings(created)
-    click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
+for command in (list_schedules, add_schedule, set_schedule):
+    schedules.add_command(command)
 
 
 def _name_and_id(schedule: str) -> tuple[str, str]:
@@ -122,8 +38,16 @@ def _name_and_id(schedule: str) -> tuple[str, str]:
 
 def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_json: bool) -> None:
     name, schedule_id = _name_and_id(schedule)
-    connect(url).request(method, f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}{suffix}")
-    click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} is {outcome}")
+    connect(url).request(method, schedule_path(name, schedule_id) + suffix)
+    click.echo(json.dumps({"Id": _id_of(name, schedule_id)}) if as_json else f"{schedule} is {outcome}")
+
+
+def _id_of(name: str, id_or_alias: str) -> str:
+    """The schedule's id. It is computed, since the response to a removal has no body."""
+    from slimjobs.eventlog.events.aliases import id_of_alias, is_alias  # other commands start faster without them
+    from slimjobs.eventlog.events.schedules import schedule_id_text
+
+    return schedule_id_text(id_of_alias(name.lower(), id_or_alias)) if is_alias(id_or_alias) else id_or_alias
 
 
 @schedules.command("run")
@@ -198,7 +122,7 @@ def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
 @click.option("--dry-run", is_flag=True, help="With --owner, only list the schedules.")
 @options.client_options
 def schedule_remove(schedule: str | None, owner: str | None, dry_run: bool, url: str, as_json: bool) -> None:
-    """Remove a schedule that was added with `add` or over HTTP.
+    """Remove a schedule that was added with `add`, `set` or over HTTP.
 
     Only administrators may use --owner. If it is interrupted, repeat it.
     """
@@ -231,7 +155,7 @@ def _schedules_of_owner(client: Client, owner: str) -> list[Row]:
 
 def _remove(client: Client, row: Row) -> Row:
     try:
-        client.request("DELETE", f"/job-schedules/{quote_segment(row['Name'])}/{row['Id']}")
+        client.request("DELETE", schedule_path(row["Name"], row["Id"]))
     except RequestRefused as refused:
         if refused.status != 404:  # somebody else may have removed it meanwhile
             raise
@@ -246,9 +170,12 @@ def _remove(client: Client, row: Row) -> Row:
     "--to", "last", type=options.TimeParameter(), default=options.MAX_MS, help="End of the period [the end of the log]."
 )
 @click.option("--job", help="Only the schedules of this job.")
+@click.option("--schedule", metavar="ID", help="Only the schedule with this id or alias.")
 @options.archive_option
 @options.directory_options
-def schedule_audit(first: int, last: int, job: str | None, directory: options.LogLocation, as_json: bool) -> None:
+def schedule_audit(
+    first: int, last: int, job: str | None, schedule: str | None, directory: options.LogLocation, as_json: bool
+) -> None:
     """List every time at which a schedule was due, and the outcome.
 
     Exits with 1 if one is unaccounted for, or if the log does not cover the period. Reads only the event log of a data
@@ -256,4 +183,4 @@ def schedule_audit(first: int, last: int, job: str | None, directory: options.Lo
     """
     from slimjobs.deploy.cli.jobs.schedule.audit import audit
 
-    audit(directory, first, last, job, as_json)
+    audit(directory, first, last, job, as_json, schedule)

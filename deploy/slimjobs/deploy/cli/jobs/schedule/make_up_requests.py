@@ -17,7 +17,8 @@ from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from slimjobs.client import Client, Conflict, RequestRefused, ServerTooOld
-from slimjobs.client.transport import quote_segment, with_query
+from slimjobs.client.schedule_arguments import schedule_path, schedules_path
+from slimjobs.client.transport import with_query
 from slimjobs.core.work.make_up import MakeUpPeriod, PeriodRuns, PlannedInstant
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import Row
@@ -39,8 +40,7 @@ class MakeUpOutcome(NamedTuple):
 
 def trigger_schedule(client: Client, job: str, schedule: str, instant: int | None) -> tuple[Row, bool]:
     """Run a schedule now, or for a past instant. Returns the response, and whether its run is new."""
-    path = f"/job-schedules/{quote_segment(job)}/{quote_segment(schedule)}/run"
-    response = client.request("POST", with_query(path, {"for": instant}))
+    response = client.request("POST", with_query(f"{schedule_path(job, schedule)}/run", {"for": instant}))
     return response.body, "idempotent-replayed" not in map(str.lower, response.headers)
 
 
@@ -48,8 +48,8 @@ class RemoteSchedule:
     """One schedule of a service. All methods raise `CommandError` or `ClientError`."""
 
     def __init__(self, client: Client, job: str, schedule: str) -> None:
-        self._client, self._list_path = client, f"/job-schedules/{quote_segment(job)}"
-        self.row: Row = client.request("GET", f"{self._list_path}/{quote_segment(schedule)}").body
+        self._client, self._list_path = client, schedules_path(job)
+        self.row: Row = client.request("GET", schedule_path(job, schedule)).body
         self.job: str = self.row["Name"]
         self.id: str = self.row["Id"]
         try:

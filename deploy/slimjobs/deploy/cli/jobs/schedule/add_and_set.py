@@ -1,0 +1,96 @@
+"""`slimjobs schedule add` and `slimjobs schedule set`, which describe a schedule with the same options."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import Final, Unpack
+
+import click
+
+from slimjobs.client import ScheduleOptions
+from slimjobs.client.schedule_arguments import schedule_body, schedules_path
+from slimjobs.deploy.cli.arguments import options
+from slimjobs.deploy.cli.client import connect, print_warning, print_warnings
+
+
+def _seconds(_context: click.Context, _option: click.Parameter, milliseconds: int | None) -> int | None:
+    return None if milliseconds is None else milliseconds // 1000
+
+
+# Unlike `run`, these reject unknown options. A typo that became an argument would go unnoticed until the job fires.
+_plan_options: Final = options.combine_options(
+    click.argument("expression"),
+    click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]..."),
+    options.parameters_option,
+    click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC]."),
+    click.option("--concurrency-key", metavar="KEY", help="What its runs work on, such as a customer."),
+    click.option("--priority", type=options.PRIORITY, help="Runs with a higher priority start first [0]."),
+    click.option(
+        "--starting-deadline",
+        type=options.DurationParameter(),
+        callback=_seconds,
+        help="How late a run may still be queued, for example after an outage [200s].",
+    ),
+)
+"""The options have the names of `ScheduleOptions`."""
+
+
+@click.command("add")
+@click.argument("name")
+@_plan_options
+@click.option(
+    "--key", help="Any text, such as an order number: repeating the command with the same key adds no second schedule."
+)
+@options.client_options
+def add_schedule(
+    *,
+    url: str,
+    name: str,
+    expression: str,
+    arguments: Sequence[str],
+    key: str | None,
+    as_json: bool,
+    **plan: Unpack[ScheduleOptions],
+) -> None:
+    """Trigger the job NAME on a schedule.
+
+    EXPRESSION is a cron expression, such as '30 6 * * MON-FRI'. ARGS replace the job's default arguments; put `--`
+    before any that begin with '-'.
+
+    Each call adds another schedule. For one that you will change or send again, use `schedule set`.
+    """
+    body = schedule_body(expression, arguments or None, plan, print_warning)
+    headers = {"Idempotency-Key": key} if key is not None else {}
+    created = connect(url).request("POST", schedules_path(name), body, headers).body
+    print_warnings(created)
+    click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
+
+
+@click.command("set")
+@click.argument("schedule", metavar="NAME/ALIAS")
+@_plan_options
+@click.option("--paused/--no-paused", default=None, help="Pause or resume it. Without either, it keeps its pause.")
+@options.client_options
+def set_schedule(
+    *,
+    url: str,
+    schedule: str,
+    expression: str,
+    arguments: Sequence[str],
+    as_json: bool,
+    **plan: Unpack[ScheduleOptions],
+) -> None:
+    """Create or replace a schedule of the job NAME. It is safe to repeat.
+
+    ALIAS is a name of your choice, such as customer-17, or the id of an existing schedule. EXPRESSION and ARGS are as
+    for `schedule add`.
+
+    A replaced schedule keeps its id, its past times and its pause. All settings that you do not give return to their
+    defaults.
+    """
+    if "/" not in schedule.strip("/"):
+        raise click.UsageError(f"'{schedule}' is not NAME/ALIAS, such as report/customer-17.")
+    name, _, alias = schedule.partition("/")
+    stored = connect(url).set_schedule(name, alias, expression, arguments or None, **plan)
+    click.echo(json.dumps(stored.raw) if as_json else f"{name}/{stored.id}")

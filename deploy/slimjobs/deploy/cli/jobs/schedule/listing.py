@@ -1,0 +1,116 @@
+"""`slimjobs schedule list`: the schedules of a service or of a data directory."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+import click
+
+from slimjobs.client import Client, ClientError
+from slimjobs.client.arguments import parameter_pairs
+from slimjobs.client.json_reader import JsonReader
+from slimjobs.client.schedule_arguments import schedules_path
+from slimjobs.client.transport import with_query
+from slimjobs.deploy.cli.arguments import options
+from slimjobs.deploy.cli.arguments.filters import parameter_filter_option
+from slimjobs.deploy.cli.client import Row, connect, print_warning, read_json, warn_if_restricted
+from slimjobs.deploy.cli.printing.json_stream import print_array
+from slimjobs.deploy.cli.printing.run_text import parameter_words
+from slimjobs.deploy.cli.printing.tables import local_time, print_table
+
+COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS", "PRIORITY")
+
+SCHEDULES_IN_STATUS: Final = 100
+"""`GET /jobs/status` has at most so many schedules of each definition."""
+
+
+@click.command("list")
+@click.argument("name", required=False)
+@parameter_filter_option
+@options.url_or_directory_options
+@options.json_option
+def list_schedules(
+    url: str, directory: Path | None, name: str | None, parameters: dict[str, str], as_json: bool
+) -> None:
+    """List the schedules of the job NAME, or of all jobs.
+
+    Without NAME, a service lists at most 100 schedules of each job. --param needs NAME.
+    """
+    if parameters and name is None:
+        raise click.UsageError("--param needs the NAME of a job.")
+    nothing = "no schedules" if name is None else f"no schedules of '{name}'"
+    if parameters:
+        nothing += " with these values"
+    if directory is not None:
+        from slimjobs.deploy.cli.jobs.schedule.stored import stored_schedules
+
+        _print(stored_schedules(directory, name, parameters), nothing, as_json, is_administrator=lambda: True)
+        return
+    path = "/jobs/status"
+    if name is not None:
+        path = with_query(schedules_path(name), {"param": parameter_pairs(parameters or None)})
+    client = connect(url)
+    shortened: list[str] = []
+    with read_json(client, path) as reader:
+        rows = _schedules_in_status(reader, shortened) if name is None else reader.values()
+        has_rows = _print(rows, nothing, as_json, cache(lambda: _is_administrator(client)))
+    for job in shortened:
+        print_warning(f"'{job}' may have more schedules than these; `slimjobs schedule list {job}` lists all")
+    if not has_rows:
+        warn_if_restricted(client)
+
+
+def _schedules_in_status(reader: JsonReader, shortened: list[str]) -> Iterator[Row]:
+    """The schedules in the status. Appends the jobs to `shortened` at which its limit is reached."""
+    for _ in reader.member("Definitions"):
+        for _ in reader.elements():
+            for _ in reader.member("Schedules"):
+                for count, row in enumerate(reader.values(), 1):
+                    if count == SCHEDULES_IN_STATUS:
+                        shortened.append(row["Name"])
+                    yield row
+
+
+def _is_administrator(client: Client) -> bool:
+    try:
+        return bool(client.request("GET", "/whoami").body.get("Role", "admin") == "admin")
+    except ClientError:  # a proxy may forbid the route
+        return True
+
+
+def _print(rows: Iterable[Row], nothing: str, as_json: bool, is_administrator: Callable[[], bool]) -> bool:
+    """Print the schedules. Returns whether there are any."""
+    if as_json:
+        return print_array(rows)
+    if not sys.stdout.isatty():
+        rows = (_for_scripts(row, is_administrator) for row in rows)
+    return print_table(COLUMNS, map(_columns, rows), nothing, optional_last=True)
+
+
+def _for_scripts(row: Row, is_administrator: Callable[[], bool]) -> Row:
+    """A row of the piped table, which scripts read, and which therefore stays as it was released.
+
+    It has no owner. Roles see only the names of parameters in it, unless the schedule has an alias.
+    """
+    piped = {key: value for key, value in row.items() if key != "Owner"}
+    parameters = row.get("Parameters") or {}
+    has_values = any(value is not None for value in parameters.values())
+    if has_values and "Alias" not in row and not is_administrator():
+        piped["Parameters"] = dict.fromkeys(parameters)
+    return piped
+
+
+def _columns(row: Row) -> tuple[str, ...]:
+    name = f"{row['Name']}/{row['Id']}"
+    if "Alias" in row:
+        name += f" ({row['Alias']})"
+    when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
+    next_time = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
+    last = local_time(row["LastExecutionTimestamp"], dated=True)
+    arguments, priority = " ".join((*(row["Args"] or ()), *parameter_words(row))), str(row.get("Priority") or "")
+    source = f"{row['Source']}: {row['Owner']}" if "Owner" in row else row["Source"]
+    return name, when, next_time, last, source, arguments, priority

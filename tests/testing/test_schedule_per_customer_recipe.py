@@ -1,0 +1,123 @@
+"""The code of the recipe "A schedule for each customer" runs in the simulation, with the recipe's settings and role."""
+
+import os
+import re
+import subprocess
+from collections import Counter
+from datetime import datetime, timedelta
+from types import SimpleNamespace
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from slimjobs.client import NotFound
+from slimjobs.testing import AttemptOutcome, Simulation
+from tests.support.documents import read
+from tests.support.transcripts import saved_files
+
+pytestmark = pytest.mark.slow
+
+PAGE = "docs/recipes/schedule-per-customer.md"
+FILES = saved_files(PAGE)
+SETTINGS = dict(re.findall(r"(SlimFaas__\w+)=(\S+)", read(PAGE)))
+[ROLE] = re.findall(r"with the role `(.*?)`", read(PAGE))
+
+
+@pytest.fixture
+def simulation(tmp_path):
+    (tmp_path / "jobs.yaml").write_text(FILES["jobs.yaml"])
+    with Simulation(
+        tmp_path / "jobs.yaml", start="2030-01-01T00:30Z", settings=SETTINGS, tokens={"application": ROLE}
+    ) as started:
+        yield started
+
+
+@pytest.fixture
+def reports(simulation, monkeypatch):
+    """The module `reports.py`."""
+    monkeypatch.setenv("SLIMJOBS_URL", simulation.url)
+    monkeypatch.setenv("SLIMJOBS_TOKEN", simulation.tokens["application"])
+    names = {}
+    exec(FILES["reports.py"], names)
+    return SimpleNamespace(**names)
+
+
+def started(simulation):
+    return [(each.parameters["CUSTOMER"], f"{each.scheduled_at:%d %H:%M}") for each in simulation.attempts]
+
+
+def events(simulation):
+    return [each.cursor for each in simulation.client.events(job="report")]
+
+
+def test_each_customer_has_its_own_time_and_pause(simulation, reports):
+    for customer, hour, zone in [(17, 8, "Europe/Paris"), (170, 9, "UTC"), (1742, 10, "UTC")]:
+        simulation.lose_responses(1)
+        reports.subscribe(customer, hour, zone)
+    reports.pause(170)
+    reports.subscribe(170, 11, "UTC")
+    simulation.advance(timedelta(days=1))
+    reports.client.resume_schedule("report", "customer-170")
+    simulation.advance(timedelta(days=1))
+    assert started(simulation) == [
+        ("17", "01 07:00"),
+        ("1742", "01 10:00"),
+        ("17", "02 07:00"),
+        ("1742", "02 10:00"),
+        ("170", "02 11:00"),
+    ]
+
+
+def test_moved_report_is_sent_once_a_day(simulation, reports, tmp_path):
+    sent = []
+
+    def run_script(attempt):
+        day = attempt.scheduled_at.astimezone(ZoneInfo("Asia/Tokyo")).date().isoformat()
+        variables = {"PATH": os.defpath, "SLIMFAAS_SCHEDULED_DATE": day, **attempt.parameters}
+        ended = subprocess.run(["sh", "-c", FILES["report.sh"]], cwd=tmp_path, env=variables, capture_output=True)
+        sent.append((day, ended.returncode, ended.stdout))
+        return AttemptOutcome()
+
+    simulation.job("report", behaviour=run_script)
+    reports.subscribe(17, 8, "Asia/Tokyo")
+    simulation.advance(datetime.fromisoformat("2030-01-02T08:30+09:00") - simulation.now)
+    reports.subscribe(17, 9, "Asia/Tokyo")
+    simulation.advance(timedelta(hours=25))
+    report = b"sent the report to 17\n"
+    assert sent == [("2030-01-02", 0, report), ("2030-01-02", 0, b""), ("2030-01-03", 0, report)]
+
+
+def test_more_customers_than_the_default_limit_all_run_after_an_outage(simulation, reports):
+    customers = range(1100)
+    for customer in customers:
+        reports.subscribe(customer, 1, "UTC")
+    before = events(simulation)
+    for customer in customers:
+        reports.subscribe(customer, 1, "UTC")
+    assert events(simulation) == before
+    simulation.outage(timedelta(hours=5))
+    simulation.advance(timedelta(hours=1))
+    assert Counter(started(simulation)) == {(str(customer), "01 01:00"): 1 for customer in customers}
+
+
+def test_leaving_customer_loses_its_schedule_runs_and_output_and_no_other_does(simulation, reports):
+    client = simulation.client
+    for customer in (17, 170):
+        reports.subscribe(customer, 1, "UTC")
+    simulation.job("report", output="figures\n")
+    simulation.advance(timedelta(days=1))
+    simulation.job("report", takes=timedelta(hours=5), output="figures\n")
+    simulation.advance(timedelta(hours=1))
+
+    simulation.lose_responses(1)
+    reports.leave(17)
+    reports.leave(17)
+    simulation.advance(timedelta(days=1, hours=5))
+
+    assert [each.alias for each in client.schedules("report")] == ["customer-170"]
+    left, stayed = (list(client.runs(job="report", concurrency_key=each)) for each in (17, 170))
+    assert [(each.succeeded, client.logs(each)) for each in stayed] == [(True, "figures\n")] * 3
+    assert [each.succeeded for each in left] == [False, True]
+    for run in left:
+        with pytest.raises(NotFound):
+            client.logs(run)

@@ -28,6 +28,10 @@ def test_wait_outlasts_a_requeue_and_the_released_leader(tmp_path, held):
             return cluster.request("GET", f"/runs/{run}/status{query}", via=follower).body
 
         cluster.until(lambda: status(original, "?progress=true")["Percent"] == 40, "the progress is shown")
+        # The released leader sends the number of runs ahead only as text.
+        queued = [cluster.trigger("convert", via=follower) for _ in range(3)]
+        assert [status(run, "?progress=true")["RunsAhead"] for run in queued] == [0, 1, 2]
+        cluster.request("POST", f"/runs/cancel?id={'&id='.join(queued)}", via=follower)
         held.release(original)
         cluster.until(lambda: status(original)["HasEnded"], "the original has ended")
         # The follower marks the values that a retry must keep hidden, which the released leader cannot decode.

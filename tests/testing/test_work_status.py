@@ -2,7 +2,7 @@
 
 import pytest
 
-from slimjobs.client import Client, Conflict
+from slimjobs.client import Client, Conflict, WorkStatus
 from slimjobs.testing import Simulation
 
 JOBS = {
@@ -63,3 +63,20 @@ def test_trigger_token_is_led_only_to_its_own_runs():
         target = f"/runs/status?id={','.join(ids)}"
         assert [each["ReplacedBy"] for each in get(admin, target)] == [ids[1], ids[2], None]
         assert [each["ReplacedBy"] for each in get(shop, target)] == [ids[1], None]
+
+
+def test_client_says_why_work_waits_and_how_its_attempt_ended():
+    with Simulation({"Configurations": JOBS}) as simulation:
+        simulation.job("index", takes=60, exit_codes=[0])
+        client = simulation.client
+        running, first, second = (client.trigger("index") for _ in range(3))
+        status = client.status(second, progress=True)
+        assert (status.runs_ahead, status.attempt_reason) == (1, None)
+        assert [(each.kind, each.run_ids) for each in status.why] == [("Ahead", (first.id,)), ("Cap", (running.id,))]
+        assert client.status(first, progress=True).runs_ahead == 0
+        assert client.status(second, wait=1).attempt_reason == "Completed"
+
+
+def test_status_of_an_older_node_has_no_reasons():
+    status = WorkStatus({"Id": "a" * 16, "Status": "Queued", "PositionInQueue": 3})
+    assert (status.why, status.runs_ahead, status.attempt_reason) == ((), None, None)

@@ -250,11 +250,20 @@ class WorkStatus(JsonView):
     position: _Field[int | None] = _Field("PositionInQueue", lambda value: value)
     """Its place in the queue, from 1; None unless it is queued."""
 
+    runs_ahead: _Field[int | None] = _Field("RunsAhead", lambda value: value)
+    """With `progress`: the runs ahead that can start. None unless it is queued, due, and not held by its own key."""
+
+    why = _list("Why", WaitCause)
+    """With `progress`: why it waits, or that it is being stopped."""
+
     parameters = _object("Parameters")
     """The parameters by name. A value is None if the caller may not see it."""
 
     reason = _optional_text("Reason")
     """Why it failed, such as `BackoffLimitExceeded`."""
+
+    attempt_reason = _optional_text("AttemptReason")
+    """Why the last attempt ended, such as `OOMKilled`, once the work has ended."""
 
     exit_code: _Field[int | None] = _Field("ExitCode", lambda value: value)
     """The exit code of the last attempt, once the work has ended."""

@@ -92,6 +92,7 @@ async def test_first_id_shows_the_waiting_try_after_it_has_expired(client, orche
         "ResultTruncated": False,
         "ResultMasked": False,
         **dict.fromkeys(("Reason", "ExitCode", "Result", "ReplacedBy", "RetriedAs", "Percent", "ProgressText")),
+        **dict.fromkeys(("Why", "RunsAhead", "AttemptReason")),
     }
 
 

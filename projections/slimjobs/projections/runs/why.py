@@ -25,6 +25,9 @@ MAX_IDS = 10
 
 GROUP_NOT_STARTED = "Its group has not started yet."
 
+_NOT_IN_LINE = frozenset({WhyKind.NOT_BEFORE, WhyKind.KEY, WhyKind.GROUP, WhyKind.STOPPING})
+"""A queued run with one of these reasons does not compete for a slot, so no count of runs ahead applies to it."""
+
 _POOL_NAME = re.compile(r"pool '[^']*'")
 
 
@@ -114,9 +117,24 @@ def _ahead_reason(state: State, queue: Queue, place: int, at: int, observed: Col
 
 
 def ahead_detail(count: int, urgent: int) -> str:
-    """Describes the runs that are ahead, of which `urgent` have a higher priority."""
+    """Describes the runs that are ahead, of which `urgent` have a higher priority. It begins with the count."""
     runs = "1 run is" if count == 1 else f"{count} runs are"
     return f"{runs} ahead in the queue{f', {urgent} with a higher priority' if urgent else ''}."
+
+
+# In the peer protocol, a `Why` has the count only within its text.
+def runs_ahead(reasons: Iterable[Why]) -> int | None:
+    """How many startable runs are ahead of a queued run with these reasons; None unless it is due and its key is free.
+
+    The items of a group that has not started are not due.
+    """
+    count = 0
+    for why in reasons:
+        if why.kind in _NOT_IN_LINE:
+            return None
+        if why.kind is WhyKind.AHEAD:
+            count = int(why.detail.partition(" ")[0])
+    return count
 
 
 def _cap_reason(state: State, queue: Queue) -> Why:

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.history.views import HistoryStatus
-from slimjobs.projections.views import Progress
+from slimjobs.projections.views import Progress, Why
 
 
 class WorkStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A run together with its automatic tries. `CurrentId` is the latest try, and the other fields describe it.
 
-    Once `HasEnded` is true, no try follows. Until then, `Reason`, `ExitCode` and `Result` are null. `ReplacedBy` and
-    `RetriedAs` name the run that has taken over the work. A hidden value in `Parameters` is null.
+    Once `HasEnded` is true, no try follows. Until then, `Reason`, `AttemptReason`, `ExitCode` and `Result` are null.
+    `ReplacedBy` and `RetriedAs` name the run that has taken over the work. A hidden value in `Parameters` is null.
+
+    `Percent`, `ProgressText`, `Why` and `RunsAhead` are null without `progress=true`. `RunsAhead` counts the runs ahead
+    in the queue that can start. It is null unless the latest try is queued, due, and not held by its own key.
     """
 
     id: str
@@ -43,10 +46,16 @@ class WorkStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The latest retry that a caller has started for any of the tries."""
     percent: float | None
     progress_text: str | None
+    why: Sequence[Why] | None
+    """Why the latest try waits, or has not ended although it is being stopped."""
+    runs_ahead: int | None
+    """The count of the reason `Ahead` in `why`, or 0."""
+    attempt_reason: str | None
+    """Why the last attempt ended, such as `OOMKilled`."""
 
 
 class FoundWork(msgspec.Struct, frozen=True):
-    """A status, and what a node needs to add the position in the queue and the progress."""
+    """A status, and what a node needs to add the position in the queue, the reasons and the progress."""
 
     status: WorkStatusJson
     current: StoredRun

@@ -1,6 +1,7 @@
 """The status of work: a run together with its automatic tries, by the id that its trigger returned.
 
 Every status is read from the history. A request that waits reads it once before the wait and once after each try.
+Only `progress=true` also asks the leader, which alone knows all reasons why a run waits.
 """
 
 from __future__ import annotations
@@ -11,29 +12,33 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from slimjobs.core.decide.errors import NotPossible, UnknownRun
+from slimjobs.core.decide.errors import Forbidden, NotPossible, UnknownRun
+from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.node.history.api import HistoryTimeout
 from slimjobs.core.node.history.work_status import FoundWork, WorkStatusJson
 from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.core.ports.output import OutputQuery
-from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.progress.reader import running_output
 from slimjobs.http.progress.reports import NO_REPORT, group_report
+from slimjobs.http.rendering import run_json
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.declaration import JSON_TYPE, ResponseSpec, RouteGroup
 from slimjobs.http.routes.runs import history, runs
 from slimjobs.http.routes.runs.history_lists import start_headers
 from slimjobs.projections.history.views import HistoryResult, HistoryStatus
+from slimjobs.projections.runs.why import runs_ahead
+from slimjobs.projections.views import RunDetail, RunStatus
 
 WAIT: Final = replace(runs.WAIT, description="Wait up to this many seconds for the end of the work.")
 WAIT_FOR_ONE: Final = replace(
     runs.WAIT, description="Wait up to this many seconds until one of the runs has ended or is left out."
 )
 IDS: Final = replace(history.IDS, description=f"The ids, with commas; at most {history.MAX_IDS}.", required=True)
-PROGRESS: Final = parameters.switch("progress", "Fill in `Percent` and `ProgressText`.")
+PROGRESS: Final = parameters.switch("progress", "Fill in `Percent`, `ProgressText`, `Why` and `RunsAhead`.")
 
 EXAMPLE: Final = WorkStatusJson(
     id=examples.ID,
@@ -53,6 +58,9 @@ EXAMPLE: Final = WorkStatusJson(
     retried_as=None,
     percent=None,
     progress_text=None,
+    why=None,
+    runs_ahead=None,
+    attempt_reason="Completed",
 )
 
 _REFUSALS: Final = (*history.REFUSALS, NotPossible)  # a simulation refuses to wait beyond its horizon
@@ -85,9 +93,18 @@ async def show_work_status(
     if not found.value:
         return history.no_such_run(run, found.start, found.index, context)
     [work] = found.value
-    if arguments[PROGRESS] and work.items is not None:
-        report = group_report(work.items)
-    status = replace(_with_position(api, work), percent=report.percent, progress_text=report.text)
+    status = _with_position(api, work)
+    if arguments[PROGRESS]:
+        if work.items is not None:
+            report = group_report(work.items)
+        status = replace(status, percent=report.percent, progress_text=report.text, why=())
+    if arguments[PROGRESS] and not status.has_ended:
+        query = ShowRun(status.job, work.current.id, **context.rights.as_fields())
+        reply = await api.view(query, arguments[parameters.STALE])
+        if isinstance(reply.value, RunDetail):
+            status = _with_reasons(status, reply.value, context.rights)
+        elif not isinstance(reply.value, UnknownRun | Forbidden):  # it has just left the lists, or become private
+            return api.refusal(reply, context)
     return json_response(200, status, found.index, start_headers(found.start))
 
 
@@ -143,3 +160,8 @@ def _running_output(found: Sequence[FoundWork]) -> OutputQuery | None:
 def _with_position(api: ApiContext, work: FoundWork) -> WorkStatusJson:
     position = api.service.queue_position(work.current.id) if work.status.status is HistoryStatus.QUEUED else 0
     return replace(work.status, position_in_queue=position) if position > 0 else work.status
+
+
+def _with_reasons(status: WorkStatusJson, detail: RunDetail, viewer: Rights) -> WorkStatusJson:
+    ahead = runs_ahead(detail.why) if detail.row.status is RunStatus.QUEUED else None
+    return replace(status, why=run_json(detail, viewer).why, runs_ahead=ahead)

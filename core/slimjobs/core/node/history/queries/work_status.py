@@ -14,7 +14,7 @@ from slimjobs.core.node.history.queries.details import result_fields
 from slimjobs.core.node.history.rendering import HistoryRunJson
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.core.node.history.work_status import FoundWork, WorkStatusJson
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.runs import AttemptEnded, RunId, run_id_text
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, StoredRun
 from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.runs.follow_ups import next_try_id
@@ -91,8 +91,18 @@ def work_of(tables: Tables, scope: Scope, run: RunId, latest: StoredRun, summary
         retried_as=_retried_as(tables, scope, latest) if has_ended and (summary.retried or latest.requeues) else None,
         percent=None,
         progress_text=None,
+        why=None,
+        runs_ahead=None,
+        attempt_reason=_attempt_reason(latest) if has_outcome else None,
     )
     return FoundWork(status, latest, summary.progress or None)
+
+
+def _attempt_reason(row: StoredRun) -> str | None:
+    for each in reversed(row.events):
+        if type(each.event) is AttemptEnded and each.event.attempt == row.attempts:
+            return each.event.reason or None
+    return None
 
 
 def _replaced_by(tables: Tables, scope: Scope, row: StoredRun) -> str | None:

@@ -126,7 +126,8 @@ def filter_failure(
         return not ("for" in case.query and _is_no_past_instant(response)) and not _needs_other_definition(response)
     if isinstance(failure, AcceptedNegativeData) and response.status_code == 413:
         return False  # too many Items make the body too large, which is a refusal as well
-    is_lenient = _has_lenient_form(case.body) or _has_bare_switch(case)
+    is_null = case.body is None  # it counts as an empty object
+    is_lenient = is_null or _has_lenient_form(case.body) or _has_bare_switch(case) or _has_repeated_list(case)
     return not (isinstance(failure, AcceptedNegativeData) and is_lenient)
 
 
@@ -134,6 +135,12 @@ def _has_bare_switch(case: schemathesis.Case[Any]) -> bool:
     """`?follow` means `?follow=true`. OpenAPI's `allowEmptyValue` would say that it is the same as no parameter."""
     switches = (each.name for each in case.operation.query if each.definition["schema"].get("type") == "boolean")
     return any(case.query.get(name) == "" for name in switches)
+
+
+def _has_repeated_list(case: schemathesis.Case[Any]) -> bool:
+    """A list with commas has the schema of one text, and may also be repeated."""
+    lists = (each.name for each in case.operation.query if "(," in each.definition["schema"].get("pattern", ""))
+    return any(isinstance(case.query.get(name), list) for name in lists)
 
 
 def _is_no_past_instant(response: schemathesis.Response) -> bool:

@@ -34,7 +34,7 @@ def problems_of(body: bytes | Any) -> dict[str, str]:
     return {problem.pointer: problem.detail for problem in refused.value.problems}
 
 
-@pytest.mark.parametrize("body", [b"", b" \r\n\t", b"{}", b'{"Args": null}'])
+@pytest.mark.parametrize("body", [b"", b" \r\n\t", b"{}", b"null", b" null\n", b'{"Args": null}'])
 def test_empty_body_has_no_overrides(body: bytes) -> None:
     assert read_trigger(body)[0] == Overrides()
 
@@ -114,7 +114,7 @@ def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
         (b'{"BackoffLimit": 01}', "", "not JSON"),
         (b'"text"', "", "the body must be an object, not a string"),
         (b"[]", "", "the body must be an object, not an array"),
-        (b"null", "", "the body must be an object, not null"),
+        (b"false", "", "the body must be an object, not a boolean"),
         (b'{"Args": ["\xff"]}', "", "not UTF-8 (at byte 11)"),
         (b"\xff\xfe{\x00}", "", "not valid UTF-16"),
         (b'{"Args": ["a\nb"]}', "", "not JSON: Invalid control character"),

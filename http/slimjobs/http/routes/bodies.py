@@ -84,7 +84,7 @@ class Body:
 
 
 def problems_of_unexpected_body(body: bytes) -> tuple[FieldError, ...]:
-    """The errors of a body on a route that takes none: only an empty one and an empty object are accepted."""
+    """The errors of a body on a route that takes none: only an empty one, `{}` and `null` are accepted."""
     document = BodyDocument()
     try:
         for key, member in root_object(document, body).members():
@@ -95,8 +95,10 @@ def problems_of_unexpected_body(body: bytes) -> tuple[FieldError, ...]:
 
 
 def root_object(document: BodyDocument, body: bytes) -> JsonLocation:
-    """Parse a JSON object; an empty body counts as an empty one. Raises BadBody."""
-    value = parse(body) if as_utf8(body).strip(WHITESPACE) else JsonMembers()
+    """Parse a JSON object; an empty body and `null` count as an empty one. Raises BadBody."""
+    value = parse(body) if as_utf8(body).strip(WHITESPACE) else None
+    if value is None:
+        value = JsonMembers()
     if not isinstance(value, JsonMembers):
         raise BadBody((FieldError("", f"the body must be an object, not {type_name(value)}"),))
     return JsonLocation(document, value)

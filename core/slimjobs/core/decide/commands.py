@@ -366,6 +366,7 @@ class UpdateArchive(Privileged, Command, frozen=True, tag="UpdateArchive"):
 
 @added(4, "skipped", optional=True)
 @added(6, "owed_instant", "owed_run", optional=True)
+@added(8, "due_early", optional=True)
 class RunsAccepted(Result, frozen=True, tag="Accepted"):
     """The runs are in the log, in the order of the request. `replayed`: by an earlier request with the same key."""
 
@@ -377,6 +378,8 @@ class RunsAccepted(Result, frozen=True, tag="Accepted"):
     """If a schedule was run by hand: the latest instant that the schedule still owes."""
     owed_run: RunId | None = None
     """The run of that instant, if a retry of it can settle the instant."""
+    due_early: tuple[tuple[RunId, int], ...] = ()
+    """The runs that `ReplaceQueued` makes due before their `NotBefore`, each with that earlier time (Unix ms)."""
 
 
 class Deleted(Result, frozen=True, tag="Deleted"):

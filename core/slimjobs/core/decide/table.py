@@ -12,7 +12,7 @@ import msgspec
 from slimjobs.core.decide import archives, clock, commands, definitions, dismissal, validation
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import SELECTION_OUTDATED, Refusal
-from slimjobs.core.decide.runs import cancellation, delays, deletion, restrictions, trigger
+from slimjobs.core.decide.runs import cancellation, delays, deletion, early_runs, restrictions, trigger
 from slimjobs.core.decide.runs.finishing import IsSpared
 from slimjobs.core.decide.schedules import addition, make_up, management, restore
 from slimjobs.eventlog.events.roles import Rights
@@ -73,6 +73,8 @@ def _decide_trigger(command: commands.Trigger, ctx: DecisionContext) -> Decision
     if command.selected_at is not None and ctx.leader.is_selection_outdated(command):
         return trigger.previous_outcome(ctx.state, command, max(ctx.state.at, ctx.wall_ms)) or SELECTION_OUTDATED
     decision = trigger.decide_trigger(ctx.state, command, ctx.limits, ctx.leader.image_required, ctx.wall_ms)
+    if isinstance(decision, Decision):
+        decision = early_runs.with_early_runs(ctx.state, command, decision)
     return _unless_forged(decision, command.runs, command.rights, ctx)
 
 

@@ -27,8 +27,8 @@ class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tr
     It also gets the `Result` that a job with `KeepResult` returned.
 
     If the run was requeued, these are of its latest try, which has the id `RequeuedAs`.
-    `Warnings` names what was accepted but will not have its effect, such as an unknown query parameter, or a key that
-    the orchestrator cannot honour.
+    `Warnings` names what was accepted but will not have its effect, such as an unknown query parameter, a key that
+    the orchestrator cannot honour, or a `NotBefore` that `ReplaceQueued` has shortened.
     """
 
     id: Id

@@ -1,7 +1,8 @@
-"""The `Warnings` about accepted runs: what the orchestrator will ignore, or cannot start."""
+"""The `Warnings` about accepted runs: what the orchestrator will ignore or cannot start, and what will surprise."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import Final
 
@@ -11,11 +12,14 @@ from slimjobs.core.configuration.advice.combinations import key_warnings
 from slimjobs.core.configuration.advice.job_warnings import job_warnings, size_warnings
 from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.utc import utc_offset_millis
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.projections.runs.effective import effective
 
 MAX_WARNINGS: Final = 50
 """The most warnings in one response. A limit is needed, since each run of a batch may have different ones."""
+
+_LIKE_AN_ACTION: Final = re.compile(r"(?P<id>[a-z2-7]{16})/(?P<action>cancel|retry|start)/?")
 
 
 def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[str, Overrides]]) -> tuple[str, ...]:
@@ -45,3 +49,19 @@ def item_warnings(group: str, items: Iterable[ItemRequest]) -> tuple[str, ...]:
             amounts = *resources.requests.items(), *resources.limits.items()
             found |= dict.fromkeys(each.text for each in size_warnings(f"{group}, an item", amounts))
     return tuple(found)
+
+
+def path_warnings(path: str) -> tuple[str, ...]:
+    """The warning for a trigger whose path reads like an action on a run. Nothing reveals whether that run exists."""
+    if (found := _LIKE_AN_ACTION.fullmatch(path)) is None:
+        return ()
+    run, action = found["id"], found["action"]
+    return (f"this triggers a new run with the path '{path}'; to {action} the run {run}, POST /runs/{run}/{action}",)
+
+
+def early_warning(due_at: int) -> str:
+    """The warning for a run that `ReplaceQueued` makes due at this time (Unix ms), before its `NotBefore`."""
+    return (
+        f"the run is due at {utc_offset_millis(due_at)}, before its NotBefore, since ReplaceQueued limits how long "
+        "triggers can postpone queued work; to move it further, cancel it and trigger it again"
+    )

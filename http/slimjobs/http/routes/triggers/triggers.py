@@ -39,7 +39,7 @@ from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.common.query_warnings import query_warnings
-from slimjobs.http.routes.common.run_warnings import item_warnings, run_warnings
+from slimjobs.http.routes.common.run_warnings import early_warning, item_warnings, path_warnings, run_warnings
 from slimjobs.http.routes.parameters import JOB, KEY, Id, Parameter, RouteArguments, in_path
 from slimjobs.http.routes.triggers.trigger_bodies import (
     BATCH_ITEM,
@@ -88,7 +88,7 @@ class DryRunJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
 
 @schema_name("MadeOfBatch")
 class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
-    """The run created by one trigger of a batch. The first one has the `Warnings` about the whole batch."""
+    """The run created by one trigger of a batch. The first one also has the `Warnings` about the whole batch."""
 
     id: Id
     name: str
@@ -242,7 +242,10 @@ async def _send_single(
         [requested], reply = command.runs, await send(command)
         if not isinstance(reply.value, RunsAccepted | DryRun):
             return reply, requested.run, ()
-        warnings = run_warnings(api, context, [(job, requested.overrides)]) + item_warnings(job, requested.items)
+        warnings = path_warnings(requested.path)
+        if isinstance(reply.value, RunsAccepted):
+            warnings += tuple(early_warning(due_at) for _, due_at in reply.value.due_early)
+        warnings += run_warnings(api, context, [(job, requested.overrides)]) + item_warnings(job, requested.items)
         if has_null_items and takes_items(api, context, job):  # Go and SQL write an empty list like that
             warnings += (f"{job}: Items is null, which is not an empty list: each job of the group runs once",)
         return reply, requested.run, warnings
@@ -402,10 +405,12 @@ async def _submit(
 
 def _accepted_batch(batch: Batch, accepted: RunsAccepted, index: int, warnings: tuple[str, ...]) -> HttpResponse:
     """One result per trigger, in order, as a JSON array or NDJSON like the request."""
+    own_warnings = {run: (early_warning(due_at),) for run, due_at in accepted.due_early}
     results = [
-        BatchItemJson(run_id_text(run), line.job) for line, run in zip(batch.triggers, accepted.runs, strict=True)
+        BatchItemJson(run_id_text(run), line.job, own_warnings.get(run))
+        for line, run in zip(batch.triggers, accepted.runs, strict=True)
     ]
-    results[0] = msgspec.structs.replace(results[0], warnings=warnings or None)
+    results[0] = msgspec.structs.replace(results[0], warnings=warnings + (results[0].warnings or ()) or None)
     if batch.lines is None:
         return json_response(202, results, index, replayed(accepted.replayed))
     return HttpResponse(202, msgspec.json.Encoder().encode_lines(results), NDJSON, replayed(accepted.replayed), index)

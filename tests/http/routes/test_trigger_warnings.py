@@ -1,0 +1,100 @@
+"""`Warnings` about accepted triggers that do something else than their caller may expect."""
+
+import json
+import re
+from datetime import datetime
+
+import pytest
+
+from slimjobs.eventlog.events.definitions import Definition
+from tests.http.support.client import TRUSTING, running
+from tests.http.support.live_node import node_with_history
+from tests.http.support.runs import in_status, trigger
+
+DEFINITIONS = [("default", Definition(image="a:1")), ("remind", Definition(image="a:1", replace_queued=True))]
+RUN = "mfrggzdfmztwq2lk"
+HOUR_MS = 3_600_000
+
+
+@pytest.fixture
+async def node(tmp_path, orchestrator):
+    async with node_with_history(tmp_path / "data", DEFINITIONS, orchestrator) as running_node:
+        yield running_node
+
+
+@pytest.fixture
+async def client(node):
+    async with running(node, TRUSTING) as started:
+        yield started
+
+
+@pytest.mark.parametrize("action", ["cancel", "retry", "start", "cancel/"])
+async def test_path_like_an_action_starts_a_run_and_names_the_right_route(client, action):
+    response = await client.post(f"/job/export/{RUN}/{action}")
+    [warning] = response.json["Warnings"]
+    assert (response.status, warning.endswith(f"POST /runs/{RUN}/{action.rstrip('/')}")) == (202, True)
+    assert (await client.get(f"/job/export/{response.json['Id']}")).json["Path"] == f"{RUN}/{action}"
+    assert (await client.post(f"/job/export/{RUN}/{action}?wait=0.01")).json["Warnings"] == [warning]
+    assert (await client.post(f"/dry-run/export/{RUN}/{action}")).json["Warnings"] == [warning]
+
+
+async def test_other_paths_get_no_warning(client):
+    for path in (RUN, "cancel", "orders/cancel", f"{RUN}/cancelled", f"{RUN}/cancel/all", f"x{RUN}/cancel"):
+        assert (await client.post(f"/job/export/{path}")).json.keys() == {"Id"}, path
+
+
+def reminder(node, hours, key="appointment-7"):
+    return {"ConcurrencyKey": key, "NotBefore": node.wall_ms + hours * HOUR_MS}
+
+
+def time_in(response):
+    """The time that the only warning names, in Unix ms."""
+    [warning] = response["Warnings"]
+    return round(1000 * datetime.fromisoformat(re.search(r"due at (\S+),", warning)[1]).timestamp())
+
+
+async def test_run_that_is_due_before_its_not_before_says_when(client, node):
+    responses = [(await client.post("/job/remind", reminder(node, hours))).json for hours in (1, 9, 168)]
+    assert ["Warnings" in each for each in responses] == [False, False, True]
+    due_at = (await client.get(f"/job/remind/{responses[2]['Id']}")).json["NotBeforeTimestamp"]
+    assert time_in(responses[2]) == due_at <= node.wall_ms + 10 * HOUR_MS
+
+
+async def test_other_keys_and_jobs_get_no_warning(client, node):
+    await trigger(client, "remind", reminder(node, 1))
+    await trigger(client, "export", reminder(node, 1))
+    assert "Warnings" not in (await client.post("/job/remind", reminder(node, 168, "appointment-8"))).json
+    assert "Warnings" not in (await client.post("/job/export", reminder(node, 168))).json
+
+
+async def test_repeated_request_gets_the_warning_again_also_after_the_start(client, node):
+    await trigger(client, "remind", reminder(node, 1))
+    body, key = json.dumps(reminder(node, 168)).encode(), {"idempotency-key": "moved"}
+
+    async def send():
+        return (await client.request("POST", "/job/remind", body, headers=key)).json
+
+    first = await send()
+    assert ("Warnings" in first, await send()) == (True, first)
+    await client.post(f"/runs/{first['Id']}/start")
+    await in_status(client, first["Id"], "Running")
+    assert await send() == first
+
+
+async def test_delay_after_a_trigger_without_one_is_reported_as_ignored(client, node):
+    await client.post("/queues/remind/pause")
+    await trigger(client, "remind", {"ConcurrencyKey": "appointment-7"})
+    before = node.wall_ms
+    assert before <= time_in((await client.post("/job/remind", reminder(node, 1))).json) <= node.wall_ms
+
+
+async def test_each_run_of_a_batch_has_its_own_time(client, node):
+    await trigger(client, "remind", reminder(node, 1, "a"))
+    asked = [(168, "a"), (2, "b"), (168, "c"), (100, "b"), (168, "b")]
+    batch = json.dumps([{"Name": "remind", **reminder(node, *each)} for each in asked]).encode()
+    key = {"idempotency-key": "batch"}
+    results = (await client.request("POST", "/jobs", batch, headers=key)).json
+    assert ["Warnings" in each for each in results] == [True, False, False, False, True]
+    for each in (results[0], results[4]):
+        assert time_in(each) == (await client.get(f"/job/remind/{each['Id']}")).json["NotBeforeTimestamp"]
+    assert (await client.request("POST", "/jobs", batch, headers=key)).json == results

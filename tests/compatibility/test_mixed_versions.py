@@ -20,7 +20,8 @@ from tests.support.builds import (
     copy_with_priority_field,
     extract_release,
 )
-from tests.support.nodes import UnexpectedExit
+from tests.support.clusters import Cluster
+from tests.support.nodes import UnexpectedExit, configuration
 
 pytestmark = pytest.mark.slow
 
@@ -171,3 +172,17 @@ def test_ungated_field_stops_the_upgraded_node(upgrade, release, old, tmp_path):
 def test_gated_field_passes_the_mixed_phase(upgrade, release, old, tmp_path):
     run_mixed_phase(upgrade, release, old, copy_with_priority_field(tmp_path / "source", gated=True))
     stop_and_audit(upgrade)
+
+
+@pytest.mark.parametrize("release", TIERED_CODE, ids=str)
+def test_released_runner_gives_every_try_the_first_id(release, old, tmp_path):
+    seen = tmp_path / "seen"
+    command = ["sh", "-c", 'echo "${SLIMFAAS_JOB_FIRST_ID-absent}" >> "$0"; false', str(seen)]
+    jobs = configuration({"pay": {"Command": command, "Requeue": {"Times": 1, "DelaySeconds": 1}}})
+    with Cluster(tmp_path, {"SlimFaas__JobsConfiguration": jobs}, names=["node"], shared_runner=True) as cluster:
+        cluster.runner.build = old
+        [node] = cluster.start().ready(TIMEOUT_SECONDS)
+        first = node.trigger("pay")
+        node.until(lambda: node.get(f"/runs/{first}/status")["HasEnded"], "the last try")
+    expected = "absent" if release is FIRST_CODE else first  # that runner sets no context variable
+    assert seen.read_text().split() == [expected] * 2

@@ -146,8 +146,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "external-overrides-are-trusted",
         "core/decide/runs/trigger.py",
-        "is_trusted=is_trusted, wall_ms",
-        "is_trusted=True, wall_ms",
+        "is_trusted=is_trusted, is_stored=author",
+        "is_trusted=True, is_stored=author",
         ("http/test_external_overrides.py::test_unsafe_variable_is_refused_if_external",),
     ),
     Mutant(

@@ -7,15 +7,13 @@ from urllib.parse import quote
 
 import pytest
 
-from slimjobs.core.configuration.document.jobs import read_configuration
-from slimjobs.core.decide.commands import Configure, DeclaredDefinition
-from slimjobs.eventlog.events.definitions import Definition, Source
-from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
 from tests.http.support.roles import signed_in
 from tests.http.support.runs import in_status, started, trigger
+from tests.http.support.steps import configure, end, items_of, retry
 
 VALUES = {"CUSTOMER": "Acme", "FILE": "payslip"}
 BODY = {"Parameters": VALUES}
@@ -44,29 +42,6 @@ async def node(tmp_path, orchestrator):
 async def clients(node, tmp_path):
     async with signed_in(node, tmp_path) as signed:
         yield signed
-
-
-async def configure(node, **jobs):
-    read = read_configuration(json.dumps({"Configurations": jobs}))
-    assert not read.problems
-    definitions = read.configuration.definitions.items()
-    await node.command(Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions}))
-
-
-async def end(clients, orchestrator, run, code):
-    await in_status(clients.admin, run, "Running")
-    orchestrator.end(parse_run_id(run), code)
-    return await in_status(clients.admin, run, "Failed" if code else "Succeeded")
-
-
-async def retry(clients, run):
-    response = await clients.operate_all.post(f"/runs/{run}/retry")
-    assert response.status == 202, response.body
-    return response.json["Id"]
-
-
-async def items_of(clients, group):
-    return [each["Id"] for each in reversed((await clients.admin.get(f"/runs?group={group}")).json)]
 
 
 async def is_listed(client, run, text):

@@ -4,6 +4,7 @@ import { create, getJson, send } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { navigate, rememberUrl, runUrl } from "../lib/urls.js";
+import { searchWarning } from "../parts/search-warning.js";
 import { perform, toast } from "../parts/toasts.js";
 import { button, runLink, statusOf } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
@@ -99,8 +100,11 @@ function takenAnyway(runs) {
   return [retried > 0 && `Included: ${haveRetry(retried)}.`, cancelled > 0 && `Included: ${wereCancelled(cancelled)}.`];
 }
 
-/** Says how many of the runs that match a filter of `GET /runs` an action applies to, and applies it if confirmed. */
-export const confirmMany = (action, filter, onDone, includeRetried) =>
+/**
+ * Says how many of the runs that match a filter of `GET /runs` an action applies to, and applies it if confirmed.
+ * `search` is the text by which the runs were found, also if they were then selected one by one.
+ */
+export const confirmMany = (action, filter, onDone, { search, includeRetried }) =>
   perform("many", async () => {
     const { verb, done, effect, applies } = ACTIONS[action];
     const path = `runs/${action}`;
@@ -112,7 +116,7 @@ export const confirmMany = (action, filter, onDone, includeRetried) =>
     if (!isStillHere()) return;
     const include = (_, element) => {
       element.closest("dialog, .toast").remove();
-      confirmMany(action, filter, onDone, true);
+      confirmMany(action, filter, onDone, { search, includeRetried: true });
     };
     const offer = preview.SkippedRetried > 0 && button("Include retried runs", include, { kind: "small" });
     if (!preview.Count) {
@@ -128,6 +132,7 @@ export const confirmMany = (action, filter, onDone, includeRetried) =>
     const isPartial = !filter.id || preview.Count < filter.id.split(",").length;
     const form = openDialog(
       { title: `${question}?`, action: question, submit, isDestructive: action !== "retry" },
+      searchWarning(search),
       h("p", null, effect),
       remarks.filter(Boolean).map((remark) => h("p", null, remark)),
       offer && h("p", null, offer),

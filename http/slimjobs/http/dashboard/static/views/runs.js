@@ -22,10 +22,12 @@ import {
   timeFilter,
 } from "../parts/lists.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
+import { exactFilterOffer } from "../parts/search-warning.js";
 import { button, buttons, loaded, pageHeader } from "../parts/widgets.js";
 
 const FILTERS = [
   "q",
+  "param",
   "job",
   "status",
   "reason",
@@ -120,7 +122,9 @@ export function runsView(query) {
         [...selected].map((Id) => ({ Id })),
         false,
       );
-    const act = (action) => () => confirmMany(action, isAllSelected ? filter : { id: [...selected].join() }, clear);
+    // With `param`, a selected group does not take along items that have another value.
+    const chosen = () => (isAllSelected ? filter : { id: [...selected].join(), param: filter.param });
+    const act = (action) => () => confirmMany(action, chosen(), clear, { search: filter.q });
     const selectAll = () => {
       isAllSelected = true;
       redraw();
@@ -168,6 +172,7 @@ export function runsView(query) {
     pageHeader("Runs", null, csvButton("runs", filter)),
     filterForm([
       textFilter("Arguments or id", "q", query, "Search", "search"),
+      textFilter("Parameter", "param", query, "NAME=VALUE"),
       jobFilter(query, names),
       choiceFilter("Status", "status", query, STATUSES),
       textFilter("Reason", "reason", query, "Any"),
@@ -176,6 +181,7 @@ export function runsView(query) {
       timeFilter("To", "to", query),
     ]),
     linkedFilters(filter),
+    exactFilterOffer(filter),
     gapNotice(page.value?.gaps, { from: filter.from ?? filter.activeAt ?? filter.queuedAt, to: filter.to }),
     h("section", { class: "card", "aria-label": "Results" }, loaded(page, list)),
     selected.size > 0 && page.value && selectionBar(page.value),

@@ -29,7 +29,8 @@ ALLOWED = {
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
         cancelRun deliverHook""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
-        addSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput dismissJob""",
+        addSchedule setSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput
+        dismissJob""",
     "backup": "readRecords readSnapshot reportArchive backUpCluster",
     "": """forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool
         listSchedulesOfOwner""",
@@ -100,6 +101,7 @@ class Requests:
         body = {
             "triggerRuns": [{"Name": job}],
             "addSchedule": YEARLY,
+            "setSchedule": YEARLY,
             "limitQueue": {"Limit": 99},
             "reportArchive": {"Through": 1},
         }.get(route.name)

@@ -35,7 +35,9 @@ from slimjobs.core.decide.commands import (
     RunSchedule,
     RunsEnded,
     ScheduleCreated,
+    ScheduleInForce,
     ScheduleUpdated,
+    SetSchedule,
     StartRun,
     TransferLeadership,
     Transferred,
@@ -356,6 +358,7 @@ RESULTS = {
     "Accepted/defaults": RunsAccepted(runs=(RUN,)),
     "Deleted": Deleted(True),
     "ScheduleMade": ScheduleCreated(schedule=SCHEDULE, replayed=True),
+    "ScheduleMade/double": ScheduleCreated(schedule=SCHEDULE, double_of=SCHEDULE),
     "ScheduleSet": ScheduleUpdated(),
     "ArchiveUpdated": ArchiveUpdated(7),
     "QueueRestricted": QueueRestricted(Restriction(0, AT, AT + 1, "maintenance"), Restriction(2, AT)),
@@ -561,6 +564,7 @@ VIEWS = {
     "RunDetail/pools": RunDetail(FAILED, "fib", "", "", POOLED, (), (Why(WhyKind.POOL, "a"), Why(WhyKind.KEY, "b"))),
     "Status/oldest": Status((DefinitionStatus("fib", Source.API, DEFINITION, 1, 0, (), (), first_queued_at=AT),), ()),
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),
+    "ScheduleInForce": ScheduleInForce(replace(SCHEDULE_ROW, alias="customer-17", shown=("CUSTOMER",)), is_new=True),
     "ScheduleList/added-by": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, added_by="ci"),)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
@@ -686,6 +690,14 @@ REQUESTS |= {
     "AddSchedule/administrator": msgspec.structs.replace(REQUESTS["AddSchedule"], administrator="alice"),
     "RestoreBackup/administrator": RestoreBackup(
         Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, administrator="alice"),))
+    ),
+    "SetSchedule": SetSchedule(
+        SCHEDULE, "fib", PLAN, True, "customer-17", False, True, (FieldError("/Args", "wrong"),), True, None, "alice"
+    ),
+    "SetSchedule/grant": SetSchedule(SCHEDULE, "fib", DAILY, internal=False, grant=GRANT),
+    "ListSchedules/filtered": ListSchedules("fib", True, schedule=SCHEDULE, parameters=(("CUSTOMER", "17"),)),
+    "RestoreBackup/alias": RestoreBackup(
+        Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, alias="customer-17"),))
     ),
     "RestoreBackup/owner": RestoreBackup(
         Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, owner="ops"),))

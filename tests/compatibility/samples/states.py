@@ -390,6 +390,19 @@ SMALL_LOGS = {
         [RunFailed(run(3), "Error", requeued_as=run(4)), RunEnqueued(run(4), "fib", 3, retry_of=run(3), requeues=1)],
         [RunEnqueued(run(5), "fib", 3), RunDeleted(run(5))],
     ],
+    "aliases": [
+        *FOUNDING,
+        [LevelRaised(8), ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT, alias="customer-17")],
+        [FaultsChanged(("ops",))],
+        *fired(1, 1),
+        [RunFailed(run(1), "Error")],
+        [ScheduleAdded(schedule(1), "fib", Source.API, PLAN, AT + 60_000, alias="customer-17", replaces=True)],
+        [
+            FaultMessageQueued(
+                ("ops",), AT, FaultList(1, (replace(FAILURE, schedule=schedule(1)),)), FaultList(), FaultList()
+            )
+        ],
+    ],
     "usual-times": [
         *FOUNDING,
         [LevelRaised(7), ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],

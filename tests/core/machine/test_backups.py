@@ -5,9 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import AddSchedule, RestoreBackup, Restored, ScheduleCreated
+from slimjobs.core.decide.commands import AddSchedule, RestoreBackup, Restored, ScheduleCreated, SetSchedule
+from slimjobs.core.decide.errors import Unavailable
 from slimjobs.core.machine.leader.scheduler import BACKUP_WAIT_NS
 from slimjobs.core.machine.requests.queries import ListSchedules, ShowBackup
+from slimjobs.eventlog.events.aliases import id_of_alias
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored, Plan, ScheduleId
@@ -112,6 +114,17 @@ def test_no_schedule_fires_before_the_pauses_are_restored(backups: tuple[Backup,
     world.run_for(1)
     state = world.consistency.state
     assert (len(state.queued), len(state.active)) == (1, 0)
+
+
+def test_schedule_cannot_be_set_before_its_pause_is_restored(backups: tuple[Backup, Backup]) -> None:
+    schedule = id_of_alias("fib", "acme")
+    paused = msgspec.structs.replace(backups[0].schedules[0], schedule=schedule, alias="acme", paused_since=1)
+    backup = msgspec.structs.replace(backups[0], schedules=(paused,))
+    world, command = with_due_schedule(backup), SetSchedule(schedule, "fib", MINUTELY, internal=True, alias="acme")
+    assert isinstance(world.request("node-0", command), Unavailable)
+    world.request("node-1", RestoreBackup(backup, view(world, "node-1").expected))
+    result = world.request("node-0", command)
+    assert (result.is_new, result.row.paused, result.row.alias) == (False, True, "acme")
 
 
 @pytest.mark.slow

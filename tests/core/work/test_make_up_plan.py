@@ -66,3 +66,16 @@ def removed(time, status="Succeeded", **fields):
 def test_run_of_a_removed_schedule_counts_for_the_nearest_instant(rows, states):
     runs = PeriodRuns(MakeUpPeriod([100, 200], 0, 300), reversed(rows), "own", {"other"})
     assert [runs.plan(instant, 0).state for instant in (100, 200)] == states.split()
+
+
+@pytest.mark.parametrize("others", [{"other"}, None])
+@pytest.mark.parametrize(("time", "states"), [(0, "Missed Missed"), (90, "Unknown Missed"), (300, "Missed Missed")])
+def test_run_from_before_a_replacement_counts_for_the_nearest_instant(time, states, others):
+    rows = [row("a", "Succeeded", ScheduledTimestamp=time)]
+    runs = PeriodRuns(MakeUpPeriod([100, 200], 0, 300), rows, "own", others)
+    assert [runs.plan(instant, 0).state for instant in (100, 200)] == states.split()
+
+
+def test_runs_of_a_removed_customer_do_not_count_for_a_schedule_with_an_alias():
+    runs = PeriodRuns(MakeUpPeriod([100, 200], 0, 300), [removed(190), removed(100)], "own", None)
+    assert [runs.plan(instant, 0).state for instant in (100, 200)] == ["Missed", "Missed"]

@@ -211,7 +211,7 @@ async def test_unknown_ids_and_methods(client: Client) -> None:
         ("POST", "/job-schedules/a_b", 400),
         ("GET", f"{location}/fires?limit=0", 400),
         ("GET", f"{location}/fires?form=1", 400),
-        ("PUT", location, 405),
+        ("PUT", "/job-schedules/fibonacci", 405),
         ("PATCH", location, 405),
     ):
         response = await client.request(method, target)

@@ -4,13 +4,14 @@
     a run's outcome was lost in a gap or a recovery         nothing, since it may have succeeded
     its latest run was cancelled, deleted or replaced       nothing, since somebody decided against it
     it has no run, but one of the first two rows fits a     nothing, since the schedule may have moved
-      removed schedule's run to which it is the nearest
+      run for a former time to which it is the nearest
     the history may lack a run of it                        nothing, since that run may have succeeded
     its latest run has failed                               a retry of that run
     it has no run                                           a new run
 
-Tries and retries count as runs of the instant. A schedule gets a new id when it is edited, so the runs of the job's
-former schedules count too. Their failures get a new run, since a retry would have the input from before the edit.
+Tries and retries count as runs of the instant. A declared schedule gets a new id when it is edited, so the runs of the
+job's former schedules count too. Their failures get a new run, since a retry would have the input from before the edit.
+A schedule with an alias never gets a new id. The job's former schedules are those of other customers, and do not count.
 """
 
 from __future__ import annotations
@@ -62,21 +63,25 @@ class PlannedInstant(NamedTuple):
 
 
 class PeriodRuns:
-    """The runs that count for the instants of a schedule. `rows` are those of its job, newest first."""
+    """The runs that count for the instants of a schedule. `rows` are those of its job, newest first.
+
+    The runs of `other_schedules` do not count. None stands for all others, including those that were removed.
+    """
 
     def __init__(
-        self, period: MakeUpPeriod, rows: Iterable[RunRecord], schedule: str, other_schedules: Collection[str]
+        self, period: MakeUpPeriod, rows: Iterable[RunRecord], schedule: str, other_schedules: Collection[str] | None
     ) -> None:
         self._schedule = schedule
         self._exact: dict[int, list[InstantRun]] = {instant: [] for instant in period.instants}
         self._nearby: dict[int, InstantRun] = {}
         instants = [each for each in (period.before, *period.instants, period.after) if each is not None]
         for run in _scheduled_runs(rows):
-            if run.schedule in other_schedules:
+            is_of_other = run.schedule != schedule if other_schedules is None else run.schedule in other_schedules
+            if is_of_other:
                 continue
             if run.instant in self._exact:
                 self._exact[run.instant].append(run)
-            elif run.schedule != schedule and run.state in _MAY_BE_DONE:
+            elif run.state in _MAY_BE_DONE:
                 self._nearby |= dict.fromkeys(_nearest(instants, run.instant), run)
 
     def plan(self, instant: int, complete_from: int) -> PlannedInstant:

@@ -123,7 +123,7 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     was_run_by_hand: bool = False
     """The latest instant was skipped, but is no longer reported.
 
-    It was settled, or a run with the schedule's input has been enqueued since.
+    It was settled, a run with the schedule's input has been enqueued since, or the schedule has other times.
     """
     successes: bytes = b""
     """How long its runs take (see `usual_time`)."""
@@ -266,7 +266,9 @@ def replaced(schedule: Schedule, event: schedules.ScheduleAdded) -> Schedule:
         owner=event.owner,
         administrator=event.administrator,
         unfinished=schedule.unfinished if tracks_runs else (),
-        missed_at=schedule.missed_at if has_same_times else NEVER,  # only an instant of the plan can be made up for
+        # A skip that is not owed could not be made up for any more, since it is no instant of the new plan.
+        missed_at=schedule.missed_at if has_same_times else NEVER,
+        was_run_by_hand=schedule.was_run_by_hand or not has_same_times,
     )
 
 

@@ -18,6 +18,7 @@ from slimjobs.core.node.backups.document import (
     read,
     read_head,
 )
+from slimjobs.eventlog.events.aliases import id_of_alias
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId, schedule_id_text
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
@@ -169,3 +170,20 @@ def test_duplicate_key_names_its_schedule():
     raw = [msgspec.Raw(b'{"Id":"aaaaaaaaaaaaaaaa","Job":"web","Job":"web","Schedule":"@daily"}')]
     with pytest.raises(UnusableBackup, match=r"^\$\.Schedules\[0\]\.Job: the key is given twice"):
         read(BackupHead(1, "c1", 1, 1, checksum(raw), raw))
+
+
+def test_only_an_alias_needs_the_newest_format() -> None:
+    named = msgspec.structs.replace(PLAIN, administrator="alice")
+    aliased = msgspec.structs.replace(named, schedule=id_of_alias("web", "acme"), alias="acme")
+    backups = [msgspec.structs.replace(BACKUP, schedules=(each,)) for each in (PLAIN, named, aliased)]
+    assert [head_of(each).format for each in backups] == [1, 4, 8]
+    assert [read(read_head(document(head_of(each)))) for each in backups] == backups
+
+
+def test_id_follows_an_edited_job_or_alias() -> None:
+    aliased = msgspec.structs.replace(PLAIN, schedule=id_of_alias("web", "acme"), alias="acme")
+    written = document(head_of(msgspec.structs.replace(BACKUP, schedules=(aliased,))))
+    [moved] = read(read_head(written.replace(b'"web"', b'"shop"'), edited=True)).schedules
+    assert moved.schedule == id_of_alias("shop", "acme")
+    with pytest.raises(UnusableBackup, match=r"Schedules\[0\].Alias: .*an alias has up to 128"):
+        read(read_head(written.replace(b'"acme"', b'"a/b"'), edited=True))

@@ -134,6 +134,7 @@ EVENTS: tuple[Event, ...] = (
     runs.KeyUsed(b"k" * 16, b"b" * 16, RUN, "fib", 60_000, skipped=(2, 1)),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.CONFIGURATION, PLAN, -1, AT, AT, unfinished=(RUN,)),
+    schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, PLAN, AT, alias="customer-17", replaces=True),
     schedules.ScheduleRemoved(SCHEDULE, "fib"),
     schedules.SchedulePaused(SCHEDULE, "fib"),
     schedules.ScheduleResumed(SCHEDULE, AT, "fib"),
@@ -276,6 +277,13 @@ EVENTS: tuple[Event, ...] = (
     schedules.ScheduleRemoved(SCHEDULE, "fib", successor=schedules.ScheduleId(b"the-second")),
     schedules.JobDismissed("fib"),
     faults.FaultsChanged(("ops",)),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        began=faults.FaultList(1, (faults.Fault("key", "ScheduleSkipped", "fib", "skipped", schedule=SCHEDULE),)),
+        ended=faults.FaultList(),
+        ongoing=faults.FaultList(),
+    ),
     faults.FaultsChanged(
         ("chat", "ops"),
         changed=(faults.ReportedFault("key", "ScheduleSkipped", "fib", "skipped", ("a",), SCHEDULE, AT, True),),

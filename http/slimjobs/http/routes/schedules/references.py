@@ -14,9 +14,9 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import PROBLEM_TYPES, problem
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import examples
-from slimjobs.http.routes.parameters import in_path
+from slimjobs.http.routes.parameters import ID, in_path
 
-SCHEDULE: Final = in_path("id", ALIAS_PATTERN, examples.ID, "The id of a schedule, or its alias.")
+SCHEDULE: Final = in_path("id", f"{ID}|{ALIAS_PATTERN}", examples.ID, "The id of a schedule, or its alias.")
 
 _FORMS: Final = f"an id has 16 characters of a-z and 2-7, and {ALIAS_RULE}"
 

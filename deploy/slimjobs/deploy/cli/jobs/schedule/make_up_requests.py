@@ -106,7 +106,9 @@ class RemoteSchedule:
             return []
         newest = self.history.rows("runs", HistoryFilter(job=self.job, schedule=self.id), 1)
         self._newest_run = next((row["Id"] for row in newest), None)
-        others = {row["Id"] for row in self._client.transport.pages(self._list_path)} - {self.id}
+        others = None
+        if "Alias" not in self.row:
+            others = {row["Id"] for row in self._client.transport.pages(self._list_path)} - {self.id}
         period = MakeUpPeriod(instants, self._instant_before(instants[0]), self._instant_after(instants[-1]))
         rows = self.history.rows("runs", HistoryFilter(job=self.job, since=period.before), None)
         runs = PeriodRuns(period, rows, self.id, others)

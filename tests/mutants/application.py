@@ -65,7 +65,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "application-deletion-has-no-callback",
         "projections/notifications/folds.py",
-        '    _notify_of_cancellation(state, run, "")\n',
+        '    _notify_of_cancellation(state, run, schedule, "")\n',
         "",
         MODEL,
     ),

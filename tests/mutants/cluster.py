@@ -193,7 +193,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "repeated-pause-undoes-a-later-resume",
         "core/decide/schedules/management.py",
-        "if command.repeated and switched_at > at - run_trigger.REPEATED_WITHIN_MS:",
+        "if command.repeated and may_undo_change(state, found, at):",
         "if False:",
         ("core/machine/test_cluster_scenarios.py::test_retried_pause_does_not_undo_later_one",),
     ),

@@ -169,7 +169,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "one-definition-has-all-schedules",
-        "core/decide/schedules/management.py",
+        "core/decide/schedules/addition.py",
         "if of_definition >= limits.schedules_per_job:",
         "if False:",
         ("core/decide/schedules/test_firing.py::test_definition_limit_covers_all_its_names",),

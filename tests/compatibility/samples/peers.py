@@ -355,6 +355,7 @@ RESULTS = {
     "Accepted": RunsAccepted(runs=(RUN, OTHER_RUN), replayed=True),
     "Accepted/skipped": RunsAccepted(runs=(RUN,), replayed=True, skipped=(2, 1)),
     "Accepted/owed": RunsAccepted(runs=(RUN,), owed_instant=AT, owed_run=OTHER_RUN),
+    "Accepted/due_early": RunsAccepted(runs=(RUN, OTHER_RUN), due_early=((OTHER_RUN, AT),)),
     "Accepted/defaults": RunsAccepted(runs=(RUN,)),
     "Deleted": Deleted(True),
     "ScheduleMade": ScheduleCreated(schedule=SCHEDULE, replayed=True),

@@ -71,7 +71,7 @@ _SCHEMA: Final = """
 PRAGMA journal_mode = OFF;
 CREATE TABLE inputs (position INTEGER PRIMARY KEY, record BLOB);
 CREATE TABLE runs (run BLOB, job TEXT, instant INTEGER, facts BLOB);
-CREATE TABLE timers (kind INTEGER, due INTEGER, position INTEGER, at INTEGER, wall INTEGER);
+CREATE TABLE timers (kind INTEGER, due INTEGER, position INTEGER, at INTEGER, wall INTEGER, schedule BLOB);
 CREATE TABLE steps (run BLOB, position INTEGER, since INTEGER, PRIMARY KEY (run, position));
 CREATE TABLE outages (position INTEGER PRIMARY KEY, at INTEGER, since INTEGER);
 CREATE TABLE unobserved (name TEXT, position INTEGER, at INTEGER, after INTEGER);
@@ -81,6 +81,7 @@ _INDEXES: Final = """
 CREATE INDEX runs_by_id ON runs (run);
 CREATE INDEX runs_by_instant ON runs (job, instant) WHERE instant IS NOT NULL;
 CREATE INDEX timers_by_due ON timers (kind, due, position);
+CREATE INDEX timers_by_schedule ON timers (schedule, due, position) WHERE schedule IS NOT NULL;
 CREATE INDEX unobserved_by_name ON unobserved (name, position);
 """
 
@@ -324,18 +325,19 @@ class Recording:
 
     def _read_firing(self, event: Event, index: int, record: Record) -> bool | None:
         match event:
-            case schedules.ScheduleFired(_, instant, run):
-                self._note_timer(instant, index, record.at)
+            case schedules.ScheduleFired(schedule, instant, run):
+                self._note_timer(schedule, instant, index, record.at)
                 if run in self._live:
                     self._live[run].instant = instant  # event level 1 has no `scheduled_at`
-            case schedules.ScheduleSkipped(first=first, reason=reason):
+            case schedules.ScheduleSkipped(schedule, first, reason=reason):
                 if reason is not schedules.SkipReason.PAUSED or isinstance(record.events[-1], schedules.SchedulePaused):
-                    self._note_timer(first, index, record.at)
+                    self._note_timer(schedule, first, index, record.at)
             case schedules.ScheduleMadeUp():
                 return not _is_by_scheduler(record)
             case _:
                 return None
-        return False
+        # A request that sets a schedule makes it fire ahead of the others, even if the request itself writes nothing.
+        return _is_by_scheduler(record) and schedule not in self._declared
 
     def _read_change(self, event: Event, index: int, record: Record) -> bool | None:
         at = record.at
@@ -409,14 +411,14 @@ class Recording:
         if due is not None and record.cause == causes.TIME:
             self._add_timer(TimerKind.DELAY, due, RecordedTimer(index, record.at, due))
 
-    def _note_timer(self, instant: int, index: int, at: int) -> None:
-        self._add_timer(TimerKind.SCHEDULE, instant, RecordedTimer(index, at, at))
+    def _note_timer(self, schedule: schedules.ScheduleId, instant: int, index: int, at: int) -> None:
+        self._add_timer(TimerKind.SCHEDULE, instant, RecordedTimer(index, at, at), schedule)
         since = max(instant, min(self._restored_at, at))  # a backup brings instants that this cluster never missed
         if at - since > LATE_MS:
             self._database.execute("INSERT OR IGNORE INTO outages VALUES (?, ?, ?)", (index, at, since))
 
-    def _add_timer(self, kind: TimerKind, due: int, timer: RecordedTimer) -> None:
-        self._database.execute("INSERT INTO timers VALUES (?, ?, ?, ?, ?)", (kind.value, due, *timer))
+    def _add_timer(self, kind: TimerKind, due: int, timer: RecordedTimer, schedule: bytes | None = None) -> None:
+        self._database.execute("INSERT INTO timers VALUES (?, ?, ?, ?, ?, ?)", (kind.value, due, *timer, schedule))
 
     def _note_observed(self, name: str, index: int, at: int, *, is_new: bool) -> None:
         before, self._observed_in[name] = self._observed_in.get(name, 0), index
@@ -482,8 +484,15 @@ class Recording:
         """How long a run of this job usually held its slot; None if none has ended by itself."""
         return self._medians.get(self._meter.name_of(job))
 
-    def timer(self, kind: TimerKind, due: int, index: int) -> RecordedTimer | None:
-        """The record, from this index on, that handled a timer; None if the log shows no delay."""
+    def timer(self, kind: TimerKind, due: int, index: int, schedule: bytes | None) -> RecordedTimer | None:
+        """The record, from this index on, that handled a timer; None if the log shows no delay.
+
+        Of the records of several schedules with one instant, it is that of `schedule`, or else the first.
+        """
+        query = """SELECT position, at, at FROM timers WHERE schedule = ? AND due = ? AND position >= ?
+            ORDER BY position LIMIT 1"""
+        if schedule is not None and (row := self._database.execute(query, (schedule, due, index)).fetchone()):
+            return RecordedTimer(*row)
         query = "SELECT position, at FROM timers WHERE kind = ? AND due = ? AND position >= ? ORDER BY position LIMIT 1"
         if (row := self._database.execute(query, (kind.value, due, index)).fetchone()) is not None:
             query = "SELECT max(wall) FROM timers WHERE kind = ? AND due BETWEEN ? AND ? AND position = ?"

@@ -36,7 +36,12 @@ from slimjobs.core.decide.runs.follow_ups import decide_follow_ups, due_follow_u
 from slimjobs.core.decide.runs.group_ends import next_group_step
 from slimjobs.core.decide.runs.requeue import with_requeues
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules.management import decide_declared, decide_pause, decide_remove_schedule
+from slimjobs.core.decide.schedules.management import (
+    decide_declared,
+    decide_pause,
+    decide_remove_schedule,
+    skip_before_change,
+)
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.follow_ups import DISK_FULL
 from slimjobs.core.machine.leader.scheduler import Scheduler
@@ -55,11 +60,13 @@ from slimjobs.eventlog.events.schedules import (
     Author,
     Plan,
     ScheduleAdded,
+    ScheduleFired,
     ScheduleId,
     ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
     ScheduleResumed,
+    ScheduleSkipped,
 )
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.fold import apply_events, begin_record
@@ -140,7 +147,8 @@ class WhatIfSimulation:
         self._tickets = count(1)
         self._ends_by_position: list[tuple[int, int, int, runs.RunId]] = []
         self._ends_by_time: list[tuple[int, int, runs.RunId]] = []
-        self._timers: dict[what_if_recording.TimerKind, tuple[int, what_if_recording.RecordedTimer | None]] = {}
+        self._timers: dict[what_if_recording.TimerKind, tuple[object, what_if_recording.RecordedTimer | None]] = {}
+        self._elected_at = 0
         self._declared_plans = {
             key: each.plan for key, each in state.schedules.by_id.items() if each.source is not Source.API
         }
@@ -151,7 +159,7 @@ class WhatIfSimulation:
         begin_record(state, state.index, max(state.at, from_ms) if state.index else 0)
         state.changed_queues.clear()
         self._apply((cluster_events.LevelRaised(EVENT_LEVEL),))
-        self._scheduler.on_elected(self._now())
+        self._elect()
         for active in list(state.active.values()):
             self._start(active)
         for deleted in state.deleted.values():
@@ -241,9 +249,11 @@ class WhatIfSimulation:
                 return
 
     def _recorded_timer(self, kind: what_if_recording.TimerKind, due: int) -> what_if_recording.RecordedTimer | None:
-        known = self._timers.get(kind)
-        if known is None or known[0] != due or (known[1] is not None and known[1].position < self.state.index):
-            known = self._timers[kind] = due, self._recording.timer(kind, due, self.state.index)
+        first = self.state.schedules.next_due() if kind is what_if_recording.TimerKind.SCHEDULE else None
+        schedule = None if first is None else first[1]
+        known, key = self._timers.get(kind), (due, schedule)
+        if known is None or known[0] != key or (known[1] is not None and known[1].position < self.state.index):
+            known = self._timers[kind] = key, self._recording.timer(kind, due, self.state.index, schedule)
         return known[1]
 
     def _run_timer(self, kind: what_if_recording.TimerKind, wall_ms: int) -> None:
@@ -256,8 +266,23 @@ class WhatIfSimulation:
             return
         due = self.state.schedules.next_due()
         if due is not None and self.state.at - due[0] > LATE_MS:
-            self._scheduler.on_elected(self._now())
+            self._elect()
         self._scheduler.fire(self._now())
+
+    def _elect(self) -> None:
+        """Begin a new term, so that earlier instants count as missed in an outage."""
+        self._elected_at = self.state.at
+        self._scheduler.on_elected(self._now())
+
+    def _fire_as_recorded(self, schedule: ScheduleId) -> None:
+        """Fire or skip a schedule from the API at the position at which the leader did."""
+        state, found = self.state, self.state.schedules.by_id.get(schedule)
+        if found is None or found.source is not Source.API:
+            return
+        is_after_election = found.next_due < self._elected_at <= state.at
+        if state.at - found.next_due > LATE_MS and not is_after_election:
+            self._elect()
+        self._scheduler.fire_one(schedule, self._now())
 
     # Runs that hold slots -------------------------------------------------------------------------------------------
 
@@ -421,6 +446,8 @@ class WhatIfSimulation:
                     self._declare(event)
                 case ScheduleAdded() | ScheduleRemoved() | SchedulePaused() | ScheduleResumed():
                     has_declared_schedules |= self._change_schedule(event)
+                case ScheduleFired(schedule) | ScheduleSkipped(schedule):
+                    self._fire_as_recorded(schedule)
                 case ScheduleMadeUp(schedule, _, run):
                     if schedule in state.schedules.by_id and (run in state.queued or run in state.active):
                         self._apply((event,))
@@ -521,7 +548,9 @@ class WhatIfSimulation:
             if event.source is not Source.API:
                 self._declared_plans[event.schedule] = event.plan
                 return event.source is Source.ANNOTATION
-            self._apply((msgspec.structs.replace(event, unfinished=()),))
+            former = state.schedules.by_id[event.schedule] if event.replaces else None
+            skipped = () if former is None else tuple(skip_before_change(former, self._timetables, state.at))
+            self._apply((*skipped, msgspec.structs.replace(event, unfinished=())))
         elif isinstance(event, ScheduleRemoved):
             if event.schedule in self._declared_plans:
                 return True

@@ -258,6 +258,20 @@ async def test_group_is_not_retried_with_items_of_other_customers(node, clients,
     assert repeated == {(await items_of(clients, mixed))[0], uniform, *await items_of(clients, uniform)}
 
 
+async def test_count_tells_nothing_about_an_item_outside_the_role(node, clients, orchestrator):
+    smoke = {"GroupOf": ["other"], "Parameters": {"CUSTOMER": NUMBER}}
+    await configure(node, smoke=smoke, other=job(CUSTOMER=NUMBER))
+    counts = []
+    for customer in (17, 170):
+        body = {"Parameters": {"CUSTOMER": 17}, "Items": [{"Parameters": {"CUSTOMER": customer}}]}
+        group = await trigger(clients.admin, "smoke", body)
+        counts.append(await acted(clients.operate, "cancel", "CUSTOMER=17", id=group, dryRun="true"))
+        await end(clients, orchestrator, *await items_of(clients, group), 1)
+        await in_status(clients.admin, group, "Failed")
+        counts.append(await acted(clients.operate, "retry", "CUSTOMER=17", id=group, dryRun="true"))
+    assert counts == [0, 0, 0, 0]
+
+
 async def test_idempotency_key_belongs_to_one_value(node, clients, orchestrator):
     await configure(node, smoke=job(CUSTOMER=NUMBER, KIND={"Default": "a"}))
     await end(clients, orchestrator, await run_with(clients.admin, CUSTOMER=17), 1)

@@ -122,6 +122,8 @@ def filter_failure(
     _: schemathesis.HookContext, failure: object, case: schemathesis.Case[Any], response: schemathesis.Response
 ) -> bool:
     """Keep a failure, unless it is one of the differences between the node and the schemas that are intended."""
+    if isinstance(failure, RejectedPositiveData) and _is_unusable_filter(response):
+        return False
     if isinstance(failure, RejectedPositiveData):
         return not ("for" in case.query and _is_no_past_instant(response)) and not _needs_other_definition(response)
     if isinstance(failure, AcceptedNegativeData) and response.status_code == 413:
@@ -147,6 +149,13 @@ def _is_no_past_instant(response: schemathesis.Response) -> bool:
     """A schema cannot say "a past instant of this schedule"."""
     details = [each["detail"] for each in response.json().get("errors", ())]
     return len(details) == 1 and details[0].startswith(("'for' must be in the past", "'for' must be an instant of"))
+
+
+def _is_unusable_filter(response: schemathesis.Response) -> bool:
+    """A schema cannot say "each name once", "a parameter that the caller may see", or "an alias only with its job"."""
+    details = [each["detail"] for each in response.json().get("errors", ())]
+    rules = ("but all pairs must match", "none of the selected jobs", "an alias belongs to one job")
+    return len(details) == 1 and any(rule in details[0] for rule in rules)
 
 
 def _needs_other_definition(response: schemathesis.Response) -> bool:

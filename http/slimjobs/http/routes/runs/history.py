@@ -385,8 +385,8 @@ def _schedule(text: str | None, job: str | None) -> ScheduleId | None:
         return None
     if job is None and is_alias(text):
         raise parameters.bad_request(
-            f"the parameter 'schedule' must be an id, 16 characters of a-z and 2-7, unless 'job' is given: "
-            f"'{text}' can only be an alias, and an alias belongs to one job"
+            f"the parameter 'schedule' must be the id of a schedule, 16 characters of a-z and 2-7. If '{text}' is an "
+            "alias, also give 'job': an alias belongs to one job"
         )
     return parse_schedule(job or "", text)
 

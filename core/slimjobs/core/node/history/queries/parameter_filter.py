@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from slimjobs.core.node.history.store.tables import EACH, Tables, Value, json_array
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, ParameterType
-from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
 from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.parameter_filter import is_selected, visibility_error, visible_parameter
 from slimjobs.projections.runs.parameters import canonical_text, typed_value
@@ -67,20 +67,23 @@ def _is_given_value(viewer: Rights, name: str, kind: ParameterType, text: str) -
 
 
 def _may_be(start: str, kind: ParameterType, wanted: str) -> Clause:
-    """Whether the text after `start` in `args` may stand for this value. It is stored as it was written."""
+    """Whether the text after `start` in `args` may stand for this value. It is stored as it was written.
+
+    Most runs fail a plain search for the value, so that comes first.
+    """
     value = typed_value(kind, wanted)
     if isinstance(value, bool):
         return Clause("substr(args, instr(args, ?)) LIKE ?", [start, f"%{wanted}%"])
     if isinstance(value, int):  # CAST reads the leading number. It gives 0 after white space that is not ASCII.
-        return Clause(f"CAST(substr(args, instr(args, ?) + {len(start)}) AS INTEGER) IN (?, 0)", [start, value])
-    return Clause("instr(args || 'P', ?)", [f"{start}{wanted.casefold()}P"])
+        number = f"CAST(substr(args, instr(args, ?) + {len(start)}) AS INTEGER)"
+        return Clause(f"instr(args, ?) AND {number} IN (?, 0)", [str(abs(value)), start, value])
+    return Clause("instr(args, ?) AND instr(args || 'P', ?)", [wanted.casefold(), f"{start}{wanted.casefold()}P"])
 
 
-def has_other_value(tables: Tables, viewer: Rights, name: str, text: str, *, row: str) -> Clause:
-    """Whether the job of the run with the alias `row` has this parameter, and the viewer does not see this value."""
-    numbers = (declared.number for declared, _ in _declaring(tables, viewer, name, None))
-    same = has_value(tables, viewer, name, text, job=None, row=row)
-    return Clause(f"(+{row}.definition IN {EACH} AND NOT {same.sql})", [json_array(numbers), *same.values])
+def has_parameter(tables: Tables, name: str, *, row: str) -> Clause:
+    """Whether the definition of the run with the alias `row` declares this parameter."""
+    numbers = (declared.number for declared, _ in _declaring(tables, ADMINISTRATOR, name, None))
+    return Clause(f"+{row}.definition IN {EACH}", [json_array(numbers)])
 
 
 def parameter_error(tables: Tables, viewer: Rights, where: RunFilter) -> str:

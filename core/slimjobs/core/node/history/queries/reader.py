@@ -362,7 +362,7 @@ class HistoryReader:
 
     def _search_to_retry(self, selected: views.RunFilter) -> tuple[str, history_conditions.Conditions]:
         index, conditions = self._search(selected)
-        retries.skip_mixed_groups(self.tables, conditions, self._scope.viewer, selected.parameters or ())
+        retries.skip_mixed_groups(self.tables, conditions, self._scope, selected.parameters or ())
         return index, conditions
 
     # The end of the period does not matter: a run from before a gap may have ended, or been retried, within it.

@@ -15,15 +15,14 @@ from msgspec.structs import replace
 from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.core.decide.runs.retries import ItemsToRetry
 from slimjobs.core.node.history.api import HistoryTooLarge
-from slimjobs.core.node.history.queries.conditions import Conditions
+from slimjobs.core.node.history.queries.conditions import Conditions, Scope, visible
 from slimjobs.core.node.history.queries.groups import ITEMS
-from slimjobs.core.node.history.queries.parameter_filter import has_other_value
+from slimjobs.core.node.history.queries.parameter_filter import has_parameter, has_value
 from slimjobs.core.node.history.queries.superseded import select_superseded
 from slimjobs.core.node.history.queries.triggers import TriggerReader
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, Tables, Value, json_array
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
-from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus, RetryCounts, RetrySkips, RetrySource, WorkState
@@ -85,14 +84,17 @@ does, since that starts its follow-ups.
 """
 
 
-def skip_mixed_groups(tables: Tables, where: Conditions, viewer: Rights, wanted: ParameterFilter) -> None:
+def skip_mixed_groups(tables: Tables, where: Conditions, scope: Scope, wanted: ParameterFilter) -> None:
     """Leave out the groups whose retry would repeat an item with another value of a filtered parameter.
 
-    Their matching items are then retried one by one.
+    A value that the caller may not see counts as another one. The matching items are then retried one by one.
     """
+    seen = visible(scope)
     for name, text in wanted:
-        differs = has_other_value(tables, viewer, name, text, row="item")
-        where.add(f"NOT EXISTS (SELECT 1 FROM {_failed_items('runs.id')} AND {differs.sql})", *differs.values)
+        declared = has_parameter(tables, name, row="item")
+        same = has_value(tables, scope.viewer, name, text, job=None, row="item")
+        others = f"{_failed_items('runs.id')} AND {declared.sql} AND NOT ({seen.sql} AND {same.sql})"
+        where.add(f"NOT EXISTS (SELECT 1 FROM {others})", *declared.values, *seen.parameters, *same.values)
 
 
 class RetryQuery:

@@ -26,7 +26,7 @@ from slimjobs.projections.notifications.undone import FaultWork
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table, one_per_block
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work.folds import failed_schedules
+from slimjobs.projections.work.folds import has_failed_schedule
 
 
 def notify_of_end(state: State, run: Run, schedule: ScheduleId | None) -> None:
@@ -40,7 +40,7 @@ def notify_of_end(state: State, run: Run, schedule: ScheduleId | None) -> None:
     version = state.versions[run.definition]
     before = state.health.of(version.name)
     # The success of one schedule is no recovery while another one's failure is not settled.
-    stays_failing = run.job in before.failing and any(failed_schedules(state, run.job))
+    stays_failing = run.job in before.failing and has_failed_schedule(state, run.job)
     if state.level >= HEALTH_LEVEL and version.name in state.current:
         if run.status is RunStatus.SUCCEEDED:
             state.health.succeed(version.name, run.job, state.at)
@@ -50,7 +50,7 @@ def notify_of_end(state: State, run: Run, schedule: ScheduleId | None) -> None:
         undone_folds.note_success(state, run, schedule)
     elif state.level >= FAULTS_LEVEL:
         # Any caller can choose new names under `Default`, so only those with a schedule get their own row.
-        job = run.job if any(failed_schedules(state, run.job)) else version.name
+        job = run.job if has_failed_schedule(state, run.job) else version.name
         aliased = schedule if aliases_to_send(state, (schedule,)) else None
         state.faults.add_failure(job, _failed_run(run), values_to_send(state, run), aliased, state.level)
         undone_folds.note_failure(state, job, run, schedule)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import zlib
 from array import array
-from bisect import bisect_left, insort
+from bisect import bisect_left, bisect_right
 from typing import Final
 
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.levels import encode
-from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.inputs import effective_input
 
 _NO_DEFAULTS: Final = Definition()
@@ -25,22 +25,29 @@ def _times_and_input(plan: Plan) -> tuple[object, ...]:
 
 
 class DoubleIndex:
-    """A checksum of four bytes for each schedule. It spares a new schedule the comparison with thousands of others."""
+    """The schedules, sorted by a checksum. It spares a new schedule the comparison with thousands of others.
+
+    Each takes twelve bytes, far less than in a dictionary.
+    """
 
     def __init__(self) -> None:
         self._checksums = array("I")
+        self._schedules: list[ScheduleId] = []
 
-    def add(self, job: str, added_by: str, plan: Plan) -> None:
-        insort(self._checksums, _checksum(job, added_by, plan))
-
-    def remove(self, job: str, added_by: str, plan: Plan) -> None:
-        del self._checksums[bisect_left(self._checksums, _checksum(job, added_by, plan))]
-
-    def may_have(self, job: str, added_by: str, plan: Plan) -> bool:
-        """False if there certainly is no such schedule."""
+    def add(self, schedule: ScheduleId, job: str, added_by: str, plan: Plan) -> None:
         checksum = _checksum(job, added_by, plan)
-        position = bisect_left(self._checksums, checksum)
-        return checksum in self._checksums[position : position + 1]
+        position = bisect_right(self._checksums, checksum)
+        self._checksums.insert(position, checksum)
+        self._schedules.insert(position, schedule)
+
+    def remove(self, schedule: ScheduleId, job: str, added_by: str, plan: Plan) -> None:
+        position = self._schedules.index(schedule, bisect_left(self._checksums, _checksum(job, added_by, plan)))
+        del self._checksums[position], self._schedules[position]
+
+    def candidates(self, job: str, added_by: str, plan: Plan) -> list[ScheduleId]:
+        """All such schedules, and rarely another one."""
+        checksum = _checksum(job, added_by, plan)
+        return self._schedules[bisect_left(self._checksums, checksum) : bisect_right(self._checksums, checksum)]
 
 
 def _checksum(job: str, added_by: str, plan: Plan) -> int:

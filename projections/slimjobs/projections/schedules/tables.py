@@ -302,6 +302,8 @@ class Schedules:
         self.removed_at = self.snapshot_at = NEVER
         self.switched_at: dict[schedules.ScheduleId, int] = {}
         self.doubles = DoubleIndex()
+        self.seen_failing: dict[str, schedules.ScheduleId] = {}
+        """For some jobs, the schedule that was last found to have failed. It only spares a search."""
         self._due: list[tuple[int, schedules.ScheduleId]] = []
         self._unfinished: dict[RunId, schedules.ScheduleId] = {}
         self._skipped_work: dict[int, int] = {}
@@ -324,10 +326,9 @@ class Schedules:
         return any(schedule.private for schedule in self.of(job))
 
     def double_of(self, job: str, added_by: str, plan: schedules.Plan) -> Schedule | None:
-        """The first schedule with the same times and input that this caller has added to the job."""
-        if not self.doubles.may_have(job, added_by, plan):
-            return None
-        own = (each for each in self.of(job) if each.source is Source.API and each.added_by == added_by)
+        """A schedule with the same times and input that this caller has added to the job."""
+        candidates = (self.by_id[each] for each in self.doubles.candidates(job, added_by, plan))
+        own = (each for each in candidates if each.job == job and each.added_by == added_by)
         return next((each for each in own if is_double(each.plan, plan)), None)
 
     def time_zones(self) -> set[str]:
@@ -369,6 +370,7 @@ class Schedules:
         if not of_job:
             del self.by_job[removed.job]
             self._indexed_with.pop(removed.job, None)
+            self.seen_failing.pop(removed.job, None)
         self._drop_stale()
 
     def _index(self, schedule: Schedule) -> None:
@@ -380,7 +382,7 @@ class Schedules:
         self._unfinished.update(dict.fromkeys(schedule.unfinished, schedule.schedule))
         self._count_skipped(schedule, 1)
         if schedule.source is Source.API:
-            self.doubles.add(schedule.job, schedule.added_by, schedule.plan)
+            self.doubles.add(schedule.schedule, schedule.job, schedule.added_by, schedule.plan)
 
     def _unindex(self, schedule: Schedule) -> None:
         self.override_bytes -= override_bytes(schedule.plan)
@@ -390,7 +392,7 @@ class Schedules:
             del self._unfinished[run]
         self._count_skipped(schedule, -1)
         if schedule.source is Source.API:
-            self.doubles.remove(schedule.job, schedule.added_by, schedule.plan)
+            self.doubles.remove(schedule.schedule, schedule.job, schedule.added_by, schedule.plan)
 
     def record_run(self, schedule: Schedule, instant: int, run: RunId, outcome: LedgerOutcome, *, late_ms: int) -> None:
         """Adds an instant that got a run to the ledger of its schedule."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import chain
 from typing import Final
 
 from msgspec.structs import replace
@@ -47,6 +48,22 @@ def failed_schedules(state: State, job: str) -> Iterator[tuple[Schedule, Unmet]]
     for schedule, owed in owing(state, job):
         if not schedule.is_paused and (failure := owed.failure) is not None:
             yield schedule, failure
+
+
+# Each run's end asks this while its job is failing, and the job may have 10,000 schedules. The search begins with the
+# last one, whose failure is mostly the last to be settled.
+def has_failed_schedule(state: State, job: str) -> bool:
+    """Whether there are any `failed_schedules`."""
+    tables, rows = state.schedules, state.owed.by_id
+    if not rows or job not in tables.by_job:
+        return False
+    of_job, seen = tables.by_job[job], tables.seen_failing.get(job)
+    first = [seen] if seen is not None and seen in of_job else []
+    for each in filter(rows.__contains__, chain(first, reversed(of_job))):
+        if rows[each].failure is not None and not tables.by_id[each].is_paused:
+            tables.seen_failing[job] = each
+            return True
+    return False
 
 
 # Schedules ----------------------------------------------------------------------------------------------------------
@@ -159,15 +176,17 @@ def note_enqueued(state: State, event: runs.RunEnqueued, definition: Definition)
 
 # The original run cannot be asked for its schedule: it may have left the state long ago, or be a retry itself.
 def _schedule_of_retry(state: State, event: runs.RunEnqueued, definition: Definition) -> ScheduleId | None:
-    same_work, original = None, bytes(event.retry_of or event.run)
-    has_input = input_matcher(event, definition, state.level)
+    original = bytes(event.retry_of or event.run)
     for schedule, owed in owing(state, event.job):
         if original in owed.packed_unmet or original in schedule.ledger:
             return schedule.schedule
-        if same_work is None and has_input(schedule.plan.overrides):
+    has_input = input_matcher(event, definition, state.level)
+    for schedule, owed in owing(state, event.job):
+        if has_input(schedule.plan.overrides):
             instants = *(each.instant for each in owed.unmet()), *(row.first for row in schedule.rows())
-            same_work = schedule.schedule if event.scheduled_at in instants else None
-    return same_work
+            if event.scheduled_at in instants:
+                return schedule.schedule
+    return None
 
 
 def note_end(state: State, run: Run) -> None:
@@ -316,7 +335,7 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
         _excuse_pending(state, event.run)
     elif state.owed.by_id and (run := state.active_or_finished(event.run)) is not None:
         for schedule, owed in list(owing(state, run.job)):
-            if any(each.run == run.run for each in owed.unmet()):
+            if run.run in owed.packed_unmet and any(each.run == run.run for each in owed.unmet()):
                 state.owed.drop_unmet(schedule.schedule, lambda each: each.run == event.run)
                 state.work.of(state.versions[run.definition].name).settle(run.run)
 

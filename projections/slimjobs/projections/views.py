@@ -11,6 +11,7 @@ import msgspec
 
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Plan
 
 
@@ -293,9 +294,12 @@ class Status(msgspec.Struct, frozen=True, tag="Status"):
 
 
 @added(2)
+@added(8, "due_early", optional=True)
 class DryRun(msgspec.Struct, frozen=True, tag="DryRun"):
     """A trigger would be accepted into this `queue`, with this effective definition."""
 
     queue: str
     starts_at_once: bool
     definition: Definition
+    due_early: tuple[tuple[RunId, int], ...] = ()
+    """As in `RunsAccepted`."""

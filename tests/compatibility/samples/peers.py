@@ -532,6 +532,7 @@ VIEWS = {
         follow_ups=(FollowUp("report", "id", "full"),),
     ),
     "DryRun": DryRun("fib", True, CHAINED),
+    "DryRun/due_early": DryRun("fib", False, CHAINED, ((RUN, AT),)),
     "Status/restrictions": Status(
         (
             DefinitionStatus(

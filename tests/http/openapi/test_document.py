@@ -210,9 +210,9 @@ def test_defaults_match_readers() -> None:
     for key, default in (
         ("ConcurrencyPolicy", plan.plan.concurrency),
         ("StartingDeadlineSeconds", plan.plan.starting_deadline_seconds),
-        ("Paused", plan.paused),
     ):
         assert properties[key]["description"] == f"Default: `{json.dumps(default)}`."
+    assert (plan.paused, properties["Paused"].get("description")) == (None, None)  # a replacement keeps the pause
     assert plan.plan.starting_deadline_seconds == STARTING_DEADLINE_SECONDS
 
 

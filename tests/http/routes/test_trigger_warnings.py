@@ -60,6 +60,12 @@ async def test_run_that_is_due_before_its_not_before_says_when(client, node):
     assert time_in(responses[2]) == due_at <= node.wall_ms + 10 * HOUR_MS
 
 
+async def test_dry_run_has_the_warning_of_the_trigger(client, node):
+    await trigger(client, "remind", reminder(node, 1))
+    checked, made = [(await client.post(f"/{root}/remind", reminder(node, 168))).json for root in ("dry-run", "job")]
+    assert checked["Warnings"] == made["Warnings"]
+
+
 async def test_other_keys_and_jobs_get_no_warning(client, node):
     await trigger(client, "remind", reminder(node, 1))
     await trigger(client, "export", reminder(node, 1))

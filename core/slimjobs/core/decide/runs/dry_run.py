@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from slimjobs.core.decide.commands import Trigger
+from slimjobs.core.decide.commands import RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.admission import would_start
 from slimjobs.projections.runs.effective import effective
@@ -17,5 +17,7 @@ def dry_run_of(state: State, trigger: Trigger, decision: Decision, observed: Col
     [requested] = trigger.runs
     version = state.definition_for(requested.job)
     assert version is not None, "the trigger was accepted"
+    assert isinstance(decision.result, RunsAccepted)
     is_admitted = bool(decision.events) and would_start(state, version, requested.overrides, observed, wall_ms)
-    return DryRun(version.name, is_admitted, effective(version.definition, requested.overrides))
+    definition = effective(version.definition, requested.overrides)
+    return DryRun(version.name, is_admitted, definition, decision.result.due_early)

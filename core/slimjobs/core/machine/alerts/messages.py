@@ -123,9 +123,10 @@ class MessageWriter:
         """The schedule that is the entry's subject, or whose run is."""
         if not entry.job or (subject := parse_run_id(entry.subject)) is None:
             return None
-        if subject in self._state.schedules.by_id:
+        if ScheduleId(subject) in self._state.schedules.by_id:
             return ScheduleId(subject)
-        unmet = (each.schedule for each, owed in owing(self._state, entry.job) if subject in owed.packed_unmet)
+        run = bytes(subject)
+        unmet = (each.schedule for each, owed in owing(self._state, entry.job) if run in owed.packed_unmet)
         return self._state.owed.schedule_of(subject) or next(unmet, None)
 
     def _with_alias(self, schedule: ScheduleId | None) -> ScheduleId | None:

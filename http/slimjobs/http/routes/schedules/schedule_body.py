@@ -21,11 +21,12 @@ from slimjobs.http.routes import bodies
 from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.triggers.trigger_bodies import override_fields
 
-PAUSED: Final = Field("Paused", read_boolean, default=False)
+PAUSED: Final = Field("Paused", read_boolean)
 SCHEDULE_BODY: Final = Body(
     "ScheduleAsked",
     "When to trigger the job, and overrides of its definition for these runs. "
-    "The other keys of a listed schedule, such as `Id`, are ignored. Without `Paused`, `PUT` keeps a pause.",
+    "The other keys of a listed schedule, such as `Id`, are ignored. "
+    "Without `Paused`, a new schedule is not paused, and a replaced one keeps its pause.",
     *schedules.FIELDS,
     PAUSED,
     inherited=override_fields(RECURRING_FIELDS),
@@ -69,7 +70,7 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     if is_listed:
         fields.get("Environments", _report_masked_variables)
         fields.get("Parameters", _report_masked_parameters)
-    declared, paused = schedules.read_schedule(fields), fields.get(PAUSED.key, read_boolean)
+    declared, paused = schedules.read_schedule(fields), PAUSED.value_in(fields)
     parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused, "id" in keys)]
     bodies.raise_errors(document, parsed)
     return parsed[0]

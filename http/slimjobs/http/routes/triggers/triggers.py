@@ -242,9 +242,7 @@ async def _send_single(
         [requested], reply = command.runs, await send(command)
         if not isinstance(reply.value, RunsAccepted | DryRun):
             return reply, requested.run, ()
-        warnings = path_warnings(requested.path)
-        if isinstance(reply.value, RunsAccepted):
-            warnings += tuple(early_warning(due_at) for _, due_at in reply.value.due_early)
+        warnings = path_warnings(requested.path) + tuple(early_warning(at) for _, at in reply.value.due_early)
         warnings += run_warnings(api, context, [(job, requested.overrides)]) + item_warnings(job, requested.items)
         if has_null_items and takes_items(api, context, job):  # Go and SQL write an empty list like that
             warnings += (f"{job}: Items is null, which is not an empty list: each job of the group runs once",)

@@ -65,6 +65,8 @@ def test_history_lists_one_customer(served):
         assert [each["Id"] for each in csv.DictReader(io.StringIO(export))] == [first.id]
         assert "has the parameter 'CUSTOMR'" in command("history --param CUSTOMR=17", *source, code=2).stderr
         assert "is not NAME=VALUE" in command("history --param CUSTOMER", *source, code=2).stderr
+        for pair in ("\udcff=1", "CUSTOMER=\udcff"):
+            assert "not valid UTF-8" in command(f"history --param {pair}", *source, code=2).stderr
         assert "given twice" in command("history --param A=1 --param A=2", *source, code=2).stderr
 
 

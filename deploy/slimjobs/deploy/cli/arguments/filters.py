@@ -42,7 +42,7 @@ class HistoryFilter(NamedTuple):
             raise click.UsageError("--since must be earlier than --until.")
         if "" in self:  # it usually comes from an unset shell variable
             raise click.UsageError("A filter must not be empty.")
-        texts = (*self, *(self.parameter_values or {}).values())
+        texts = (*self, *map("=".join, (self.parameter_values or {}).items()))
         if any(isinstance(value, str) and re.search("[\ud800-\udfff]", value) for value in texts):
             raise click.UsageError("A filter is not valid UTF-8.")
         return self

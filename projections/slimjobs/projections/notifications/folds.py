@@ -75,7 +75,7 @@ def _notify_of_cancellation(state: State, run: Run, schedule: ScheduleId | None,
 def _schedule_of_stopped(state: State, run: Run) -> ScheduleId | None:
     if run.stop is None or run.scheduled_at is None:
         return None
-    first = run.first_try or run.run
+    first = bytes(run.first_try or run.run)
     return next((each.schedule for each in state.schedules.of(run.job) if each.alias and first in each.ledger), None)
 
 

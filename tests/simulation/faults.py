@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from slimjobs.core.decide.runs.gates import GATES_LEVEL
+from slimjobs.core.machine.cluster.messages import ForwardedResponse
 from slimjobs.core.machine.inputs import HandOver, ProblemsReported
 from slimjobs.core.ports import Outcome, Phase, Rejected, Unavailable
 from slimjobs.deploy.simulation.timeline import MILLISECOND
@@ -79,6 +80,19 @@ def restore_network(simulation: Simulation, healthy: dict[str, object]) -> None:
 
 def lose_messages(simulation: Simulation) -> None:
     degrade_network(simulation, lost=simulation.random.choice([0.02, 0.2, 0.5]))
+
+
+def lose_forwarded_responses(simulation: Simulation) -> None:
+    """For a while, half of the leader's responses to followers are lost. These then forward their requests again."""
+    network, random = simulation.world.network, simulation.random
+    if len(simulation.names) > 1:
+        network.loses = lambda message: isinstance(message, ForwardedResponse) and random.random() < 0.5
+        simulation.world.record_line("forwarded responses are lost")
+        simulation.later((5000, 30_000), partial(keep_all_messages, simulation))
+
+
+def keep_all_messages(simulation: Simulation) -> None:
+    simulation.world.network.loses = lambda message: False
 
 
 def duplicate_messages(simulation: Simulation) -> None:
@@ -636,6 +650,7 @@ TABLE: Final = (
     Fault("storm", storm, 1),
     Fault("duplicate-pods", duplicate_pods, 3, prepare=gate_pods),
     Fault("evicted-pods", evict_pods, 3, prepare=gate_pods),
+    Fault("lose-forwarded-responses", lose_forwarded_responses, 2),
 )
 
 NAMES: Final = tuple(fault.name for fault in TABLE)

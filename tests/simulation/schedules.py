@@ -1,4 +1,7 @@
-"""Schedules in the simulation: what the configuration declares, what callers do to them, and how they end."""
+"""Schedules in the simulation: what the configuration declares, what callers do to them, and how they end.
+
+Those with an alias belong to `customers`, and are left alone here.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +47,7 @@ def draw_declared(random: Random, jobs: list[str]) -> dict[str, tuple[Plan, ...]
 
 def draw_command(random: Random, state: State, jobs: list[str], run: RunId) -> Command:
     """A random command that adds, pauses, resumes, runs or removes a schedule. `run` is the id for a run of it."""
-    schedules = list(state.schedules.by_id.values())
+    schedules = [each for each in state.schedules.by_id.values() if not each.alias]
     if not schedules or (len(schedules) < MAX_SCHEDULES and random.random() < 0.3):
         schedule = ScheduleId(random.getrandbits(80).to_bytes(10, "big"))
         paused = random.random() < 0.1
@@ -63,5 +66,5 @@ def draw_command(random: Random, state: State, jobs: list[str], run: RunId) -> C
 
 def removals(state: State) -> list[RemoveSchedule]:
     """The commands that remove every schedule that callers have made."""
-    made = [each for each in state.schedules.by_id.values() if each.source is Source.API]
+    made = [each for each in state.schedules.by_id.values() if each.source is Source.API and not each.alias]
     return [RemoveSchedule(each.job, each.schedule, internal=True) for each in made]

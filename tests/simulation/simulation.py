@@ -28,12 +28,13 @@ from tests.simulation.bounds import check_bounds
 from tests.simulation.checkers.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
 from tests.simulation.clock_reset import ClockOperator
 from tests.simulation.cron_jobs import OWN, CronJobs
+from tests.simulation.customers import Customers
 from tests.simulation.engine.chaos import Chaos, restore_disk
 from tests.simulation.engine.cluster_world import Host
 from tests.simulation.engine.stored_world import StoredWorld
 from tests.simulation.engine.world import definition
 from tests.simulation.fault_alerts import FaultAlerts
-from tests.simulation.faults import TABLE, Disks, Fault, restore_service
+from tests.simulation.faults import TABLE, Disks, Fault, keep_all_messages, restore_service
 from tests.simulation.groups import GroupTriggers, with_groups
 from tests.simulation.job_controller import JobController
 from tests.simulation.late_stops import LateStops
@@ -98,6 +99,7 @@ class Simulation(Chaos):
         self.queue_operator = QueueOperator(self)
         self.pool_operator = PoolOperator(self)
         self.run_operator = RunOperator(self)
+        self.customers = Customers(self)
         self.late_stops = LateStops(self)
         self.renames = Renames(self)
         self.start_deadlines = StartDeadlineChecker(self.world.consistency.checked)
@@ -136,6 +138,7 @@ class Simulation(Chaos):
         self.start_deadlines.read(record)
         self.late_stops.read(record)
         self.run_operator.checker.read(record)
+        self.customers.checker.read(self.world.consistency.last_index, record)
 
     def _draw(self, rng: Random) -> None:
         election_seconds = rng.choice(ELECTION_SECONDS)
@@ -183,6 +186,7 @@ class Simulation(Chaos):
         self.queue_operator.start()
         self.pool_operator.start()
         self.run_operator.start()
+        self.customers.start()
         self.renames.start()
         self.fault_alerts.start()
         self.world.run_for(self.scenario.seconds)
@@ -298,6 +302,7 @@ class Simulation(Chaos):
         self.expect_nodes(len(self.names))
         self.clock_operator.correct_clocks()
         self.server.end_faults()
+        keep_all_messages(self)
         self.receivers.faults.clear()
         self.fault_alerts.end_faults()
         self.server.remove_foreign_jobs()
@@ -326,6 +331,7 @@ class Simulation(Chaos):
             self.world.plans = {}
             self.world.reload({name: each for name, each in self.world.definitions.items() if name != "default"})
         self.cron_jobs.end_schedules()
+        self.customers.leave()
         self.world.discovery_changed()
         for removal in removals(state):
             self.world.call(self.random.choice(self.world.live).name, removal)
@@ -381,6 +387,7 @@ class Simulation(Chaos):
             self.world.check_disks()
         for host in self.world.hosts.values():
             check_bounds(host.machine, self.world.consistency.checked)
+        self.customers.check()
         self.world.seal()
 
 

@@ -2,8 +2,6 @@
 
 import pytest
 
-from slimjobs.eventlog.events.record import decode_record
-from slimjobs.eventlog.raft import EntryKind
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.simulation.scenario import Scenario
 from tests.simulation.simulation import Simulation
@@ -14,8 +12,7 @@ SECONDS = 60
 def committed_records(seed):
     simulation = Simulation(Scenario(seed, SECONDS))
     simulation.run()
-    entries = simulation.world.consistency.entries
-    return [(entry.index, decode_record(entry.payload)) for entry in entries if entry.kind is EntryKind.RECORD]
+    return simulation.world.consistency.records()
 
 
 @pytest.mark.slow_after(1)

@@ -134,6 +134,7 @@ class ClientChecker:
             | commands.EndRuns
             | commands.Configure
             | commands.AddSchedule
+            | commands.SetSchedule
             | commands.RemoveSchedule
             | commands.PauseSchedule
             | commands.RunSchedule,

@@ -68,6 +68,10 @@ class ConsistencyChecker:
         """The latest committed membership."""
         return self.memberships[-1]
 
+    def records(self) -> list[tuple[Index, Record]]:
+        """The committed records, each with its index."""
+        return [(each.index, decode_record(each.payload)) for each in self.entries if each.kind is EntryKind.RECORD]
+
     def check_node(self, machine: Machine, disk: SimulatedDisk, generation: int) -> None:
         """Check a node after a call. `generation` numbers its processes."""
         raft = raft_of(machine)

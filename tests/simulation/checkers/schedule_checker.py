@@ -39,6 +39,7 @@ class ScheduleChecker:
         self.fired: set[tuple[schedules.ScheduleId, int]] = set()
         self.made_up: set[tuple[schedules.ScheduleId, int]] = set()
         self.resets = 0
+        self._finishing: set[RunId] = set()
         self._checked = checked
 
     def read(self, record: Record) -> None:
@@ -50,6 +51,8 @@ class ScheduleChecker:
         pauses = {event.schedule for event in record.events if isinstance(event, schedules.SchedulePaused)}
         for event in record.events:
             match event:
+                case schedules.ScheduleAdded(replaces=True):
+                    self._edited(event, record.at)
                 case schedules.ScheduleAdded():
                     self._added(event, record.at, has_past=restores or bool(ends))
                 case schedules.ScheduleRemoved(schedule):
@@ -78,13 +81,16 @@ class ScheduleChecker:
                     fires = any(attempt is not event for attempt in attempts)
                     self._skipped(event, record.at, fires=fires, may_fire=may_fire, pauses=pause)
                 case AttemptEnded(run, exit_code=0, reason="Completed"):
+                    self._finishing.add(run)
                     for expected in self.schedules.values():
                         if run in expected.runs and expected.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE:
                             expected.runs.remove(run)
                             expected.exited.add(run)
                 case RunDeleted(run) if record.cause.startswith(causes.SCHEDULE_PREFIX):
+                    self._finishing.discard(run)
                     self._replaced(run, record.cause.removeprefix(causes.SCHEDULE_PREFIX))
                 case RunSucceeded(run) | RunFailed(run) | RunDeleted(run):
+                    self._finishing.discard(run)
                     for expected in self.schedules.values():
                         is_own = run in expected.runs or run in expected.exited
                         if is_own and isinstance(event, RunFailed) and event.requeued_as is not None:
@@ -113,12 +119,27 @@ class ScheduleChecker:
         assert due == NEVER or due > at, "what was due when it ended or was paused is not accounted for"
 
     def _added(self, event: schedules.ScheduleAdded, at: int, *, has_past: bool) -> None:
-        timetable = Timetable(parse_cron(event.plan.expression), event.plan.time_zone)
+        timetable = _timetable(event.plan)
         after = min(at, event.next_due - 1) if has_past and event.next_due != NEVER else at
         after = max(after, event.last_fired)  # a backup may come from a clock that was ahead
         assert event.next_due == _next(timetable, after), "it begins with the first instant that is not accounted for"
         paused = event.paused_since != NEVER
         self.schedules[event.schedule] = Expected(event.plan, timetable, event.next_due, paused, set(event.unfinished))
+
+    def _edited(self, event: schedules.ScheduleAdded, at: int) -> None:
+        """A replacement keeps the pause. It also keeps the unfinished runs, if both plans care about them."""
+        self._checked.count(Invariant.INSTANTS)
+        self._is_not_due(event.schedule, at)
+        former, timetable = self.schedules[event.schedule], _timetable(event.plan)
+        assert event.next_due == _next(timetable, at), "its new times must count from the replacement"
+        assert (event.paused_since != NEVER) == former.paused, "a replacement changes the pause"
+        kept = former.runs | (former.exited & self._finishing)
+        if schedules.ConcurrencyPolicy.ALLOW in (former.plan.concurrency, event.plan.concurrency):
+            kept = set()
+        exited = kept & self._finishing if event.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE else set()
+        self.schedules[event.schedule] = Expected(
+            event.plan, timetable, event.next_due, former.paused, kept - exited, exited
+        )
 
     def _resumed(self, expected: Expected, next_due: int, at: int) -> None:
         assert expected.paused, "it was not paused"
@@ -203,6 +224,10 @@ def _is_attempt(event: object) -> bool:
         schedules.SkipReason.REFUSED,
     )
     return is_blocked or isinstance(event, schedules.ScheduleFired)
+
+
+def _timetable(plan: schedules.Plan) -> Timetable:
+    return Timetable(parse_cron(plan.expression), plan.time_zone)
 
 
 def _next(timetable: Timetable, after: int) -> int:

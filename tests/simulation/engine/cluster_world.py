@@ -27,6 +27,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Changed, Effect, Outcome, Rejected, Scale, Unavailable
 from slimjobs.core.supervisor.output_reads import FollowOutput, OutputRead, ReadOutput, StopFollowing
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND, Timeline
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
@@ -628,11 +629,11 @@ class ClusterWorld:
 
     # Callers ----------------------------------------------------------------------------------------------------------
 
-    def call(self, name: str, command: Command) -> machine_inputs.Token:
-        """Send a command to a node. Returns the caller's token."""
+    def call(self, name: str, command: Command, actor: Actor | None = None) -> machine_inputs.Token:
+        """Send a command to a node, by default with a new actor. Returns the caller's token."""
         host = self.hosts[name]
         token = self._token(host, command)
-        actor = self.consistency.audit_checker.actor_for(command)
+        actor = actor or self.consistency.audit_checker.actor_for(command)
         self._receive(
             host,
             host.generation,

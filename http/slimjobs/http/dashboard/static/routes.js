@@ -46,7 +46,7 @@ const ROUTES = [
   [/^events$/, eventsView],
   [/^api(?:\/([\w.-]+))?$/, apiView],
   [/^\/(\w[\w.-]*)\/?$/, (query, name) => viewOfJob(query, name.toLowerCase())],
-  [/^\/(\w[\w.-]*)\/schedules\/(\w+)$/, scheduleView],
+  [/^\/(\w[\w.-]*)\/schedules\/(\w[\w.@+:-]*)$/, scheduleView],
   [/^\/(\w[\w.-]*)\/(\w+)\/?$/, runView],
 ];
 

@@ -101,6 +101,7 @@ export function scheduleButtons(schedule, kind) {
   const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
   if (!mayUse("operate")) return [];
   const path = `job-schedules/${job}/${id}`;
+  const subject = schedule.Alias ? `${job}/${schedule.Alias}` : job;
   const runNow = () => runSchedule({ Name: job, Id: id });
   const toggle = () =>
     perform(path, async () => {
@@ -109,16 +110,17 @@ export function scheduleButtons(schedule, kind) {
     });
   const submit = async () => {
     await send("DELETE", path);
-    if (`#${currentUrl().path}` === scheduleUrl(job, id)) navigate(jobUrl(job));
+    const isOnItsPage = [id, schedule.Alias].some((name) => name && `#${currentUrl().path}` === scheduleUrl(job, name));
+    if (isOnItsPage) navigate(jobUrl(job));
     return "The schedule is removed.";
   };
   const remove = () =>
     openDialog(
       { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
-      h("p", null, `${job}: ${describeSchedule(schedule)}. Its past runs stay in the history.`),
+      h("p", null, `${subject}: ${describeSchedule(schedule)}. Its past runs stay in the history.`),
     );
   const named = (text, click, key) =>
-    button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${job}` });
+    button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${subject}` });
   return [
     named("Run now", runNow),
     (source === "Api" || may("operate")) && named(isPaused ? "Resume" : "Pause", toggle, "toggle"),

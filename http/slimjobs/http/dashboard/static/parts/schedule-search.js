@@ -6,13 +6,17 @@ import { DEFAULT_JOB } from "./jobs.js";
 
 /**
  * @typedef {import("./due-times.js").Schedule & {
- *   Args: string[] | null, Parameters?: Record<string, string | null>, Owner?: string
+ *   Args: string[] | null, Parameters?: Record<string, string | null>, Owner?: string, Alias?: string
  * }} Schedule
  * @typedef {{Name: string, Schedules: Schedule[]}} Job
  */
 
 /** `GET /jobs/status` has at most so many schedules of each definition. */
 const LISTED_PER_JOB = 100;
+
+/** @param {Schedule} schedule */
+const assignments = (schedule) =>
+  Object.entries(schedule.Parameters ?? {}).map(([name, value]) => `${name}=${value ?? ""}`);
 
 /**
  * A test of whether a schedule contains this text, in what its row shows or in its expression or id.
@@ -28,11 +32,25 @@ function containing(text) {
     if (!wanted) return true;
     const times = `${each.Schedule} ${each.TimeZone}`;
     if (!words.has(times)) words.set(times, describeSchedule(each));
-    const parameters = Object.entries(each.Parameters ?? {}).map(([name, value]) => `${name}=${value ?? ""}`);
-    const input = [...(each.Args ?? []), ...parameters].join(" ");
-    const texts = [each.Name, words.get(times), times, input, each.Owner, each.Id, each.Paused ? "paused" : ""];
+    const input = [...(each.Args ?? []), ...assignments(each)].join(" ");
+    const texts = [each.Name, each.Alias, words.get(times), times, input, each.Owner, each.Id];
+    if (each.Paused) texts.push("paused");
     return texts.join("\n").toLowerCase().includes(wanted);
   };
+}
+
+/**
+ * Moves the schedules to the front whose whole alias or `NAME=value` is this text. Among 10,000 customers, a search for
+ * `customer-17` also finds 110 others.
+ *
+ * @param {Schedule[]} schedules
+ * @param {string} text
+ */
+function exactFirst(schedules, text) {
+  const wanted = text.trim();
+  if (!wanted) return schedules;
+  const exact = new Set(schedules.filter((each) => each.Alias === wanted || assignments(each).includes(wanted)));
+  return [...exact, ...schedules.filter((each) => !exact.has(each))];
 }
 
 /**
@@ -42,7 +60,8 @@ function containing(text) {
 const schedulesOf = async (job) => (/^\w[\w.-]*$/.test(job) ? getJson(`job-schedules/${job}`) : []);
 
 /**
- * The schedules that match, in the order of their jobs. Sorted by their next times, they would move under the pointer.
+ * The schedules that match: exact matches first, then in the order of their jobs. Sorted by their next times, they would
+ * move under the pointer.
  *
  * A job with more schedules than its status lists takes a request. `lacksUndefinedJobs` is true if the status may not
  * name all the jobs that have schedules but no definition.
@@ -53,7 +72,7 @@ const schedulesOf = async (job) => (/^\w[\w.-]*$/.test(job) ? getJson(`job-sched
 export async function findSchedules(jobs, { job: only, q: text = "" }) {
   const isMatch = containing(text);
   const found = { matches: /** @type {Schedule[]} */ ([]), lacksUndefinedJobs: false };
-  if (only) return { ...found, matches: (await schedulesOf(only)).filter(isMatch) };
+  if (only) return { ...found, matches: exactFirst((await schedulesOf(only)).filter(isMatch), text) };
   for (const job of jobs) {
     let schedules = job.Schedules;
     if (schedules.length >= LISTED_PER_JOB) {
@@ -64,5 +83,5 @@ export async function findSchedules(jobs, { job: only, q: text = "" }) {
     }
     found.matches.push(...schedules.filter(isMatch));
   }
-  return found;
+  return { ...found, matches: exactFirst(found.matches, text) };
 }

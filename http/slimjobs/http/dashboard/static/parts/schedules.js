@@ -47,6 +47,11 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
     [
       hasJob && { title: "Job", kind: "lead name", cell: (each) => jobLink(each.Name) },
       {
+        title: "Alias",
+        kind: "text plain alias",
+        cell: (each) => each.Alias && scheduleLink(each.Name, each.Id, each.Alias),
+      },
+      {
         title: "Schedule",
         kind: "lead text",
         cell: (each) => [

@@ -15,13 +15,14 @@ import { badge, card, columns, command, facts, jobLink, link, note, pageHeader, 
 
 export function scheduleView(_, job, id) {
   const source = new Source(async () => loadInstants(await getJson(`job-schedules/${job}/${id}`), 8));
-  const runs = () => link(runsUrl({ schedule: id }), "All its runs");
+  const runs = (filter) => link(runsUrl(filter), "All its runs");
 
   function draw() {
     const { schedule, fires } = source.value;
     const dueTimes = latestDueTimes(fires, DUE_TIMES_SHOWN);
     const strip = h("div", { class: "strip-and-legend" }, dueTimesStrip(schedule, dueTimes), dueTimesLegend(dueTimes));
     const settings = facts([
+      ["Alias", schedule.Alias && h("code", null, schedule.Alias)],
       ["Cron", h("code", null, schedule.Schedule)],
       ["Time zone", schedule.TimeZone],
       ["Arguments", command(schedule.Args, 4000)],
@@ -33,16 +34,16 @@ export function scheduleView(_, job, id) {
       ["Deadline", duration(schedule.StartingDeadlineSeconds * SECOND)],
       ["Source", sourceName(schedule)],
       ["Added by", schedule.Owner],
-      ["Id", h("code", null, id)],
+      ["Id", h("code", null, schedule.Id)],
     ]);
     return [
       pageHeader(
-        [jobLink(job), quiet(" / "), describeSchedule(schedule)],
+        [jobLink(job), quiet(" / "), schedule.Alias && `${schedule.Alias}: `, describeSchedule(schedule)],
         schedule.Paused && badge("Paused", "waiting"),
         scheduleButtons(schedule),
       ),
       columns(card("Settings", null, settings), card("Next runs", null, nextList(source.value))),
-      card("Past runs", runs(), fires.length > 0 && strip, ledgerTable(source.value)),
+      card("Past runs", runs({ schedule: schedule.Id }), fires.length > 0 && strip, ledgerTable(source.value)),
     ];
   }
 
@@ -51,6 +52,6 @@ export function scheduleView(_, job, id) {
     section: "Schedules",
     required: [source],
     draw,
-    drawMissing: () => note(runs()),
+    drawMissing: () => note(runs({ job, schedule: id })),
   };
 }

@@ -35,7 +35,7 @@ function filters(query, names) {
   const choices = names.map((name) => [name, name]);
   return filterForm([
     choiceFilter("Job", "job", query, choices),
-    textFilter("Text", "q", query, "Job, time, arguments or “paused”", "search"),
+    textFilter("Text", "q", query, "Job, alias, time, input or “paused”", "search"),
   ]);
 }
 

@@ -1,0 +1,68 @@
+"""Mutants of schedules that are set by their alias, which the model of an application's customers must find."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from tests.mutants.mutant import Mutant
+
+MODEL: Final = tuple(
+    f"simulation/test_customers.py::test_model_agrees_with_log_audit_and_what_if[{seed}]" for seed in (269, 259, 119)
+)
+ADDITION: Final = "core/decide/schedules/addition.py"
+
+MUTANTS: Final[Sequence[Mutant]] = (
+    Mutant(
+        "set-skips-the-due-time",
+        "core/machine/requests/executor.py",
+        "        self._scheduler.fire_one(command.schedule, now)\n",
+        "",
+        MODEL,
+    ),
+    Mutant(
+        "unchanged-set-writes-an-event", ADDITION, "is_edited = new.plan != known.plan or", "is_edited = True or", MODEL
+    ),
+    Mutant(
+        "set-resumes-a-paused-schedule",
+        ADDITION,
+        "is_switched = command.paused is not None and command.paused != known.is_paused",
+        "is_switched = bool(command.paused) != known.is_paused",
+        MODEL,
+    ),
+    Mutant(
+        "repeated-set-undoes-a-removal",
+        ADDITION,
+        "limits, calendar, at)\n    if _may_undo_removal(state, command, at):",
+        "limits, calendar, at)\n    if False:",
+        MODEL,
+    ),
+    Mutant(
+        "repeated-set-undoes-a-change",
+        ADDITION,
+        "    if command.repeated and may_undo_change(state, known, at):",
+        "    if False:",
+        MODEL,
+    ),
+    Mutant(
+        "repeated-removal-takes-the-next-schedule",
+        "core/decide/schedules/management.py",
+        "    if command.repeated and found.alias and may_undo_change(state, found, at):",
+        "    if False:",
+        MODEL,
+    ),
+    Mutant(
+        "alias-ignores-letter-case",
+        "eventlog/events/aliases.py",
+        '{alias}".encode()',
+        '{alias}".lower().encode()',
+        MODEL,
+    ),
+    Mutant(
+        "what-if-keeps-the-times-of-a-replaced-pause",
+        "core/audit/what_if/simulation.py",
+        "state.schedules.by_id[event.schedule] if event.replaces else None",
+        "None",
+        MODEL,
+    ),
+)

@@ -109,14 +109,33 @@ def test_stream_of_rejected_notifications_neither_stops_nor_hastens_the_repeats(
     assert "has been failing" in app.problems[0]
 
 
-def test_receiver_that_begins_to_reject_gets_one_request_at_a_time(app):
-    app.end_runs(12, 404)
+def test_receiver_that_rejects_gets_new_notifications_together_and_repeats_one_by_one(app):
+    rejected = app.end_runs(12, 404)
     app.receive(MINUTES)
+    wait(app.world, MINUTES)
+    [repeat] = app.world.deliveries
+    assert repeat.notification.run in rejected
+    new = app.end_runs(20)
+    assert [each.notification.run for each in app.world.deliveries[1:]] == new[:7]
+
+
+def test_receiver_that_becomes_unavailable_gets_one_request_at_a_time(app):
     app.end_runs()
-    app.end_runs(1, 404)
+    app.end_runs(1, 503)
     app.receive(0)
     app.end_runs(20)
+    wait(app.world, MINUTES)
     assert len(app.world.deliveries) == 1
+
+
+@pytest.mark.parametrize("outage", [0.1, 2])
+def test_notification_that_met_an_outage_does_not_wait_for_rejected_ones(app, outage):
+    app.end_runs(100, 404)
+    app.receive(MINUTES)
+    [unlucky] = app.end_runs(1, 503)
+    failures = [each for each in app.receive(outage) if each.run == unlucky]
+    del app.statuses[unlucky]
+    assert arrivals(app.receive(MINUTES))[unlucky] <= 2 ** len(failures)
 
 
 def test_notification_that_failed_once_is_repeated_before_those_that_always_fail(app):
@@ -140,7 +159,8 @@ def test_unavailable_receiver_pauses_everything_however_long_the_repeats_wait(ap
     app.status = 503
     runs = app.end_runs(3)
     requests = [each for each in app.receive(3) if each.run in runs]
-    first, second = pauses(requests)
+    assert [each.second for each in requests[:3]] == [0, 0, 0]  # they were in flight together
+    first, second = pauses(requests[2:])
     assert (0.75 <= first <= 1, 1.5 <= second <= 2) == (True, True)
 
 
@@ -159,12 +179,14 @@ def test_new_leader_tries_inherited_notifications_ten_a_second_and_new_ones_at_o
     [unsent] = app.end_runs()
     app.restart()
     before = app.receive(0.95)
-    assert [each.run for each in before if each.second < 0.75] == rejected[:8]
+    assert [each.run for each in before[:2]] == [rejected[0], unsent]
+    assert arrivals(before)[unsent] <= 0.11
+    assert len(before) <= 10 + 8  # after a success, eight go together
     [new] = app.end_runs()
     after = app.receive(MINUTES)
     assert arrivals(after)[new] == 0
-    assert arrivals(after)[unsent] <= 4.1
-    assert max(Counter(each.run for each in before + after).values()) == 2
+    counts = Counter(each.run for each in before + after)
+    assert (set(rejected) <= counts.keys(), max(counts.values())) == (True, 2)
 
 
 def test_new_leader_sends_a_backlog_at_once_to_a_receiver_that_works(app):

@@ -3,8 +3,8 @@
 Only the pending notifications are replicated. Requests in flight and back-offs are the leader's own, so a new leader
 sends again whatever is not recorded as delivered.
 
-Webhooks are independent. Each may always have one request in flight. While its requests succeed it may have more, from
-a pool that all share. After a failure it gets one request at a time, so a dead receiver costs one connection however
+Webhooks are independent. Each may always have one request in flight. While it is available it may have more, from
+a pool that all share. Otherwise it gets one request at a time, so a dead receiver costs one connection however
 many notifications wait for it. A notification that failed comes after those that were not tried yet, and
 `webhook_pace` has the pauses, so one that the receiver always rejects holds back no others.
 
@@ -285,16 +285,18 @@ class Notifier:
         if receiver.is_share_full or now.monotonic_ns < pace.paused_until_ns:
             return
         shared = sum(len(each.in_flight) - 1 for each in self._receivers.values() if each.in_flight)
-        is_concurrent = pace.is_working and not self._is_rate_limited(queue.name) and queue.name not in self._jobs
+        is_concurrent = pace.is_available and not self._is_rate_limited(queue.name) and queue.name not in self._jobs
         free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if is_concurrent else 0)
         free = min(free, REQUESTS_PER_WEBHOOK - len(receiver.in_flight))
         if not free:
             return
         behind = self._messages_behind(queue, receiver)
-        untried = (key for key in pace.untried(queue.pending, now.monotonic_ns) if key not in behind)
+        untried = (
+            key for key in pace.untried(queue.pending, receiver.in_flight, now.monotonic_ns) if key not in behind
+        )
         # Notifications behind one that awaits its output wait too. Otherwise a recovery would overtake its failure.
         complete = takewhile(lambda key: not self._awaits_output(queue.pending[key], now), untried)
-        due = pace.due_repeats(queue.pending, now.monotonic_ns, REQUESTS_PER_WEBHOOK)
+        due = pace.due_repeats(queue.pending, receiver.in_flight, now.monotonic_ns, REQUESTS_PER_WEBHOOK)
         idle = (key for key in chain(complete, due) if key not in receiver.in_flight)
         while free and (key := next(idle, None)) is not None:
             notification = unpack_notification(queue.pending[key])

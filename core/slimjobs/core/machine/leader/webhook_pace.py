@@ -1,20 +1,22 @@
 """When a webhook may get its next request. Only the leader knows this, so a new leader starts without any pause.
 
-A *repeat* is a request for a notification that has failed. Each failure delays that notification, and all repeats of
-its webhook, each with a back-off. What else waits depends on the failure:
+Each failure delays its notification, with a back-off. What else waits depends on the failure:
 
-- If the receiver is down or asks for a pause, everything waits. Rejections do not lengthen that back-off.
-- If the receiver has only rejected this notification, the others are tried at once. A receiver that rejects everything
-  thus gets one request for each new notification, as it would if it worked, and about one repeat a minute.
+- If the receiver is down or asks for a pause, everything waits, and then goes one request at a time.
+- If the receiver has only rejected this notification, just the repeats of rejected ones wait, and go one at a time. A
+  receiver that rejects everything thus gets one request for each new notification, as it would if it worked, and about
+  one repeat a minute.
 
-A new leader cannot know which of the notifications that it *inherits* were rejected before. It tries each of them once,
-with a short pause after a rejection. Thousands of them are then no flood, and newer notifications pass them.
+A new leader cannot know which of the notifications that it *inherits* were rejected before. It tries each of them once.
+After a rejection, it pauses briefly and tries the newest, which most likely was never sent. Thousands of them are then
+no flood, and newer notifications pass them.
 """
 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Collection, Container, Iterable, Iterator, Reversible
+from itertools import filterfalse
 from typing import Final, NamedTuple
 
 from slimjobs.eventlog.events.notifications import NotificationId
@@ -50,9 +52,11 @@ class WebhookPace:
     def __init__(self, inherited: Iterable[NotificationId] = ()) -> None:
         self.is_working: bool | None = None
         """Whether the last request has succeeded. None before the first has ended."""
+        self._is_rejecting = False
         self._of_all = _Backoff()
         self._of_repeats = _Backoff()
         self._of_notification: dict[NotificationId, _Backoff] = {}
+        self._rejected: set[NotificationId] = set()
         self._inherited = set(inherited)
         self._inherited_wait_until_ns = 0
 
@@ -62,19 +66,28 @@ class WebhookPace:
         return self._of_repeats.failures
 
     @property
+    def is_available(self) -> bool:
+        """Whether the last request has succeeded or was only rejected, so that several may be in flight."""
+        return bool(self.is_working) or self._is_rejecting
+
+    @property
     def paused_until_ns(self) -> int:
         """No request may start before this time."""
         return self._of_all.until_ns
 
     def succeed(self) -> None:
         """Note a success. The pauses that have begun still last, but the next ones start at a second again."""
-        self.is_working = True
+        self.is_working, self._is_rejecting = True, False
         self._of_all = _Backoff(0, self._of_all.until_ns)
         self._of_repeats = _Backoff(0, self._of_repeats.until_ns)
 
     def fail(self, key: NotificationId, now_ns: int, *, delays_others: bool) -> None:
-        """Delay the notification and all repeats. With `delays_others`, also delay those that were not tried yet."""
-        self.is_working = False
+        """Delay the notification and the rejected ones. With `delays_others`, delay all."""
+        self.is_working, self._is_rejecting = False, not delays_others
+        if delays_others:
+            self._rejected.discard(key)
+        else:
+            self._rejected.add(key)
         self.postpone(key, now_ns)
         self._inherited_wait_until_ns = now_ns + INHERITED_PAUSE_NS
         # A failure during a pause does not extend it. So requests that fail together count once, and a stream of
@@ -97,25 +110,39 @@ class WebhookPace:
     def forget(self, key: NotificationId) -> None:
         """Note that a notification is no longer pending."""
         self._of_notification.pop(key, None)
+        self._rejected.discard(key)
         self._inherited.discard(key)
         if not self._inherited:
             self._inherited = set()  # a set does not shrink
 
-    def untried(self, pending: Iterable[NotificationId], now_ns: int) -> Iterator[NotificationId]:
-        """The notifications that have not failed under this leader and need not wait, in their order."""
-        waiting = self._inherited if now_ns < self._inherited_wait_until_ns else ()
-        return (key for key in pending if key not in self._of_notification and key not in waiting)
+    def untried(
+        self, pending: Reversible[NotificationId], in_flight: Collection[NotificationId], now_ns: int
+    ) -> Iterator[NotificationId]:
+        """The notifications that have not failed under this leader and may start. `in_flight` may grow meanwhile."""
+        untried = (key for key in pending if key not in self._of_notification)
+        if not self._is_rejecting:
+            yield from untried
+            return
+        yield from (key for key in untried if key not in self._inherited)
+        if not self._inherited or now_ns < self._inherited_wait_until_ns:
+            return
+        for key in reversed(pending):
+            if not self._inherited.isdisjoint(in_flight):
+                return
+            if key in self._inherited and key not in self._of_notification:
+                yield key
 
-    def due_repeats(self, pending: Container[NotificationId], now_ns: int, limit: int) -> Iterator[NotificationId]:
-        """The repeats that may start, with the fewest failures first.
+    def due_repeats(
+        self, pending: Container[NotificationId], in_flight: Collection[NotificationId], now_ns: int, limit: int
+    ) -> Iterator[NotificationId]:
+        """The repeats that may start, with the fewest failures first. `in_flight` may grow meanwhile.
 
         In the order of their age, a few that are always rejected would take every turn from one that has failed once.
         """
-        if now_ns < self._of_repeats.until_ns:
-            return
-        failed = self._of_notification.items()
-        due = ((backoff, key) for key, backoff in failed if backoff.until_ns <= now_ns and key in pending)
-        yield from (key for _, key in heapq.nsmallest(limit, due))
+        due = ((self._of_notification[key], key) for key in self._unpaused(now_ns) if key in pending)
+        for _, key in heapq.nsmallest(limit, (each for each in due if each[0].until_ns <= now_ns)):
+            if self.is_working or key not in self._rejected or self._rejected.isdisjoint(in_flight):
+                yield key
 
     def ends_of_waits_ns(self, now_ns: int) -> Iterator[int]:
         """The later times at which `untried` or `due_repeats` may have more."""
@@ -123,5 +150,11 @@ class WebhookPace:
             yield self._inherited_wait_until_ns
         if now_ns < self._of_repeats.until_ns:
             yield self._of_repeats.until_ns
-        else:
-            yield from (each.until_ns for each in self._of_notification.values() if each.until_ns > now_ns)
+        ends = (self._of_notification[key].until_ns for key in self._unpaused(now_ns))
+        yield from (each for each in ends if each > now_ns)
+
+    def _unpaused(self, now_ns: int) -> Iterable[NotificationId]:
+        """The notifications that have failed, except the rejected ones while their repeats are paused."""
+        if now_ns < self._of_repeats.until_ns:
+            return filterfalse(self._rejected.__contains__, self._of_notification)
+        return self._of_notification

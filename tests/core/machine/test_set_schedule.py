@@ -5,12 +5,15 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands, errors
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.machine.requests.queries import ShowBackup
+from slimjobs.core.machine.requests.queries import ShowBackup, ShowStatus
 from slimjobs.eventlog.events.aliases import id_of_alias
+from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Parameter, ParameterValue
+from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleSkipped, SkipReason
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.work_scene import DAY, HOUR, MIDNIGHT_MS, MINUTE, Scene, plan
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
 
 ACME = id_of_alias("dump", "acme")
 EIGHT, NINE = plan("0 8 * * *", "old"), plan("0 9 * * *", "new")
@@ -87,14 +90,15 @@ def test_pause_stays_unless_it_is_given_and_its_times_are_skipped(scene):
 
 @pytest.mark.parametrize("paused", [False, True])
 def test_unchanged_schedule_writes_nothing_even_after_a_restore(scene, paused):
-    scene.send(setting(EIGHT, paused=paused))
+    caller = {"grant": Grant(Role.OPERATE, "app"), "internal": False}
+    scene.send(replace(setting(EIGHT, paused=paused), **caller))
     scene.wait(DAY)
     restored = Scene()
     restored.wait(DAY)
     restored.send(commands.RestoreBackup(scene.world.request(ShowBackup()).backup))
     for each in scene, restored:
         index = each.state.index
-        results = [each.send(setting(EIGHT, paused=given)) for given in (None, paused)]
+        results = [each.send(replace(setting(EIGHT, paused=given), **caller)) for given in (None, paused)]
         assert [(result.is_new, result.row.paused) for result in results] == [(False, paused)] * 2
         assert (each.state.index, len(each.state.schedules.by_id)) == (index, 1)
 
@@ -111,13 +115,50 @@ def test_failed_time_stays_owed_and_needs_a_new_run_after_its_input_has_changed(
     assert (scene.faults(), runs(scene)) == ([], [(8, "old"), (8, "new")])
 
 
-def test_forbid_still_counts_the_run_from_before_a_replacement():
+def test_owed_time_keeps_its_day_when_the_schedule_moves_from_midnight():
     scene = Scene()
-    scene.send(setting(replace(EIGHT, concurrency=ConcurrencyPolicy.FORBID)))
+    scene.send(setting(plan("0 0 * * *", "old")))
+    scene.outage(DAY + HOUR)
+    scene.send(setting(EIGHT))
+    scene.send(commands.RunSchedule("dump", ACME, scene.new_id(), internal=True, instant=MIDNIGHT_MS + DAY * 1000))
+    assert [each.scheduled_date for each in events(scene, RunEnqueued)] == ["2023-11-16"]
+
+
+def problems(scene):
+    return scene.world.request(ShowStatus(internal=True)).problems
+
+
+@pytest.mark.parametrize("removes_first", [False, True])
+def test_invalid_schedule_is_no_problem_once_it_is_corrected(scene, removes_first):
+    scene.jobs = {"dump": replace(JOB, parameters=(Parameter("CUSTOMER", required=True),))}
+    scene.declare(())
+    assert ["cannot fire" in each for each in problems(scene)] == [True]
+    if removes_first:
+        scene.send(commands.RemoveSchedule("dump", ACME, internal=True))
+    scene.send(setting(replace(EIGHT, overrides=Overrides(parameters=(ParameterValue("CUSTOMER", "17"),)))))
+    assert problems(scene) == ()
+
+
+def test_schedule_from_an_edited_backup_gets_its_alias_and_an_author():
+    scene, unsafe = Scene(), replace(EIGHT, overrides=Overrides(environments=(EnvironmentVariable("BASH_ENV", "x"),)))
+    saved = BackupSchedule(ACME, "dump", unsafe, MIDNIGHT_MS + 8 * HOUR * 1000)
+    scene.send(commands.RestoreBackup(Backup("old", 1, MIDNIGHT_MS, (saved,))))
+    assert len(problems(scene)) == 1
+    assert scene.send(setting(unsafe)).row.alias == scene.state.schedules.by_id[ACME].alias == "acme"
+    assert problems(scene) == ()
+
+
+@pytest.mark.parametrize("before", [ConcurrencyPolicy.ALLOW, ConcurrencyPolicy.FORBID])
+def test_forbid_counts_the_run_from_before_a_replacement(before):
+    scene = Scene()
+    scene.send(setting(replace(EIGHT, concurrency=before)))
     scene.wait(8 * HOUR)
     scene.send(setting(replace(NINE, concurrency=ConcurrencyPolicy.FORBID)))
     scene.wait(HOUR)
     assert [each.reason for each in events(scene, ScheduleSkipped)] == [SkipReason.OVERLAP]
+    scene.succeed()
+    scene.wait(DAY)
+    assert runs(scene) == [(8, "old"), (33, "new")]
 
 
 def test_replacement_keeps_its_place_and_passes_the_limits_on_numbers():

@@ -9,7 +9,7 @@ INSTANT = 100
 
 def row(run, status="Failed", **fields):
     defaults = {"Schedule": "own", "RetryOf": "", "Reason": "", "ScheduledTimestamp": INSTANT, "FinishTimestamp": 200}
-    return {"Id": run, "Status": status, **defaults, **fields}
+    return {"Id": run, "Status": status, "InQueueTimestamp": INSTANT, **defaults, **fields}
 
 
 def retry(run, original, status="Failed", **fields):

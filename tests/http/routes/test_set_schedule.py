@@ -187,6 +187,7 @@ async def test_post_warns_only_of_the_same_callers_double(clients):
         (clients.operate, MOVED, JOB),
         (clients.operate, LEAP_DAY | {"TimeZone": "Asia/Tokyo"}, JOB),
         (clients.operate, LEAP_DAY | {"Parameters": {"CUSTOMER": 170}}, JOB),
+        *[(clients.admin, LEAP_DAY | {"ConcurrencyKey": key}, JOB) for key in "ab"],
         *[(clients.external, LEAP_DAY, JOB)] * 2,
     ):
         assert await warnings(client, body, job) == []

@@ -78,6 +78,9 @@ AUDITED_EVENTS: Final = (
 )
 """All that `ScheduleAudit.read` looks at. From an archive, it gets only records with one of these."""
 
+Selection = Callable[[str, schedules.ScheduleId], bool]
+"""Selects schedules by their job and id."""
+
 _NO_OVERRIDES: Final = Overrides()
 _FOREVER: Final = 2**63 - 1
 
@@ -259,8 +262,12 @@ class ScheduleAudit:
                 if lifetime.made_up is not None:
                     yield from _made_up_lines(lifetime, lifetime.fired, lifetime.made_up, from_ms, to_ms)
 
+    def has(self, selects: Selection) -> bool:
+        """Whether any of the selected schedules was in force."""
+        return any(selects(each.job, each.schedule) for each in (*self._ended, *self._current.values()))
+
     def first_due_after_log(
-        self, from_ms: int, to_ms: int, job: str | None, calendar: Callable[[schedules.Plan], Timetable]
+        self, from_ms: int, to_ms: int, selects: Selection, calendar: Callable[[schedules.Plan], Timetable]
     ) -> int | None:
         """The first instant of this period after the last record, which therefore has no outcome; None if there is
         none.
@@ -268,7 +275,7 @@ class ScheduleAudit:
         lifetimes = (
             lifetime
             for lifetime in self._current.values()
-            if lifetime.paused_since == NEVER and job in (None, lifetime.job)
+            if lifetime.paused_since == NEVER and selects(lifetime.job, lifetime.schedule)
         )
         firsts = (next(self._expected(each, max(from_ms, self.at + 1), to_ms, calendar), None) for each in lifetimes)
         return min((first for first in firsts if first is not None), default=None)

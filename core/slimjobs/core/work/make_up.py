@@ -11,6 +11,8 @@
 
 Tries and retries count as runs of the instant. A declared schedule gets a new id when it is edited, so the runs of the
 job's former schedules count too. Their failures get a new run, since a retry would have the input from before the edit.
+So do the failures from before a schedule was replaced.
+
 A schedule with an alias never gets a new id. The job's former schedules are those of other customers, and do not count.
 """
 
@@ -43,6 +45,8 @@ class InstantRun(NamedTuple):
     schedule: str
     state: WorkOutcome
     ended_at: int
+    accepted_at: int = 0
+    """When its input was taken from the schedule. For a retry, that is the time of the original run."""
 
 
 class PlannedInstant(NamedTuple):
@@ -66,11 +70,18 @@ class PeriodRuns:
     """The runs that count for the instants of a schedule. `rows` are those of its job, newest first.
 
     The runs of `other_schedules` do not count. None stands for all others, including those that were removed.
+    `replaced_at` is when the schedule was last replaced under its id.
     """
 
     def __init__(
-        self, period: MakeUpPeriod, rows: Iterable[RunRecord], schedule: str, other_schedules: Collection[str] | None
+        self,
+        period: MakeUpPeriod,
+        rows: Iterable[RunRecord],
+        schedule: str,
+        other_schedules: Collection[str] | None,
+        replaced_at: int = 0,
     ) -> None:
+        self._replaced_at = replaced_at
         self._schedule = schedule
         self._exact: dict[int, list[InstantRun]] = {instant: [] for instant in period.instants}
         self._nearby: dict[int, InstantRun] = {}
@@ -98,7 +109,7 @@ class PeriodRuns:
         # An instant may have been made up for, or its failure retried, at any later time. So every later gap counts.
         if (runs[0].ended_at if runs else instant) < complete_from:
             return PlannedInstant(instant, WorkOutcome.UNKNOWN)
-        if runs and runs[-1].schedule == self._schedule:
+        if runs and runs[-1].schedule == self._schedule and runs[-1].accepted_at >= self._replaced_at:
             return PlannedInstant(instant, WorkOutcome.FAILED, runs[-1])
         return PlannedInstant(instant, WorkOutcome.MISSED)
 
@@ -116,7 +127,7 @@ def _scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
         runs = retries.pop(row["Id"], [])
         runs.append(InstantRun(age, row["Id"], instant, "", outcome_of(row), row["FinishTimestamp"]))
         if row["Schedule"]:
-            yield from (run._replace(schedule=row["Schedule"]) for run in runs)
+            yield from (run._replace(schedule=row["Schedule"], accepted_at=row["InQueueTimestamp"]) for run in runs)
         elif row["RetryOf"]:  # otherwise it is a follow-up or an item, which has only inherited its instant
             retries[row["RetryOf"]] += runs
 

@@ -125,7 +125,7 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     alias: str = ""
     """See `aliases`."""
     replaces: bool = False
-    """The schedule is in force already. It gets this plan, next instant and owner, and keeps all else."""
+    """The schedule is in force already. It gets this plan, next instant, owner and alias, and keeps all else."""
 
 
 def added_by(author: Author | None, owner: str, administrator: str) -> str:

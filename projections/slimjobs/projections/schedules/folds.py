@@ -21,7 +21,7 @@ from slimjobs.projections.state import ClockState, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import FireOutcome
 from slimjobs.projections.work import folds as work
-from slimjobs.projections.work.owed import Claim, Pending
+from slimjobs.projections.work.owed import Claim, Owed, Pending
 
 
 def _added(state: State, event: schedules.ScheduleAdded) -> None:
@@ -36,7 +36,11 @@ def _added(state: State, event: schedules.ScheduleAdded) -> None:
 
 def _replaced(state: State, event: schedules.ScheduleAdded) -> None:
     former = state.schedules.by_id[event.schedule]
-    state.schedules.replace(replaced(former, event), state.at)
+    schedule, allow = replaced(former, event), schedules.ConcurrencyPolicy.ALLOW
+    if former.plan.concurrency is allow and event.plan.concurrency is not allow:  # its runs were not tracked so far
+        pending = state.owed.by_id.get(event.schedule, Owed()).pending()
+        schedule.unfinished = tuple(each.run for each in pending if each.claim == Claim.DUE)
+    state.schedules.replace(schedule, state.at)
     work.note_edit(state, former, event)
 
 

@@ -265,6 +265,7 @@ def replaced(schedule: Schedule, event: schedules.ScheduleAdded) -> Schedule:
         author=event.author,
         owner=event.owner,
         administrator=event.administrator,
+        alias=event.alias,
         unfinished=schedule.unfinished if tracks_runs else (),
         # A skip that is not owed could not be made up for any more, since it is no instant of the new plan.
         missed_at=schedule.missed_at if has_same_times else NEVER,
@@ -300,6 +301,7 @@ class Schedules:
         self.restored: schedules.BackupRestored | None = None
         self.override_bytes = self.ledger_growth = self.largest_input = 0
         self.removed_at = self.snapshot_at = NEVER
+        self.replacements = 0  # in this process, for caches
         self.switched_at: dict[schedules.ScheduleId, int] = {}
         self.doubles = DoubleIndex()
         self.seen_failing: dict[str, schedules.ScheduleId] = {}
@@ -357,6 +359,7 @@ class Schedules:
         self._unindex(self.by_id[schedule.schedule])
         self.by_id[schedule.schedule] = schedule
         self.switched_at[schedule.schedule] = at
+        self.replacements += 1
         self._index(schedule)
         self.push_due(schedule)
 

@@ -109,9 +109,18 @@ def test_audit_selects_one_schedule_by_alias_or_id(schedule, served):
         schedule("run", f"report/{alias}", "--for", "2024-02-29")
     served.settle()
     audit = ("audit", "--json", f"--directory={served.directory}", "--schedule")
-    for name in ("audit-1", ids["audit-1"]):
+    for name in ("audit-1", "Report/audit-1", ids["audit-1"]):
         assert [json.loads(line)["Schedule"] for line in schedule(*audit, name).stdout.splitlines()] == [ids["audit-1"]]
-    assert "takes an id or an alias" in schedule(*audit, "report/audit-1", code=2).stderr
+    assert "takes an id or an alias" in schedule(*audit, "report/audit 1", code=2).stderr
+    for unknown in ("audit-2", "listed/audit-1"):
+        assert "has no schedule" in schedule(*audit, unknown, code=1).stderr
+
+
+def test_set_warns_of_the_settings_that_it_drops(schedule, served):
+    served.client.request("PUT", "/job-schedules/report/rich", {"Schedule": LEAP_DAY, "BackoffLimit": 3, "Priority": 1})
+    dropping, again = (schedule("set", "--json", "--concurrency-policy=Forbid", "report/rich", LEAP_DAY) for _ in "12")
+    assert (dropping.stderr.count("\n"), "BackoffLimit" in dropping.stderr, again.stderr) == (1, True, "")
+    assert json.loads(again.stdout)["ConcurrencyPolicy"] == "Forbid"
 
 
 def test_list_is_filtered_alike_by_the_service_and_from_its_directory(schedule, served):

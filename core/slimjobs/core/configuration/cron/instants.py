@@ -141,11 +141,11 @@ class Timetable:
         """The local day that an instant is for, such as `2026-03-29`.
 
         Where clocks jump from 23:00 to midnight, a schedule for 23:30 fires at midnight. Its date is still that of the
-        day before.
+        day before. The instant may be an owed one of the schedule's former plan.
         """
         at = instant_ms // 1000
         wall = at + self._offset(at)
-        is_moved = not self._count_matches(wall, wall + 60)
+        is_moved = self._offset(at - 1) != self._offset(at) and not self._count_matches(wall, wall + 60)
         return datetime.fromtimestamp(wall - 1 if is_moved else wall, UTC).date().isoformat()
 
     def _count_matches(self, begin: int, end: int) -> int:

@@ -124,8 +124,8 @@ def _refuse_target(state: State, command: commands.SetSchedule, known: Schedule 
 def _decide_replacement(
     state: State, command: commands.SetSchedule, known: Schedule, limits: Limits, calendar: Calendar, at: int
 ) -> Decision | errors.Refusal:
-    new = _added(command, calendar, at)
-    is_edited = new.plan != known.plan or _caller_of(new) != _caller_of(known)
+    new = replace(_added(command, calendar, at), alias=command.alias or known.alias)
+    is_edited = _settings(new) != _settings(known)
     is_switched = command.paused is not None and command.paused != known.is_paused
     if not (is_edited or is_switched):
         return Decision(_in_force(state, known, is_new=False))
@@ -138,7 +138,7 @@ def _decide_replacement(
     # A restored schedule waits for its backup's time if that is ahead, so that no instant fires twice.
     keeps_next_due = timing(new.plan) == timing(known.plan) and not known.needs_retiming and known.next_due > at
     next_due = known.next_due if keeps_next_due else new.next_due
-    new = replace(new, next_due=next_due, paused_since=known.paused_since, alias=known.alias, replaces=True)
+    new = replace(new, next_due=next_due, paused_since=known.paused_since, replaces=True)
     after = replaced(known, new)
     if is_edited:
         events.append(new)
@@ -151,9 +151,9 @@ def _decide_replacement(
     return Decision(_in_force(state, after, is_new=False), tuple(events))
 
 
-# A backup does not say that an unnamed administrator has added a schedule. So no author counts as an internal one.
-def _caller_of(schedule: ScheduleAdded | Schedule) -> tuple[bool, str, str]:
-    return schedule.author is Author.EXTERNAL, schedule.owner, schedule.administrator
+def _settings(schedule: ScheduleAdded | Schedule) -> tuple[object, ...]:
+    """What a replacement can change."""
+    return schedule.plan, schedule.alias, schedule.author, schedule.owner, schedule.administrator
 
 
 def _in_force(state: State, schedule: Schedule, *, is_new: bool) -> commands.ScheduleInForce:

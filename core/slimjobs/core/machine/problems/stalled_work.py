@@ -19,7 +19,7 @@ from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Right
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
+from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleId, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.queues.restrictions import is_halted, needed_now
 from slimjobs.projections.runs.follow_ups import DROPS_LISTED_MS
@@ -45,7 +45,7 @@ class StalledWork:
         self.awaited: list[str] = []
         self._awaited_since: dict[str, int] = {}
         self._cache_key: object = None
-        self._invalid: set[ScheduleId] = set()
+        self._invalid: dict[ScheduleId, Plan] = {}
         self._unready = StateCache(_unready_dependencies)
         self._full_queues = StateCache(_full_queues)
         self._waiting_jobs = StateCache(_waiting_jobs)
@@ -158,13 +158,15 @@ class StalledWork:
             if not each.is_paused and (each.schedule in invalid or each.refused_at != NEVER)
         ]
 
-    # A schedule was valid when it was added, so only a change of the definitions or a restore needs a new check.
-    def _invalid_schedules(self, state: State) -> set[ScheduleId]:
+    # A plan was valid when it was added or set, so only a change of the definitions or a restore needs a new check.
+    def _invalid_schedules(self, state: State) -> dict[ScheduleId, Plan]:
         cache_key = state.restored_from, state.next_version, len(state.current), state.schedules.restored
         if cache_key != self._cache_key:
             self._cache_key = cache_key
             added = (each for each in state.schedules.by_id.values() if each.source is Source.API)
-            self._invalid = {each.schedule for each in added if self._validate_schedule(state, each)}
+            self._invalid = {each.schedule: each.plan for each in added if self._validate_schedule(state, each)}
+        in_force = filter(None, map(state.schedules.by_id.get, self._invalid))
+        self._invalid = {each.schedule: each.plan for each in in_force if each.plan is self._invalid[each.schedule]}
         return self._invalid
 
     def _validate_schedule(self, state: State, schedule: Schedule) -> str:

@@ -27,7 +27,8 @@ class UnknownAuthors:
         """The problems of the current definitions and schedules."""
         schedules = state.schedules.by_id
         newest = next(reversed(schedules), None)
-        cache_key = state.restored_from, state.next_version, len(state.current), len(schedules), newest
+        of_schedules = len(schedules), newest, state.schedules.replacements
+        cache_key = state.restored_from, state.next_version, len(state.current), of_schedules
         if cache_key != self._cache_key:
             self._cache_key, self._problems = cache_key, tuple(_find_problems(state))
         return self._problems

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final, Unpack
 
 import click
 
-from slimjobs.client import ScheduleOptions
+from slimjobs.client import NotFound, ScheduleOptions
 from slimjobs.client.schedule_arguments import schedule_body, schedules_path
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.client import connect, print_warning, print_warnings
@@ -25,6 +26,11 @@ _plan_options: Final = options.combine_options(
     options.parameters_option,
     click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC]."),
     click.option("--concurrency-key", metavar="KEY", help="What its runs work on, such as a customer."),
+    click.option(
+        "--concurrency-policy",
+        type=click.Choice(("Allow", "Forbid", "Replace")),
+        help="What happens while an earlier run has not ended [Allow].",
+    ),
     click.option("--priority", type=options.PRIORITY, help="Runs with a higher priority start first [0]."),
     click.option(
         "--starting-deadline",
@@ -34,6 +40,9 @@ _plan_options: Final = options.combine_options(
     ),
 )
 """The options have the names of `ScheduleOptions`."""
+
+_KEYS_WITH_OPTIONS: Final = frozenset({"Parameters", "ConcurrencyKey", "Priority", "Owner"})
+"""The optional keys of a schedule's JSON that `set` controls."""
 
 
 @click.command("add")
@@ -92,5 +101,10 @@ def set_schedule(
     if "/" not in schedule.strip("/"):
         raise click.UsageError(f"'{schedule}' is not NAME/ALIAS, such as report/customer-17.")
     name, _, alias = schedule.partition("/")
-    stored = connect(url).set_schedule(name, alias, expression, arguments or None, **plan)
+    client, former_keys = connect(url), set[str]()
+    with suppress(NotFound):
+        former_keys = set(client.get_schedule(name, alias).raw)
+    stored = client.set_schedule(name, alias, expression, arguments or None, **plan)
+    if dropped := sorted(former_keys - stored.raw.keys() - _KEYS_WITH_OPTIONS):
+        print_warning(f"the schedule no longer has {', '.join(dropped)}; only REST and the Python client can set that")
     click.echo(json.dumps(stored.raw) if as_json else f"{name}/{stored.id}")

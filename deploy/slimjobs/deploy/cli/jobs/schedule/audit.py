@@ -20,7 +20,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.aliases import ALIAS_RULE, parse_schedule
 from slimjobs.eventlog.events.runs import run_id_text
-from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.schedules.tables import LATE_MS
@@ -40,8 +40,13 @@ def audit(
 
     Raises `CommandError`: 1 if an instant is unaccounted for or fired twice, or if the log does not cover the period; 4
     if the log cannot be read. The defaults, 0 and `MAX_MS`, stand for the beginning and the end of the log.
-    `schedule` is an id or an alias.
+    `schedule` is an id or an alias, which may follow `NAME/`.
     """
+    if schedule is not None and "/" in schedule:
+        name, _, schedule = schedule.partition("/")
+        if job not in (None, name.lower()):
+            raise CommandError(ExitCode.USAGE, f"--job and --schedule name different jobs: '{job}' and '{name}'")
+        job = name.lower()
     if schedule is not None and parse_schedule(job or "", schedule) is None:
         raise CommandError(ExitCode.USAGE, f"--schedule takes an id or an alias, not '{schedule}': {ALIAS_RULE}")
     with _open(directory, (from_ms, to_ms)) as begin_pass:
@@ -59,13 +64,13 @@ def _audit(
     from_ms, to_ms = period
     counts: Counter[InstantOutcome] = Counter()
 
-    def is_selected(line: AuditLine) -> bool:
-        is_schedule = schedule is None or parse_schedule(line.job, schedule) == line.schedule
-        return job in (None, line.job) and is_schedule
+    def is_selected(its_job: str, its_id: ScheduleId) -> bool:
+        is_schedule = schedule is None or parse_schedule(its_job, schedule) == its_id
+        return job in (None, its_job) and is_schedule
 
     def show(lines: Iterable[AuditLine]) -> None:
         for line in lines:
-            if is_selected(line) and from_ms <= line.until and line.instant <= to_ms:
+            if is_selected(line.job, line.schedule) and from_ms <= line.until and line.instant <= to_ms:
                 counts[line.outcome] += line.count
                 print_line(_format_json(line) if as_json else _format_text(line))
 
@@ -80,8 +85,10 @@ def _audit(
         gaps = [log.describe_start()] if 0 < from_ms < log.start_ms or to_ms < log.start_ms else []
         if to_ms < MAX_MS or from_ms > first_pass.at:
             past_ms = min(to_ms, time.time_ns() // 1_000_000 - LATE_MS)
-            if (due := first_pass.first_due_after_log(from_ms, past_ms, job, TimetableCache())) is not None:
+            if (due := first_pass.first_due_after_log(from_ms, past_ms, is_selected, TimetableCache())) is not None:
                 gaps.append(f"the log in {directory} ends before {utc_seconds(due)}, when a schedule was due")
+        if schedule is not None and not counts and not first_pass.has(is_selected):
+            gaps.append(f"the log has no schedule '{schedule}' in this period")
         parts, ends_at = first_pass.parts(job), first_pass.at
         del first_pass  # a long log is read again for each part, and only one audit fits in memory
         for part in parts:

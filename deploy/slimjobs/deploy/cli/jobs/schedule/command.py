@@ -170,7 +170,7 @@ def _remove(client: Client, row: Row) -> Row:
     "--to", "last", type=options.TimeParameter(), default=options.MAX_MS, help="End of the period [the end of the log]."
 )
 @click.option("--job", help="Only the schedules of this job.")
-@click.option("--schedule", metavar="ID", help="Only the schedule with this id or alias.")
+@click.option("--schedule", metavar="[NAME/]ID", help="Only the schedule with this id or alias.")
 @options.archive_option
 @options.directory_options
 def schedule_audit(

@@ -106,13 +106,24 @@ class RemoteSchedule:
             return []
         newest = self.history.rows("runs", HistoryFilter(job=self.job, schedule=self.id), 1)
         self._newest_run = next((row["Id"] for row in newest), None)
+        replaced_at, aliased = self._read_changes()
         others = None
         if "Alias" not in self.row:
-            others = {row["Id"] for row in self._client.transport.pages(self._list_path)} - {self.id}
+            others = aliased.union(row["Id"] for row in self._client.transport.pages(self._list_path)) - {self.id}
         period = MakeUpPeriod(instants, self._instant_before(instants[0]), self._instant_after(instants[-1]))
         rows = self.history.rows("runs", HistoryFilter(job=self.job, since=period.before), None)
-        runs = PeriodRuns(period, rows, self.id, others)
+        runs = PeriodRuns(period, rows, self.id, others, replaced_at)
         return [runs.plan(each, self.history.begins_at) for each in instants]
+
+    def _read_changes(self) -> tuple[int, set[str]]:
+        """When this schedule was last replaced, or 0, and the ids of the job's removed schedules that had an alias."""
+        replaced_at, aliased = 0, set()
+        for row in self.history.rows("changes", HistoryFilter(kind="Schedule", job=self.job), None):
+            if row["Name"] == self.id and row["Action"] == "Changed":
+                replaced_at = max(replaced_at, row["At"])
+            elif row["Action"] == "Removed" and any(each["Field"] == "Alias" for each in row["Fields"]):
+                aliased.add(row["Name"])
+        return replaced_at, aliased
 
     def job_added_at(self) -> int:
         """When the job's name was last added to the service; 0 if the history does not have that."""
@@ -139,7 +150,7 @@ class RemoteSchedule:
             created, is_new = trigger_schedule(self._client, self.job, self.id, instant)
         except Conflict as refused:
             # An edited schedule inherits the time at which its predecessor last fired, and refuses that one.
-            is_inherited = instant == self.row["LastExecutionTimestamp"]
+            is_inherited = instant == self.row["LastExecutionTimestamp"] and self.row["Source"] != "Api"
             advice = "; for a run with today's input, repeat this after the schedule's next run" if is_inherited else ""
             return MakeUpOutcome(error=f"{refused}{advice}")
         return MakeUpOutcome(created["Id"] if is_new else None)

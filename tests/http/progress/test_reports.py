@@ -35,6 +35,9 @@ def _no_monitor_thread(monkeypatch):
         (b"5% " + b"x" * 300, 5, "x" * 200),
         (b"12,5% Seite 1", 12.5, "Seite 1"),
         (b"33,3333 %", 33.3333, None),
+        (b"33,333 %", 33.333, None),
+        (b"0,500 %", 0.5, None),
+        (b"100,000%", 100, None),
         ("40\u00a0% Seite 200".encode(), 40, "Seite 200"),
         ("12,50\u202f%".encode(), 12.5, None),
     ],
@@ -135,6 +138,49 @@ def test_bar_is_recognised_through_messages_and_a_changing_description(terminal)
             bar.set_description(f"layer {step}")
             bar.update(step)
             bar.write("a message", file=terminal)
+    assert terminal.report == OWN_REPORT
+
+
+@pytest.mark.parametrize("options", [{}, {"ncols": 0}, {"unit_scale": True}], ids=str)
+def test_bar_that_is_rounded_to_100_is_not_finished(terminal, options):
+    with terminal.bar(1000, desc="pages", **options) as bar:
+        bar.update(996)
+        assert terminal.report.text.startswith("pages: 996/")
+        bar.update(4)
+    assert terminal.report == OWN_REPORT
+
+
+@pytest.mark.parametrize(("total", "step"), [(5, 0.5), (1, 0.1)])
+def test_bar_that_counts_in_fractions_finishes(terminal, total, step):
+    with terminal.bar(total) as bar:
+        for _ in range(10):
+            bar.update(step)
+    assert terminal.report == OWN_REPORT
+
+
+@pytest.mark.parametrize("leave", [True, False])
+def test_finished_bar_gives_way_to_one_with_another_description_on_its_row(leave):
+    terminal = Terminal()
+    with terminal.bar(4, desc="files", position=1) as own:
+        for done in range(4):
+            for name in ("weights", "weights", "tokens"):
+                terminal.draw_whole_bar(4, desc=name, position=1, leave=leave)
+                assert terminal.report.text.startswith(f"files: {done}/4")
+            own.update()
+
+
+@pytest.mark.parametrize("first", [None, "Loading"])
+@pytest.mark.parametrize("mininterval", [0, 3600])
+def test_bar_that_names_each_item_is_one_bar(terminal, first, mininterval):
+    for name in (bar := tqdm(["a.txt", "b.csv", "c.png"], desc=first, file=terminal, mininterval=mininterval)):
+        bar.set_description(name)
+    assert terminal.report == OWN_REPORT
+
+
+def test_bar_that_gets_its_description_late_is_one_bar(terminal):
+    with terminal.bar(2) as bar:
+        bar.set_description("weights")
+        bar.update(2)
     assert terminal.report == OWN_REPORT
 
 

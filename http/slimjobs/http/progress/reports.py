@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from itertools import islice, pairwise
+from itertools import chain, islice, pairwise
 from typing import Final, NamedTuple
 
 from slimjobs.core.terminal_text import plain_text
@@ -23,14 +23,14 @@ MAX_TEXT_CHARACTERS: Final = 200
 _REDRAWS_AS_LINES: Final = bytes.maketrans(b"\r\b", b"\n\n")
 """A program redraws its line after a carriage return or backspaces. Each such state counts as a line."""
 
-_NUMBER: Final = r"([0-9]{1,3}(?:(?:\.|,(?![0-9]{3}\b))[0-9]+)?)"
-"""With a decimal point or comma. A comma before exactly three digits may separate thousands, so it does not count."""
+_NUMBER: Final = r"(?![1-9],[0-9]{3}\b)([0-9]{1,3}(?:[.,][0-9]+)?)"
+"""With a decimal point or comma. In `1,040` the comma may well separate thousands, so that form does not count."""
 
 _LEADING_PERCENTAGE: Final = re.compile(rf"\s*{_NUMBER}[ \u00a0\u202f]?%(?!\w)[:,]?")
 _TQDM_BAR: Final = re.compile(rf"(?:^|(?<=:) ) {{0,2}}{_NUMBER}%(?:\|[^|]*\|?|(?= [^ /]+/[^ /]+ \[))")
 """The percentage and the bar in `pages:  40%|####      | 200/500 [00:02<00:03]`. With `ncols=0` there is no bar."""
 
-_TQDM_TOTAL: Final = re.compile(r" [^ /]+/([^ /]+) \[")
+_TQDM_COUNTS: Final = re.compile(r" ([^ /]+)/([^ /]+) \[")
 _CURSOR_UP: Final = b"\x1b[A"
 _BLANK_DRAWING: Final = re.compile(rb" +(?:\x1b\[A)*")
 
@@ -56,8 +56,8 @@ def last_report(output: bytes) -> ProgressReport:
     if len(tail) > TAIL_BYTES:
         tail = tail.partition(b"\n")[2]  # the first line may be cut, which would turn 45% into 5%
     finished, of_finished_bar = FinishedBars(), NO_REPORT
-    for report, bar in _reports_from_the_end(tail):
-        if bar is None or not finished.take(bar):
+    for (report, bar), (_, previous) in pairwise(chain(_reports_from_the_end(tail), [(NO_REPORT, None)])):
+        if bar is None or not finished.take(bar, previous):
             return report
         if of_finished_bar is NO_REPORT:
             of_finished_bar = report
@@ -76,9 +76,10 @@ def _reports_from_the_end(tail: bytes) -> Iterator[tuple[ProgressReport, BarStat
         before, after = line[: match.start()], line[match.end() :]
         bar = None
         if match.re is _TQDM_BAR:
-            total = _TQDM_TOTAL.match(after)
+            counts = _TQDM_COUNTS.match(after)
+            done, total = counts.groups() if counts else ("", "")
             is_erased = _BLANK_DRAWING.fullmatch(following) is not None
-            bar = BarState(percent, before, total[1] if total else "", drawn.count(_CURSOR_UP), is_erased)
+            bar = BarState(percent, before, done, total, drawn.count(_CURSOR_UP), is_erased)
         yield ProgressReport(percent, (before + after).strip()[:MAX_TEXT_CHARACTERS] or None), bar
 
 

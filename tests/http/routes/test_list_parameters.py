@@ -14,6 +14,7 @@ from tests.http.support.live_node import node_with_history
 
 DEFINITIONS = [("default", Definition()), ("slow", Definition(image="b:1", number_parallel_job=1))]
 FORMS = ["{0}={1},{2}", "{0}={1}&{0}={2}", "{0}[]={1}&{0}[]={2}", "{0}%5B%5D={1}&{0}%5B%5D={2}", "{0}={1}&{0}[]={2}"]
+FORMS += ["{0}[]={1}&{0}={2}"]
 UNKNOWN = "a" * 16
 
 
@@ -58,11 +59,12 @@ async def test_link_to_the_next_page_keeps_the_whole_list(client, form):
     [
         (f"id={UNKNOWN}&id=wrong", "not 'wrong'"),
         (f"id[]={UNKNOWN}&id[]=", "not ''"),
-        ("&".join([f"id={UNKNOWN}"] * 201), "1 to 200 ids .*; it is given 201 times"),
+        ("&".join([f"id={UNKNOWN}"] * 201), "1 to 200 ids .*; its 201 occurrences have too many values together"),
+        ("&".join(["id=" + ",".join([UNKNOWN] * 150)] * 2), "; its 2 occurrences have too many values together"),
         (f"id={UNKNOWN}&wait=1&wait=2", "'wait' is given twice"),
         (f"id={UNKNOWN}&wait[]=1", r"unknown parameter 'wait\[\]'"),
     ],
-    ids=["wrong item", "empty item", "too many", "no list", "no list with brackets"],
+    ids=["wrong item", "empty item", "too many", "too many in two lists", "no list", "no list with brackets"],
 )
 async def test_error_names_what_is_wrong_with_a_list(client, query, error):
     response = await client.get(f"/runs/status?{query}")

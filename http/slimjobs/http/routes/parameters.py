@@ -76,9 +76,10 @@ class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
         return (self.name,)
 
     def texts_in(self, request: RawRequest) -> Sequence[str]:
-        """Its texts in the request; none if it is absent."""
+        """Its texts in the request; none if it is absent. All texts of the spelling that comes first are first."""
         if self.location == "query":
-            return [text for name in self.spellings for text in request.query.get(name, ())]
+            spellings = self.spellings
+            return [text for name, texts in request.query.items() if name in spellings for text in texts]
         if self.location == "path":
             text = request.path_values.get(self.name)
             return () if text is None else (text,)
@@ -132,7 +133,7 @@ def _invalid(parameter: Parameter[object], texts: Sequence[str]) -> str:
     for text in texts:
         if _parse(parameter, (text,)) is None:
             return f"{rule}, not '{printable(text)}'"
-    return f"{rule}; it is given {len(texts)} times"
+    return f"{rule}; its {len(texts)} occurrences have too many values together"
 
 
 def _wrong_names(declared: Sequence[Parameter[object]], query: Mapping[str, Sequence[str]]) -> list[str]:

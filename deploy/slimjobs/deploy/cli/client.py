@@ -26,12 +26,20 @@ Row = JsonObject
 _SETTING_NAMES: Final = {"url": "--url", "token": TOKEN_VARIABLE, "ca_file": f"{CA_FILE_VARIABLE}:"}
 
 
-def connect(url: str) -> client.Client:
+def connect(url: str, warnings: list[str] | None = None) -> client.Client:
     """A client that tries each URL once, and sends only the keys that the user gives.
 
     The token comes from the environment: as an option, other users of the machine could read it. A user who gives
-    neither a URL nor a token gets those of this machine's installation.
+    neither a URL nor a token gets those of this machine's installation. Each warning is printed, and appended to
+    `warnings`.
     """
+
+    @cache  # once, although a preview and its request have the same warnings
+    def on_warning(warning: str) -> None:
+        print_warning(warning)
+        if warnings is not None:
+            warnings.append(warning)
+
     installation = default_installation(url)
     try:
         connector: client.Connector
@@ -45,7 +53,7 @@ def connect(url: str) -> client.Client:
             retry_seconds=0,
             generate_keys=False,
             on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
-            on_warning=cache(print_warning),  # once, although a preview and its request have the same warnings
+            on_warning=on_warning,
             connector=connector,
         )
     except client.InvalidArgument as error:

@@ -22,6 +22,7 @@ from slimjobs.deploy.cli.printing.run_text import (
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, truncate
 from slimjobs.deploy.cli.reports.waiting import report_new_run
 from slimjobs.deploy.streams import print_stderr, printable
+from slimjobs.eventlog.utc import utc_offset_millis
 
 LEADING_OPTIONS: Final = ("--param", "--items", "--priority", "--concurrency-key", "--at", "--in", "--dry-run")
 """Options that count only before NAME. After it they are arguments of the job, as they were in release 0.1.0."""
@@ -124,7 +125,8 @@ def run_job(
     if key is not None and delay is not None:
         raise click.UsageError("With --key, use --at: --in gives each repetition another time, which the key refuses.")
     due = cli_options.instant_or_delay(at, delay, "--at and --in")
-    client = connect(url)
+    warnings: list[str] = []
+    client = connect(url, warnings)
     given = read_items(items, cache(lambda: _item_parameters(client, name))) if items else None
     options = TriggerOptions(
         parameters=parameters,
@@ -147,7 +149,9 @@ def run_job(
         print_stderr(f"{run} is due at {local_time(at, dated=True)}, which has passed")
     elif due is not None:
         due, note = (due, "") if concurrency_key is None else _debounced_time(client, run, due)
-        print_stderr(f"{run} is due at {local_time(due, dated=True)}{note}")
+        is_time_printed = any(utc_offset_millis(due) in each for each in warnings)  # an older node does not warn
+        if not is_time_printed:
+            print_stderr(f"{run} is due at {local_time(due, dated=True)}{note}")
     report_new_run(client, run, wait=wait, logs=logs, as_json=as_json)
 
 

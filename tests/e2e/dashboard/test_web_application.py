@@ -37,11 +37,19 @@ def job(tmp_path):
 
 
 @pytest.fixture
-def service(project, job, page):
+def dependencies():
+    """The names of the services that the job depends on. They never become ready."""
+    return []
+
+
+@pytest.fixture
+def service(project, job, page, dependencies):
     """The node. The page shows the application."""
-    (node_port, port), token = free_ports(2), secrets.token_hex(32)
+    (node_port, port, closed_port), token = free_ports(3), secrets.token_hex(32)
     jobs = yaml.safe_load(FILES["jobs.yaml"].replace("5001", str(port)))
     jobs["Configurations"]["count"]["Command"] = job.command(f"echo '40% held'; hold; {sys.executable} count.py")
+    jobs["Configurations"]["count"]["DependsOn"] = dependencies
+    jobs["Dependencies"] = {name: {"Command": ["sleep", "3600"], "ReadyPort": closed_port} for name in dependencies}
     (project / "jobs.yaml").write_text(yaml.safe_dump(jobs))
     (project / "tokens").write_text(f"web:{token} operate count\n")
     settings = {"SlimData__Directory": project / "data", "SlimFaas__HttpPort": node_port, "CALLBACK_SECRET": SECRET}
@@ -92,6 +100,19 @@ def test_callback_needs_no_stored_run_id(page, job, project):
         job.release()
         rows = until(lambda: database.execute("SELECT result FROM uploads WHERE result NOTNULL").fetchall(), "a result")
     assert rows == [("3 words",)]
+
+
+def test_page_says_that_the_queue_is_paused(page, service):
+    service.client.pause_queue("count")
+    upload(page)
+    expect(page.locator("#live")).to_have_text("Counting is paused")
+
+
+@pytest.mark.usefixtures("service")
+@pytest.mark.parametrize("dependencies", [["model"]])
+def test_page_says_that_a_dependency_is_not_ready(page):
+    upload(page)
+    expect(page.locator("#live")).to_have_text("Waiting for a service on our side")
 
 
 @pytest.mark.usefixtures("failing_requests")

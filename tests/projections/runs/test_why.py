@@ -5,7 +5,7 @@ from __future__ import annotations
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.projections.runs.why import why_queued
+from slimjobs.projections.runs.why import ahead_detail, runs_ahead, why_queued
 from slimjobs.projections.views import Why, WhyKind
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 
@@ -44,6 +44,17 @@ def test_later_runs_also_wait_for_runs_ahead() -> None:
     ahead, _ = why(builder, runs[12])
     assert ahead.detail == "12 runs are ahead in the queue."
     assert ahead.ids == tuple(map(run_id_text, runs[:10])), "ten are named"
+
+
+def test_count_ahead_is_written_and_read_in_the_text_that_releases_send() -> None:
+    """A leader and a follower of different releases share only this text, so neither side may reword it."""
+    released = {
+        (1, 0): "1 run is ahead in the queue.",
+        (1200, 3): "1200 runs are ahead in the queue, 3 with a higher priority.",
+    }
+    for (count, urgent), text in released.items():
+        assert ahead_detail(count, urgent) == text
+        assert runs_ahead([Why(WhyKind.AHEAD, text)]) == count
 
 
 def test_missing_dependency_dates_from_trigger() -> None:

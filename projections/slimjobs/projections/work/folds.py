@@ -335,7 +335,7 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
         _excuse_pending(state, event.run)
     elif state.owed.by_id and (run := state.active_or_finished(event.run)) is not None:
         for schedule, owed in list(owing(state, run.job)):
-            if run.run in owed.packed_unmet and any(each.run == run.run for each in owed.unmet()):
+            if bytes(run.run) in owed.packed_unmet and any(each.run == run.run for each in owed.unmet()):
                 state.owed.drop_unmet(schedule.schedule, lambda each: each.run == event.run)
                 state.work.of(state.versions[run.definition].name).settle(run.run)
 

@@ -25,7 +25,7 @@ from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleFired, Sche
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.work_scene import HOUR, JOB, MINUTE, Scene
 from tests.core.machine.support.world_steps import logged
-from tests.core.orchestrators.containers.test_creation import request_for, variables
+from tests.core.orchestrators.support.creation_requests import request_for, variables
 from tests.simulation.engine.world import World
 
 VARIABLE = "SLIMFAAS_JOB_FIRST_ID"

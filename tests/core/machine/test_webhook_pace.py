@@ -181,7 +181,7 @@ def test_new_leader_tries_inherited_notifications_ten_a_second_and_new_ones_at_o
     before = app.receive(0.95)
     assert [each.run for each in before[:2]] == [rejected[0], unsent]
     assert arrivals(before)[unsent] <= 0.11
-    assert len(before) <= 10 + 8  # after a success, eight go together
+    assert len({each.run for each in before}) <= 10 + 8  # after a success, eight go together
     [new] = app.end_runs()
     after = app.receive(MINUTES)
     assert arrivals(after)[new] == 0

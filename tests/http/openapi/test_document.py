@@ -210,9 +210,10 @@ def test_defaults_match_readers() -> None:
     for key, default in (
         ("ConcurrencyPolicy", plan.plan.concurrency),
         ("StartingDeadlineSeconds", plan.plan.starting_deadline_seconds),
+        ("Paused", plan.digested.paused),
     ):
         assert properties[key]["description"] == f"Default: `{json.dumps(default)}`."
-    assert (plan.paused, properties["Paused"].get("description")) == (None, None)  # a replacement keeps the pause
+    assert "description" not in DOCUMENT["components"]["schemas"]["ScheduleToSet"]["properties"]["Paused"]
     assert plan.plan.starting_deadline_seconds == STARTING_DEADLINE_SECONDS
 
 

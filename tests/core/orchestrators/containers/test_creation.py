@@ -6,29 +6,22 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.document.jobs import read_configuration
-from slimjobs.core.orchestrators.containers import creation, programs, proxies
+from slimjobs.core.orchestrators.containers import programs, proxies
 from slimjobs.core.orchestrators.containers.own_container import Placement, own_container_id
 from slimjobs.core.orchestrators.expansion import expand
-from slimjobs.core.orchestrators.process import RunnerSettings
-from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources
 from tests.core.orchestrators.support.contract import job_of
+from tests.core.orchestrators.support.creation_requests import (
+    ON_HOST,
+    PROXIES,
+    PROXY,
+    RUNNER_VARIABLES,
+    WITH_PROXIES,
+    request_for,
+    variables,
+)
 
-ON_HOST = Placement()
 IN_COMPOSE = Placement("app", ("app_default",), "0123abcd", "app-slimfaas-1")
-DEFAULTS, WITH_PROXIES = RunnerSettings(), RunnerSettings(pass_proxy_variables=True)
-PROXY = "http://proxy.example:3128"
-PROXIES = {"HTTP_PROXY": PROXY, "http_proxy": PROXY}
-RUNNER_VARIABLES = PROXIES | {"OTHER_PROXY": "a", "FTP_PROXY": ""}
-
-
-def request_for(job, placement=ON_HOST, settings=DEFAULTS, environment=RUNNER_VARIABLES, **secrets):
-    run = RunObject(job.name, "uid", job.cluster, job.run, job.path, programs.program(job))
-    return creation.create_request(run, "runner", placement, secrets, settings, environment)
-
-
-def variables(request):
-    return dict(each.split("=", 1) for each in request["Env"])
 
 
 @pytest.mark.parametrize(

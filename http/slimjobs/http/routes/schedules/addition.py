@@ -27,7 +27,13 @@ from slimjobs.http.routes.common.run_warnings import run_warnings
 from slimjobs.http.routes.declaration import JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import JOB, KEY, RouteArguments, bad_request
 from slimjobs.http.routes.schedules.references import SCHEDULE, not_found
-from slimjobs.http.routes.schedules.schedule_body import SCHEDULE_BODY, SCHEDULE_KEYS, ParsedSchedule, read_schedule
+from slimjobs.http.routes.schedules.schedule_body import (
+    ADDITION_BODY,
+    REPLACEMENT_BODY,
+    SCHEDULE_KEYS,
+    ParsedSchedule,
+    read_schedule,
+)
 
 _LINKS: Final = ("showSchedule", "listFires", "pauseSchedule", "resumeSchedule", "runSchedule", "removeSchedule")
 
@@ -43,7 +49,7 @@ group: Final = RouteGroup("schedules", right=Right.OPERATE)
     ),
     refusals=(*WRITE, errors.KeyReused, errors.QueueFull, errors.TooManyKeys),
     parameters=(JOB, KEY),
-    body=SCHEDULE_BODY,
+    body=ADDITION_BODY,
     ignores_query=True,
 )
 async def add(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
@@ -97,7 +103,7 @@ def _double_warnings(job: str, parsed: ParsedSchedule, result: commands.Schedule
     ResponseSpec(201, "The schedule was added.", {JSON_TYPE: (ScheduleJson, examples.SCHEDULE)}, ("Location",), _LINKS),
     refusals=(*WRITE, errors.UnknownSchedule, errors.DeclaredElsewhere, errors.QueueFull, errors.NotPossible),
     parameters=(JOB, SCHEDULE),
-    body=SCHEDULE_BODY,
+    body=REPLACEMENT_BODY,
     external_error="Only internal callers may set a schedule.",
     description="A replaced schedule keeps its id and its past times, and the caller becomes its owner. A body with "
     "`Id` is refused if the schedule has values that are hidden from the caller.",

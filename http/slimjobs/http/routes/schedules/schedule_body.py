@@ -22,16 +22,21 @@ from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.triggers.trigger_bodies import override_fields
 
 PAUSED: Final = Field("Paused", read_boolean)
-SCHEDULE_BODY: Final = Body(
-    "ScheduleAsked",
+_DESCRIPTION: Final = (
     "When to trigger the job, and overrides of its definition for these runs. "
-    "The other keys of a listed schedule, such as `Id`, are ignored. "
-    "Without `Paused`, a new schedule is not paused, and a replaced one keeps its pause.",
-    *schedules.FIELDS,
-    PAUSED,
-    inherited=override_fields(RECURRING_FIELDS),
-    example={"Schedule": "0 0 * * *", "Args": ["42"]},
+    "The other keys of a listed schedule, such as `Id`, are ignored."
 )
+
+
+def _body(name: str, description: str, paused: Field[bool]) -> Body:
+    example = {"Schedule": "0 0 * * *", "Args": ["42"]}
+    return Body(
+        name, description, *schedules.FIELDS, paused, inherited=override_fields(RECURRING_FIELDS), example=example
+    )
+
+
+ADDITION_BODY: Final = _body("ScheduleAsked", _DESCRIPTION, msgspec.structs.replace(PAUSED, default=False))
+REPLACEMENT_BODY: Final = _body("ScheduleToSet", f"{_DESCRIPTION} Without `Paused`, a pause is kept.", PAUSED)
 
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), PAUSED.key)
 _READ_ONLY_KEYS: Final = ("Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp", "Owner", "Alias")

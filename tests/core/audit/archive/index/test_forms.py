@@ -73,7 +73,7 @@ def planted_events():
     yield from (cluster.ClusterFounded("c1"), cluster.LevelRaised(7))
     yield cluster.DefinitionDeclared(1, "fib", definitions.Source.CONFIGURATION, definition)
     plan = schedules.Plan("0 0 * * *", "UTC", overrides("schedule"))
-    yield schedules.ScheduleAdded(b"s" * 10, "fib", definitions.Source.API, plan, AT)
+    yield schedules.ScheduleAdded(b"s" * 10, "fib", definitions.Source.API, plan, AT, alias="PLANTED-alias")
     queued, active, failed, deleted = every = list(map(run_id, range(4)))
     yield from (runs.RunEnqueued(run, "fib", 1, overrides(run.hex())) for run in every)
     for run in (active, failed, deleted):
@@ -90,7 +90,7 @@ def test_planted_secrets_do_not_reach_the_index(dropped, monkeypatch):
     archive = IndexedArchive(list(enumerate(records, 1)))
     archive.log.dropped, archive.log.snapshots = dropped, [1]
     state = folded(archive.log.records, 1)
-    assert b"".join(snapshot_frames(state)).count(b"PLANTED") == 31
+    assert b"".join(snapshot_frames(state)).count(b"PLANTED") == 32
     files = archive.copy(per_part=1).add_index().index.files
     stored = b"".join(gzip.decompress(file) if name.endswith(".gz") else file for name, file in files.items())
     assert b"readable" in stored

@@ -5,7 +5,7 @@ archived lines would have given. Only a `SentValue` may differ, since lines tell
 spelling. For other values, the words are:
 
     name            readable; structs within it have their own forms
-    name:secret     a text that is replaced by its digest
+    name:secret     a text that is replaced by its digest; with `secret_or_empty`, an empty one stays empty
     name:omitted    left out, since a guessed secret could be tested against it
     name:KIND       bytes that hold a packed struct (`_PACKED`)
 """
@@ -108,7 +108,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "newer_run chosen_pod first_try tried_ms",
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "
-    "needs_retiming owner administrator missed_at was_run_by_hand successes alias:secret",
+    "needs_retiming owner administrator missed_at was_run_by_hand successes alias:secret_or_empty",
     "SentAlias": "schedule alias:secret",
     "SentValue": "name value:secret",
     "SkippedInstants": "schedule first last count",
@@ -148,6 +148,8 @@ def _field(kind: str, value: Any, key: bytes | None) -> object:
             return _readable(value, key)
         case "secret":
             return None if value is None else digest_text(value, key)
+        case "secret_or_empty":
+            return value and digest_text(value, key)
         case "omitted":
             return type(value)()
         case "queued":

@@ -1,7 +1,8 @@
 """Nodes on Kubernetes, with TLS, stay within the memory of their pods at the default limits. This decides the defaults.
 
 Each default can be reached. When all are driven at once, the memory budget refuses the rest, and no node is killed.
-Nor is one killed if all schedules fail and are reported by mail.
+Nor is one killed if all schedules fail and are reported by mail. Schedules with an alias and a parameter are larger, so
+the budget may refuse the last of them.
 """
 
 import pytest
@@ -10,7 +11,7 @@ from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.http.metrics.table import LIMITS
 from tests.cluster.control_plane import control_plane
 from tests.e2e.support.cgroups import POD_MIB
-from tests.e2e.support.limit_scenario import run_failing_schedules, run_scenario
+from tests.e2e.support.limit_scenario import run_failing_customers, run_failing_schedules, run_scenario
 
 NOT_DRIVEN = {
     "definition_queued_jobs": "has no default, and is below queued_jobs",
@@ -20,6 +21,9 @@ NOT_DRIVEN = {
 }
 DRIVEN = LIMITS.keys() - NOT_DRIVEN.keys()
 """A new entry in `LIMITS` fails the test until the scenario reaches it."""
+
+CUSTOMERS_IN_A_POD = 8000
+"""As docs/performance.md says."""
 
 pytestmark = pytest.mark.real_start
 
@@ -37,6 +41,16 @@ def test_failing_schedules_with_mail_fit_pods(tmp_path, record_property):
     with control_plane(tmp_path / "plane") as plane:
         peaks = run_failing_schedules(plane, tmp_path, POD_MIB)
     record_property("peaks", peaks)
+    assert max(peaks) < POD_MIB
+
+
+@pytest.mark.release_check
+def test_schedules_of_customers_are_refused_before_a_node_is_killed(tmp_path, record_property):
+    with control_plane(tmp_path / "plane") as plane:
+        accepted, outcome, peaks = run_failing_customers(plane, tmp_path, POD_MIB)
+    record_property("accepted and peaks", (accepted, peaks))
+    assert accepted >= CUSTOMERS_IN_A_POD
+    assert "schedules" in outcome.reached | outcome.refused
     assert max(peaks) < POD_MIB
 
 

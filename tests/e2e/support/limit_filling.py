@@ -4,11 +4,12 @@ import http.client
 import json
 import secrets
 import time
+import uuid
 from collections import deque
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import count, islice
+from itertools import count, islice, takewhile
 from typing import NamedTuple
 
 from prometheus_client.parser import text_string_to_metric_families
@@ -44,6 +45,8 @@ _ENDS = {"Image": "axaguildev/fibonacci-batch:latest", "NumberParallelJob": 20, 
 CONFIGURATION = configuration(
     {"ends": _JOB | _ENDS} | {name: _JOB | {"DependsOn": ["absent"]} for name in WAITING_JOBS}
 )
+_PER_CUSTOMER = {"NumberParallelPerKey": 1, "Parameters": {"CUSTOMER": {"Required": True, "Shown": True}}}
+CUSTOMERS_CONFIGURATION = configuration(dict.fromkeys(WAITING_JOBS, _JOB | _PER_CUSTOMER))
 
 
 def connect(port, source="127.0.0.1"):
@@ -129,6 +132,15 @@ class Filler:
         """Those that `schedule_events` leaves out."""
         self._add_schedules("schedules", range(self.limits["definition_schedules"]), SHORT_BYTES)
 
+    def set_customer_schedules(self):
+        """Set a schedule for each customer as the recipe does, with a UUID as its id, until the limit or a refusal."""
+        self.schedules += self._create("schedules", map(self._customer_request, range(self.limits["schedules"])))
+
+    def _customer_request(self, number):
+        customer = str(uuid.uuid4())
+        body = {"Schedule": _expression(number), "Parameters": {"CUSTOMER": customer}, "ConcurrencyKey": customer}
+        return "PUT", f"/job-schedules/{self._job_of(number)}/customer-{customer}", json.dumps(body).encode()
+
     # An ended run is kept compressed, which takes a quarter off its arguments.
     def run_long_jobs(self):
         self._run_jobs(LONG_JOBS, Limits().finished_bytes * 3 // 2 // LONG_JOBS)
@@ -174,6 +186,11 @@ class Filler:
         for _, response, content in self._responses(("DELETE", path) for path in paths):
             assert response.status < 300 or response.status == 404, content  # 404: repeated after a 504
         paths.clear()
+
+    def resume_and_pause(self):
+        """Write two records about a schedule."""
+        for action in ("resume", "pause"):
+            self._request("POST", f"{self.schedules[0]}/{action}")
 
     def delete_a_finished_run(self):
         """Returns the name of its Job."""
@@ -264,6 +281,13 @@ class Filler:
         for schedule in state.schedules.by_id.values():
             yield from log_seeding.full_ledger(schedule)
 
+    def aging_events(self, state):
+        """All that makes a schedule grow, and that no lack of memory refuses."""
+        yield from self.ledger_events(state)
+        for schedule in state.schedules.by_id.values():
+            yield from log_seeding.failed_firing(state, schedule)
+            yield log_seeding.replacement(schedule)
+
     # Sending --------------------------------------------------------------------------------------------------------
 
     def _request(self, method, path, port=None):
@@ -285,20 +309,23 @@ class Filler:
 
     def _post(self, limit, posts, keyed=False):
         """Send (path, body) until a limit or the memory budget refuses one. Returns the paths of what was created."""
-        created, is_refused = [], False
 
         def requests():
             for path, body in posts:
-                if not is_refused:
-                    key = {"Idempotency-Key": f"key-{next(self._keys)}"} if keyed else {}
-                    yield "POST", path, json.dumps(body).encode(), key
+                key = {"Idempotency-Key": f"key-{next(self._keys)}"} if keyed else {}
+                yield "POST", path, json.dumps(body).encode(), key
 
-        for path, response, content in self._responses(requests()):
+        return self._create(limit, requests())
+
+    def _create(self, limit, requests):
+        """The same for whole requests. What they create is below the first two segments of their paths."""
+        created, refused = [], []
+        for path, response, content in self._responses(takewhile(lambda _: not refused, requests)):
             if self.outcome.is_refused(limit, response, content) or response.status == 429:
-                is_refused = True
+                refused.append(path)
             else:
                 assert response.status < 300, content
-                created.append(f"{path}/{content['Id']}")
+                created.append("/".join([*path.split("/")[:3], content["Id"]]))
         self.measure()
         return created
 

@@ -3,12 +3,20 @@
 import json
 import re
 import shutil
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from functools import partial
 
 from slimjobs.client.transport import INDEX_HEADER
 from tests.core.node.notifications.support.mail_server import LOGIN, mail_server, mail_url
-from tests.e2e.support.limit_filling import CONFIGURATION, FEW, LONG_JOBS, TIMEOUT_SECONDS, Filler, Outcome
+from tests.e2e.support.limit_filling import (
+    CONFIGURATION,
+    CUSTOMERS_CONFIGURATION,
+    FEW,
+    LONG_JOBS,
+    TIMEOUT_SECONDS,
+    Filler,
+    Outcome,
+)
 from tests.e2e.support.limited_pods import FOLLOWER, LEADER, SNAPSHOT_ENTRIES, limited_pods, take_peaks_mib
 from tests.e2e.support.log_seeding import append_events
 from tests.e2e.support.manifests import DEMO, NAMESPACE, apply, built, one
@@ -48,6 +56,32 @@ def run_scenario(plane, directory, limit_mib, report):
 
 def run_failing_schedules(plane, directory, limit_mib):
     """Fail all schedules that fit, report them by mail with verified TLS, and save them. Returns each node's peak."""
+    with _pods_with_mail(plane, directory, CONFIGURATION, limit_mib) as (cluster, has_mail):
+        filler = Filler(cluster[LEADER].port)
+        filler.add_schedules()
+        _append_to_log(cluster, filler.failing_schedule_events)
+        cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
+        _snapshot_and_back_up(cluster, filler)
+        return take_peaks_mib(cluster)
+
+
+def run_failing_customers(plane, directory, limit_mib):
+    """The same with a schedule for each customer. All arrive over HTTP, so the memory budget judges each of them.
+
+    Returns how many were accepted, the `Outcome`, and each node's peak.
+    """
+    with _pods_with_mail(plane, directory, CUSTOMERS_CONFIGURATION, limit_mib) as (cluster, has_mail):
+        filler = Filler(cluster[LEADER].port)
+        filler.set_customer_schedules()
+        _append_to_log(cluster, filler.aging_events)
+        cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
+        _snapshot_and_back_up(cluster, filler)
+        return len(filler.schedules), filler.outcome, take_peaks_mib(cluster)
+
+
+@contextmanager
+def _pods_with_mail(plane, directory, jobs, limit_mib):
+    """A cluster that reports faults by mail, and a function that says whether thousands have been reported."""
 
     def has_mail():
         return any(re.search(r"\d{4} more faults", mail.parsed["Subject"]) for mail in mailbox.mails)
@@ -55,16 +89,11 @@ def run_failing_schedules(plane, directory, limit_mib):
     grant_access(plane)
     with Authority.temporary() as authority, mail_server(implicit_tls=(tls := authority.files("localhost"))) as mailbox:
         webhook = {"Url": mail_url(mailbox.port, "localhost", scheme="smtps", login=LOGIN), "Faults": True}
-        configuration = json.dumps(json.loads(CONFIGURATION) | {"Webhooks": {"ops": webhook}})
+        configuration = json.dumps(json.loads(jobs) | {"Webhooks": {"ops": webhook}})
         settings = {"SlimFaas__JobsConfiguration": configuration, "SSL_CERT_FILE": tls.authority}
         with limited_pods(plane, directory, settings, limit_mib) as cluster:
             cluster.lead_with(cluster[LEADER], TIMEOUT_SECONDS)
-            filler = Filler(cluster[LEADER].port)
-            filler.add_schedules()
-            _append_to_log(cluster, filler.failing_schedule_events)
-            cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
-            _snapshot_and_back_up(cluster, filler.schedules)
-            return take_peaks_mib(cluster)
+            yield cluster, has_mail
 
 
 def _one_at_a_time(cluster, filler):
@@ -80,7 +109,7 @@ def _one_at_a_time(cluster, filler):
     yield "bytes of queued runs"
     filler.delete(filler.runs)
     filler.add_long_schedules()
-    _snapshot_and_back_up(cluster, filler.schedules)
+    _snapshot_and_back_up(cluster, filler)
     yield "bytes of schedules"
     filler.delete(filler.schedules)
 
@@ -97,7 +126,7 @@ def _one_at_a_time(cluster, filler):
 
     _append_to_log(cluster, filler.schedule_events)
     filler.add_schedules()
-    _snapshot_and_back_up(cluster, filler.schedules)
+    _snapshot_and_back_up(cluster, filler)
     yield "schedules with ledgers"
 
     _start_empty(cluster)
@@ -126,7 +155,7 @@ def _all_at_once(cluster, filler, admin):
         for name in (LEADER, FOLLOWER):
             RequestFiller(filler, cluster[name].port, filler.long_run).hold_all(stack)
         filler.check_service()
-        _snapshot_and_back_up(cluster, filler.schedules)
+        _snapshot_and_back_up(cluster, filler)
         yield "all requests too; snapshot and backup"
         if filler.outcome.refused:
             cluster.until(lambda: "Memory is short" in str(filler.problems()), "a problem is listed", TIMEOUT_SECONDS)
@@ -149,7 +178,7 @@ def _all_at_once(cluster, filler, admin):
     yield "service resumed"
 
 
-def _snapshot_and_back_up(cluster, schedules):
+def _snapshot_and_back_up(cluster, filler):
     """Pause and resume a schedule until every node has a snapshot and a backup of the present state."""
     client = cluster[LEADER].client
     filled = int(client.request("GET", "/cluster").headers[INDEX_HEADER.lower()])
@@ -158,8 +187,7 @@ def _snapshot_and_back_up(cluster, schedules):
         return any(int(file.stem[-20:]) > filled for file in node.directory.rglob("snapshot-*.snap"))
 
     for _ in range(SNAPSHOT_ENTRIES // 2 + 1):
-        client.request("POST", f"{schedules[0]}/resume")
-        client.request("POST", f"{schedules[0]}/pause")
+        filler.resume_and_pause()
     cluster.until(lambda: all(map(has_snapshot, cluster)), "every node has a snapshot", TIMEOUT_SECONDS)
     for node in cluster:
         backups = 1

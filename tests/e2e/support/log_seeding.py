@@ -60,6 +60,12 @@ def schedule(job, expression, arguments):
     return ScheduleAdded(made, job, Source.API, plan, next_due, author=Author.INTERNAL)
 
 
+def replacement(schedule):
+    """It moves the schedule's next time."""
+    fields = schedule.schedule, schedule.job, Source.API, schedule.plan, schedule.next_due + 60_000
+    return ScheduleAdded(*fields, author=schedule.author, alias=schedule.alias, replaces=True)
+
+
 def full_ledger(schedule):
     """Skipped instants, whose rows have the size of fired ones."""
     for minute in range(1, ROWS_KEPT + 1):

@@ -21,7 +21,11 @@ MUTANTS: Final[Sequence[Mutant]] = (
         MODEL,
     ),
     Mutant(
-        "unchanged-set-writes-an-event", ADDITION, "is_edited = new.plan != known.plan or", "is_edited = True or", MODEL
+        "unchanged-set-writes-an-event",
+        ADDITION,
+        "is_edited = _settings(new) != _settings(known)",
+        "is_edited = True",
+        MODEL,
     ),
     Mutant(
         "set-resumes-a-paused-schedule",
@@ -56,6 +60,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "eventlog/events/aliases.py",
         '{alias}".encode()',
         '{alias}".lower().encode()',
+        MODEL,
+    ),
+    Mutant(
+        "new-policy-ignores-earlier-runs",
+        "projections/schedules/folds.py",
+        "    if former.plan.concurrency is allow and event.plan.concurrency is not allow:",
+        "    if False:",
         MODEL,
     ),
     Mutant(

@@ -11,7 +11,15 @@ from slimjobs.core.configuration.cron import Timetable, parse_cron
 from slimjobs.eventlog.events import causes, schedules
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import AttemptEnded, RunDeleted, RunEnqueued, RunFailed, RunId, RunSucceeded
+from slimjobs.eventlog.events.runs import (
+    AttemptEnded,
+    RunDeleted,
+    RunEnqueued,
+    RunFailed,
+    RunId,
+    RunStopping,
+    RunSucceeded,
+)
 from tests.simulation.checkers.invariants import CheckCounter, Invariant
 
 NEVER = -1
@@ -21,6 +29,7 @@ class Expected(msgspec.Struct):
     """A schedule in force. `due` is its next instant that is not accounted for, and `runs` its unfinished runs.
 
     With `Replace`, a run whose job has exited with 0 moves to `exited`: the schedule may fire beside it.
+    `not_awaited`: runs from its time with `Allow` that it may have forgotten, since it no longer needs their success.
     """
 
     plan: schedules.Plan
@@ -29,6 +38,7 @@ class Expected(msgspec.Struct):
     paused: bool
     runs: set[RunId]
     exited: set[RunId] = set()
+    not_awaited: set[RunId] = set()
 
 
 class ScheduleChecker:
@@ -40,6 +50,8 @@ class ScheduleChecker:
         self.made_up: set[tuple[schedules.ScheduleId, int]] = set()
         self.resets = 0
         self._finishing: set[RunId] = set()
+        self._enqueued: dict[RunId, RunEnqueued] = {}
+        self._not_awaited: set[RunId] = set()
         self._checked = checked
 
     def read(self, record: Record) -> None:
@@ -50,6 +62,7 @@ class ScheduleChecker:
         ends = {event.schedule for event in record.events if isinstance(event, schedules.ScheduleRemoved)}
         pauses = {event.schedule for event in record.events if isinstance(event, schedules.SchedulePaused)}
         for event in record.events:
+            self._note_not_awaited(event)
             match event:
                 case schedules.ScheduleAdded(replaces=True):
                     self._edited(event, record.at)
@@ -95,7 +108,29 @@ class ScheduleChecker:
                         is_own = run in expected.runs or run in expected.exited
                         if is_own and isinstance(event, RunFailed) and event.requeued_as is not None:
                             expected.runs.add(event.requeued_as)
+                        if run in expected.not_awaited and isinstance(event, RunFailed) and event.requeued_as:
+                            expected.not_awaited.add(event.requeued_as)
                         expected.runs.discard(run)
+                        expected.not_awaited.discard(run)
+
+    def _note_not_awaited(self, event: object) -> None:
+        """A run's success is not needed once it is stopped, its time is void, or another run may have done its work."""
+        match event:
+            case RunEnqueued(run):
+                self._enqueued[run] = event
+            case RunStopping(run):
+                self._not_awaited.add(run)
+            case RunFailed(run, requeued_as=bytes() as next_try) if run in self._not_awaited:
+                self._not_awaited.add(next_try)
+            case ClockReset():
+                self._not_awaited.update(self._enqueued)
+            case RunSucceeded(run) if run in self._enqueued:
+                done = self._enqueued[run]
+                for each in self.schedules.values():
+                    is_own = run in each.runs | each.exited | each.not_awaited
+                    may_repeat = done.retry_of is not None and done.scheduled_at is not None
+                    if is_own or may_repeat or done.overrides.args == each.plan.overrides.args:
+                        self._not_awaited |= each.runs | each.exited
 
     def overdue(self, at: int) -> list[schedules.ScheduleId]:
         """The schedules that should have fired or skipped an instant by this time."""
@@ -127,18 +162,19 @@ class ScheduleChecker:
         self.schedules[event.schedule] = Expected(event.plan, timetable, event.next_due, paused, set(event.unfinished))
 
     def _edited(self, event: schedules.ScheduleAdded, at: int) -> None:
-        """A replacement keeps the pause. It also keeps the unfinished runs, if both plans care about them."""
+        """A replacement keeps the pause. Its policy also applies to the unfinished runs."""
         self._checked.count(Invariant.INSTANTS)
         self._is_not_due(event.schedule, at)
         former, timetable = self.schedules[event.schedule], _timetable(event.plan)
         assert event.next_due == _next(timetable, at), "its new times must count from the replacement"
         assert (event.paused_since != NEVER) == former.paused, "a replacement changes the pause"
         kept = former.runs | (former.exited & self._finishing)
-        if schedules.ConcurrencyPolicy.ALLOW in (former.plan.concurrency, event.plan.concurrency):
-            kept = set()
+        not_awaited = former.not_awaited
+        if former.plan.concurrency is schedules.ConcurrencyPolicy.ALLOW:
+            kept, not_awaited = kept - self._not_awaited, not_awaited | (kept & self._not_awaited)
         exited = kept & self._finishing if event.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE else set()
         self.schedules[event.schedule] = Expected(
-            event.plan, timetable, event.next_due, former.paused, kept - exited, exited
+            event.plan, timetable, event.next_due, former.paused, kept - exited, exited, not_awaited
         )
 
     def _resumed(self, expected: Expected, next_due: int, at: int) -> None:
@@ -169,10 +205,11 @@ class ScheduleChecker:
         """Only a schedule with `Replace` deletes runs, and only its own unfinished ones, including their tries."""
         self._checked.count(Invariant.OVERLAP)
         [expected] = (each for key, each in self.schedules.items() if schedules.schedule_id_text(key) == schedule)
-        is_own = run in expected.runs or run in expected.exited
+        is_own = run in expected.runs | expected.exited | expected.not_awaited
         replaces = expected.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE and is_own
         assert replaces, f"the schedule {schedule} deletes {run.hex()}, which it does not replace"
         expected.runs.discard(run)
+        expected.not_awaited.discard(run)
 
     def _made_up(self, event: schedules.ScheduleMadeUp, record: Record) -> None:
         self._knows_instant(event, record)
@@ -205,7 +242,7 @@ class ScheduleChecker:
         if event.reason is schedules.SkipReason.OVERLAP:
             self._checked.count(Invariant.OVERLAP)
             assert expected.plan.concurrency is schedules.ConcurrencyPolicy.FORBID, f"{event}: it may overlap"
-            assert expected.runs, f"{event}: no earlier run is in the way"
+            assert expected.runs or expected.not_awaited, f"{event}: no earlier run is in the way"
         paused = expected.paused or pauses
         assert paused == (event.reason is schedules.SkipReason.PAUSED), f"{event}: paused is {paused}"
         self._advance(expected, event.last, event.next_due, at, fires=fires)

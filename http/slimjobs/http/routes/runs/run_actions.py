@@ -314,14 +314,17 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     return json_response(200, _retry_count_json(counts), reply.index, start_headers(start))
 
 
-def _for_digest(where: views.RunFilter) -> views.RunFilter:
+def _for_digest(where: views.RunFilter) -> msgspec.Raw:
     """The filter as it enters the digest of an idempotency key.
 
-    Fields that release 0.2.0.dev0 lacks are left out if they are unused, so that its keys stay valid.
+    Fields that release 0.2.0.dev0 lacks are left out if they are unused, so that its keys stay valid. A struct
+    cannot do that, since the header of its encoding depends on how many fields it declares.
     """
-    names = where.__struct_fields__
-    unused = (name for name in names[names.index("strict_from") + 1 :] if getattr(where, name) is None)
-    return msgspec.structs.replace(where, **dict.fromkeys(unused, msgspec.UNSET))
+    names, fields = where.__struct_fields__, msgspec.structs.asdict(where)
+    for name in names[names.index("strict_from") + 1 :]:
+        if fields[name] is None:
+            del fields[name]
+    return msgspec.Raw(msgspec.msgpack.encode(fields))
 
 
 async def _select_and_retry(

@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleSkipped, SkipReason
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
 
@@ -205,3 +206,9 @@ def test_older_level_refuses_an_alias_and_still_adds_a_double():
     for _ in range(2):
         scene.send(commands.AddSchedule(scene.new_id(), "dump", EIGHT, internal=True))
     assert len(scene.state.schedules.by_id) == 2
+
+
+def test_schedules_share_the_text_of_their_expression(scene):
+    scene.send(setting(EIGHT, "globex"))
+    first, second = restore(snapshot_frames(scene.state)).schedules.of("dump")
+    assert first.plan.expression is second.plan.expression

@@ -279,9 +279,10 @@ def override_bytes(plan: schedules.Plan) -> int:
 
 
 def _interned(plan: schedules.Plan) -> schedules.Plan:
-    """An equal plan that shares its common parts with other plans, which saves up to 140 bytes."""
+    """An equal plan that shares its common parts with other plans, which saves up to 200 bytes."""
     overrides = _NO_OVERRIDES if plan.overrides == _NO_OVERRIDES else plan.overrides
-    return msgspec.structs.replace(plan, time_zone=sys.intern(plan.time_zone), overrides=overrides)
+    expression, time_zone = sys.intern(plan.expression), sys.intern(plan.time_zone)
+    return msgspec.structs.replace(plan, expression=expression, time_zone=time_zone, overrides=overrides)
 
 
 class Schedules:

@@ -30,6 +30,7 @@ from slimjobs.core.decide.runs.retries import ENDED, REPAIRED_LEVEL, refuse_grou
 from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.node.history.api import HistoryQueries, HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply, SelectedRuns
+from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED, RunId, parse_run_id
 from slimjobs.eventlog.raft.types import Index
@@ -324,7 +325,7 @@ def _for_digest(where: views.RunFilter) -> msgspec.Raw:
     for name in names[names.index("strict_from") + 1 :]:
         if fields[name] is None:
             del fields[name]
-    return msgspec.Raw(msgspec.msgpack.encode(fields))
+    return msgspec.Raw(encode(fields))
 
 
 async def _select_and_retry(

@@ -90,7 +90,7 @@ async def test_refusal_names_its_cause_and_adds_nothing(clients, name, body, sta
     assert (await clients.admin.get(JOB)).json == []
 
 
-async def test_what_was_read_can_be_sent_back_and_writes_nothing(clients):
+async def test_response_can_be_sent_back_and_writes_nothing(clients):
     body = LEAP_DAY | {
         "Parameters": {"TOKEN": "t", "CUSTOMER": 17},
         "Args": [],

@@ -11,7 +11,7 @@ from collections import deque
 from typing import Final, NamedTuple
 
 MAX_BARS: Final = 32
-"""How many bars side by side are told apart."""
+"""The most bars side by side that are tracked separately."""
 
 
 class BarState(NamedTuple):

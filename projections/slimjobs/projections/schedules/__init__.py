@@ -7,4 +7,5 @@ A schedule's *ledger* lists the outcomes of its latest instants: the run that ea
 dashboard shows it under that name.
 
 `tables` has the data, `folds` applies the events, `listing` answers queries, and `backups` selects what is backed up.
+`doubles` finds a caller's schedule with the same times and input as a new one.
 """

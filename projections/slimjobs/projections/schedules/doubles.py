@@ -1,4 +1,4 @@
-"""Recognizes a *double*: a schedule with the same job, caller, times and input as another one."""
+"""Recognizes a *double*: a schedule with the same job, caller, times, input and concurrency key as another."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _NO_DEFAULTS: Final = Definition()
 
 
 def is_double(one: Plan, other: Plan) -> bool:
-    """Whether two plans have the same times and input."""
+    """Whether two plans have the same times, input and concurrency key."""
     return _times_and_input(one) == _times_and_input(other)
 
 

@@ -23,7 +23,7 @@ def with_early_runs(state: State, command: Trigger, decision: Decision) -> Decis
         return decision
     asked = {
         run: requested.overrides.not_before
-        for run, requested in zip(accepted.runs, command.runs, strict=False)  # a repeated bulk retry selects anew
+        for run, requested in zip(accepted.runs, command.runs, strict=False)  # a repeated bulk retry may differ
         if requested.overrides.not_before and requested.overrides.concurrency_key and requested.retry_of is None
     }
     if not asked:

@@ -75,7 +75,7 @@ def decide_add_schedule(
     return Decision(commands.ScheduleCreated(command.schedule, double_of=_double_of(state, added)), events)
 
 
-# External callers cannot be told apart, and must not learn the hidden input of another one's schedule.
+# All external callers count as one owner. A warning would confirm the hidden input of another caller's schedule.
 def _double_of(state: State, added: ScheduleAdded) -> ScheduleId | None:
     if added.author is Author.EXTERNAL:
         return None

@@ -6,6 +6,7 @@ Triggers are the hot path, and Quart would cost more than all their other work. 
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Literal
@@ -145,7 +146,9 @@ class Application:
             caller, cors_headers = apply_cors(origins, caller, scope["method"], headers)
             added += cors_headers
         client = scope.get("state", {}).get(CLIENT_STREAM)
-        context = RequestContext(caller, scope["path"], trace_of(headers), client.has_left if client else bool)
+        has_left = client.has_left if client else bool
+        arrived_at = math.inf if self._api.settings.simulation else started
+        context = RequestContext(caller, scope["path"], trace_of(headers), has_left, arrived_at=arrived_at)
         responder = _Responder(send, self._api, context, added, self._trust.prefix(peer, headers))
         try:
             if caller.credential is None or scope["method"] != "GET":  # a command must get its response

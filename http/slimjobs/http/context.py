@@ -52,6 +52,13 @@ MAX_CONCURRENT_VIEWS: Final = 4
 QUEUE_TIMEOUT_SECONDS: Final = 5.0
 """How long such a query waits for its turn before it is refused."""
 
+LONGEST_WAIT_SECONDS: Final = 55.0
+WAIT_RESPONSE_SECONDS: Final = 57.5
+"""A wait ends at the first of these times after its request has arrived, and is answered by the second.
+
+After 60 s, nginx and many load balancers give up. nginx then counts the node as failed, for all callers.
+"""
+
 SHORT_OF_MEMORY: Final = Unavailable(f"this node is short of memory. {REMEDY}", kind=UnavailableKind.MEMORY)
 
 _T = TypeVar("_T")
@@ -146,10 +153,20 @@ class RequestContext(msgspec.Struct, frozen=True):
     has_left: Callable[[], bool] = lambda: False
     right: Right = Right.ADMIN
     read_index: int | None = None  # one that was confirmed while a shared read waited for its turn
+    arrived_at: float = math.inf  # by trio's clock; infinite in a simulation, where that clock ends no wait
 
     @property
     def rights(self) -> Rights:
         return self.caller.rights
+
+    def limit_wait(self, seconds: float) -> float:
+        """For how long a wait may last if it begins now, and the caller has asked for `seconds`."""
+        left = self.arrived_at + LONGEST_WAIT_SECONDS - trio.current_time()
+        return max(0.0, min(seconds, left))
+
+    def until_wait_is_overdue(self) -> trio.CancelScope:
+        """A scope that is cancelled when a request with a wait must get its response."""
+        return trio.move_on_at(self.arrived_at + WAIT_RESPONSE_SECONDS)
 
 
 @asynccontextmanager

@@ -24,7 +24,7 @@ async def timed(client, target):
 @pytest.mark.parametrize("query", ["", "wait=60", "after=7", "after=6&wait=60", "after=8&wait=60"])
 async def test_responds_at_once_without_asking_the_leader(external_client, service, query):
     body, seconds = await timed(external_client, f"/log/index?{query}")
-    assert (body, seconds < 60, service.queries) == ({"Index": 7, "HasLeader": True}, True, [])
+    assert (body, seconds < 50, service.queries) == ({"Index": 7, "HasLeader": True}, True, [])
 
 
 @pytest.mark.parametrize("query", ["after=-1", "after=x", "wait=61", "until=3"])

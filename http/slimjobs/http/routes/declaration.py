@@ -167,9 +167,18 @@ class Route(msgspec.Struct, frozen=True):
             arguments = RouteArguments(self.parameters, request, self.ignores_query)
         except BadRequest as error:
             return await self._refuse(api, context, request, error)
-        if self.shared and "wait" not in request.query:  # a long poll would keep its turn
+        if self.method == "GET" and "wait" in request.query:  # never shared, since it would keep its turn
+            return await self._long_poll(api, context, arguments)
+        if self.shared:
             return await self._share(api, context, arguments)
         return await self._handle(api, context, arguments)
+
+    async def _long_poll(
+        self, api: ApiContext, context: RequestContext, arguments: RouteArguments
+    ) -> HttpResponse | StreamingResponse:
+        with context.until_wait_is_overdue():
+            return await self._handle(api, context, arguments)
+        return refusal_response(errors.Unavailable("the read at the end of the wait took too long"), context.path)
 
     async def _share(
         self, api: ApiContext, context: RequestContext, arguments: RouteArguments

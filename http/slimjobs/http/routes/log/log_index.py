@@ -64,7 +64,7 @@ async def show_log_index(
     if api.index_waits[has_role] < MAX_WAITING:
         api.index_waits[has_role] += 1
         try:
-            await _wait_for_change(api, arguments[AFTER], arguments[WAIT])
+            await _wait_for_change(api, arguments[AFTER], context.limit_wait(arguments[WAIT]))
         finally:
             api.index_waits[has_role] -= 1
     has_leader = not api.service.not_ready or await _reaches_leader(api)

@@ -115,7 +115,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
     job, run, stale = arguments[parameters.JOB], parse_run_id(arguments[parameters.RUN]), arguments[parameters.STALE]
     if run is None:
         return await invalid_id(api, context, job, arguments[parameters.RUN], stale)
-    query = ShowRun(job, run, wait_seconds=arguments[WAIT], **context.rights.as_fields())
+    query = ShowRun(job, run, wait_seconds=context.limit_wait(arguments[WAIT]), **context.rights.as_fields())
     reply = api.observe(await api.wait_for_change(query, stale))
     if not isinstance(reply.value, RunDetail):
         return await run_refusal(api, reply, context)

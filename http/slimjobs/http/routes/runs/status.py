@@ -143,6 +143,7 @@ async def _read_after_wait(
         except HistoryTimeout:  # its own text advises filters that these routes do not have
             raise HistoryTimeout("The history of this node is busy. Try again, or ask another node.") from None
         unfinished = [work.current.id for work in found.value if not work.status.has_ended]
+        seconds = context.limit_wait(seconds)
         if len(unfinished) < len(ids) or seconds <= 0:
             return found
         wait = partial(api.service.wait_for_end, unfinished, found.index, seconds)

@@ -64,7 +64,7 @@ async def wait_for_end(
     virtual_deadline_ms = (
         api.service.wall_ms + round(seconds * 1000) if simulation and simulation.has_timeouts else math.inf
     )
-    deadline = math.inf if simulation else trio.current_time() + (seconds if may_wait else 0.0)
+    deadline = math.inf if simulation else trio.current_time() + (context.limit_wait(seconds) if may_wait else 0.0)
     keeps_result = needs_result = False
 
     async def update(wait_seconds: float = 0.0) -> bool:
@@ -122,7 +122,10 @@ async def wait_for_end(
 
 
 async def _with_result(api: ApiContext, context: RequestContext, run: RunId, ended: CreatedJson) -> CreatedJson:
-    if (result := await read_result(api, context, run)) is None:
+    result = None
+    with context.until_wait_is_overdue():
+        result = await read_result(api, context, run)
+    if result is None:
         result = {"warnings": (f"the result cannot be read now; ask GET /runs/{run_id_text(run)}",)}
     return msgspec.structs.replace(ended, **result)
 

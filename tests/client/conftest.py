@@ -1,12 +1,15 @@
 """Runs the tests against `Client`, and against `AsyncClient` under asyncio and trio."""
 
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
+import trio.testing
 from anyio.from_thread import start_blocking_portal
 
 from slimjobs.client import AsyncClient, Client
 from tests.client.support.portal import ThroughPortal
+from tests.client.support.scripted import ScriptedServer
 
 KINDS = ["blocking", *(pytest.param(each, marks=pytest.mark.slow) for each in ("asyncio", "trio"))]
 
@@ -35,3 +38,28 @@ def set_constant(monkeypatch):
             monkeypatch.setattr(f"slimjobs.client.{package}.{name}", value)
 
     return set_in_both
+
+
+@pytest.fixture
+def clock():
+    """Begins at 0, and jumps ahead when nothing happens. The sockets get a little real time first."""
+    return trio.testing.MockClock(autojump_threshold=0.02)
+
+
+@pytest.fixture
+def serve(nursery):
+    """Starts a `ScriptedServer`. The test must also take `clock`."""
+
+    async def fail_after_a_day():
+        await trio.sleep(86_400)
+        raise AssertionError("the client hangs")
+
+    nursery.start_soon(fail_after_a_day)
+
+    async def start(*script):
+        server = ScriptedServer(script)
+        [listener] = await nursery.start(partial(trio.serve_tcp, server.handle, 0, host="127.0.0.1"))
+        server.url = f"http://127.0.0.1:{listener.socket.getsockname()[1]}"
+        return server
+
+    return start

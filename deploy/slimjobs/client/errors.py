@@ -2,15 +2,29 @@
 
 from __future__ import annotations
 
+import re
+import string
+import urllib.parse
 from collections.abc import Mapping
 from email.message import Message
 from typing import Any, Final, NamedTuple
 
+from .retry_after import retry_after_seconds
+
 UNAVAILABLE: Final = frozenset({502, 503, 504})
 """Statuses of a temporary outage, from the service or from a proxy in front of it."""
 
-_PROBLEM_URN: Final = "urn:slimjobs:problem:"
+PROXY_CAUSES: Final = {
+    413: "says that the request is too large",
+    429: "limits the rate of requests",
+    **dict.fromkeys(UNAVAILABLE, "says that the service is unavailable"),
+}
+"""What a status means if it comes from a proxy."""
+
+PROBLEM_URN: Final = "urn:slimjobs:problem:"
 _MAY_BE_DONE: Final = "; the request may or may not have been carried out"
+# The password ends at the last @, even if it has characters that should have been escaped.
+_PASSWORD: Final = re.compile(r"^((?:[^:/]*:?//)?+[^:]*:).*@", re.DOTALL)
 
 
 class ClientError(Exception):
@@ -66,19 +80,30 @@ class ResponseLost(ClientError):
 
 
 class UnexpectedServer(ClientError):
-    """The response is not from slimjobs. With 502, 503 or 504 it is probably from a proxy in front of it."""
+    """The response is not from slimjobs. With 413, 429 or 502 to 504 it is probably from a proxy in front of it."""
 
-    def __init__(self, url: str, status: int, is_write: bool = False) -> None:
+    def __init__(self, url: str, status: int, is_write: bool = False, headers: Message | None = None) -> None:
         super().__init__(url, status, is_write)
         self.url, self.status = url, status
-        self.is_temporary = status in UNAVAILABLE
+        self.is_temporary = status in UNAVAILABLE or status == 429
         self.outcome_unknown = is_write and not 300 <= status < 500
+        headers = headers or Message()
+        self.retry_after = retry_after_seconds(headers)
+        """The seconds after which the server expects to accept the request, if it says so."""
+        location = without_password(str(headers.get("Location", "")))
+        self._location = urllib.parse.quote(location, safe=string.punctuation)
 
     def __str__(self) -> str:
         note = _MAY_BE_DONE if self.outcome_unknown and self.status >= 500 else ""
         if self.status in (302, 303, 401, 403):
             note = "; if that is a proxy's sign-in, use the node's own address and a token"
-        return f"the server at {self.url} is not slimjobs (it answered {self.status}){note}"
+        if self.status in PROXY_CAUSES:
+            cause = f"the proxy at {self.url} {PROXY_CAUSES[self.status]}"
+        elif self._location and 300 <= self.status < 400:
+            cause = f"the server at {self.url} redirects to {self._location}"
+        else:
+            cause = f"the server at {self.url} is not slimjobs"
+        return f"{cause} (it answered {self.status}){note}"
 
 
 class ServerTooOld(ClientError):
@@ -109,7 +134,7 @@ class RequestRefused(ClientError):
     def __init__(self, status: int, problem: Mapping[str, Any], headers: Message | None = None) -> None:
         super().__init__(status, problem)
         self.status, self.problem, self.headers = status, problem, headers or Message()
-        self.kind: str = problem.get("type", "").removeprefix(_PROBLEM_URN)
+        self.kind: str = problem.get("type", "").removeprefix(PROBLEM_URN)
         """The end of the problem's type, such as `queue-full`; `about:blank` if the status says it all."""
         self.title: str = problem.get("title", "")
         self.detail: str = problem.get("detail", "")
@@ -122,8 +147,7 @@ class RequestRefused(ClientError):
     @property
     def retry_after(self) -> int | None:
         """The seconds after which the service expects to accept the request, if it says so."""
-        seconds = self.headers.get("Retry-After", "")
-        return int(seconds) if seconds.isdecimal() else None
+        return retry_after_seconds(self.headers)
 
     def __str__(self) -> str:
         detail, errors = self.detail, self.errors
@@ -183,3 +207,18 @@ _REFUSALS: Final = {
 def refusal(status: int, problem: Mapping[str, Any], headers: Message | None = None) -> RequestRefused:
     """The most specific exception for a problem document."""
     return _REFUSALS.get(status, RequestRefused)(status, problem, headers)
+
+
+def is_throttled(error: ClientError) -> bool:
+    """Whether it is a gateway's 429. That of a node is not temporary."""
+    return isinstance(error, RequestRefused | UnexpectedServer) and error.status == 429 and error.is_temporary
+
+
+def requested_pause(error: ClientError) -> int | None:
+    """The `Retry-After` of the error's response, if it has one."""
+    return error.retry_after if isinstance(error, RequestRefused | UnexpectedServer) else None
+
+
+def without_password(url: str) -> str:
+    """The URL for a message. It need not be valid."""
+    return _PASSWORD.sub(r"\1***@", url)

@@ -37,7 +37,7 @@ class ClientResponse(NamedTuple):
 
 
 class NodeAddress(NamedTuple):
-    """The address of a node."""
+    """The address of a node. `url` is for messages, and has no password."""
 
     url: str
     secure: bool
@@ -114,6 +114,18 @@ def parse_json(url: str, status: int, data: bytes, is_write: bool) -> Any:
         raise errors.UnexpectedServer(url, status, is_write) from None
 
 
+def problem_error(url: str, status: int, headers: Message, data: bytes, is_write: bool) -> errors.ClientError:
+    """The error for a problem document. Gateways send these too, with members of their own."""
+    try:
+        refused = errors.refusal(status, json.loads(data), headers)
+    except (ValueError, TypeError, AttributeError):
+        return errors.UnexpectedServer(url, status, is_write, headers)
+    is_from_node = INDEX_HEADER in headers or refused.problem.get("type", "").startswith(errors.PROBLEM_URN)
+    if status == http.HTTPStatus.TOO_MANY_REQUESTS and not is_from_node:
+        refused.is_temporary = True
+    return refused
+
+
 def checked_headers(headers: Mapping[str, Text] | None) -> Mapping[str, str]:
     texts = {name: to_text(f"the header {name}", value) for name, value in (headers or {}).items()}
     for name, value in texts.items():
@@ -122,16 +134,28 @@ def checked_headers(headers: Mapping[str, Text] | None) -> Mapping[str, str]:
     return texts
 
 
-def parse_url(url: str) -> NodeAddress:
+def parse_urls(urls: Sequence[str]) -> list[NodeAddress]:
+    nodes = []
+    for url in urls:
+        if (node := _parse_url(url)) is None:
+            # A comma in a password splits its URL, and the parts no longer show where the password is.
+            shown = ",".join(urls) if any("@" in each for each in urls) else url
+            raise errors.InvalidArgument("url", f"must be http://HOST:PORT, not '{errors.without_password(shown)}'")
+        nodes.append(node)
+    return nodes
+
+
+def _parse_url(url: str) -> NodeAddress | None:
     try:
         split = urllib.parse.urlsplit(url)
         if split.scheme in ("http", "https") and split.hostname and split.hostname.encode("idna"):
             path = urllib.parse.quote(split.path.rstrip("/"), safe="/%:@!$&'*+;=()")
             http.client.HTTPConnection(split.hostname, 1)  # rejects blanks and control characters
-            return NodeAddress(url.rstrip("/"), split.scheme == "https", split.hostname, split.port, path)
+            shown = errors.without_password(url.rstrip("/"))
+            return NodeAddress(shown, split.scheme == "https", split.hostname, split.port, path)
     except (ValueError, http.client.InvalidURL):
         pass
-    raise errors.InvalidArgument("url", f"must be http://HOST:PORT, not '{url}'")
+    return None
 
 
 # Escaping would not help: the service unescapes the path, and 'greet/ID' would be another route. A proxy resolves '..'.

@@ -25,6 +25,11 @@ def cut_after(marker):
     return ("cut", marker, b"")
 
 
+def freeze_after(marker):
+    """Like `cut_after`, but the connection stays open and silent, as when the node's machine is lost."""
+    return ("freeze", marker, b"")
+
+
 def replace_with(response):
     """The node gets the request, but the client gets this response."""
     return ("cut", b"", response)
@@ -49,6 +54,8 @@ class _Connection(socketserver.StreamRequestHandler):
             if action != "refuse":
                 self._forward(head + b"Connection: close\r\n\r\n" + body, marker)
             self.wfile.write(replacement)
+            if action == "freeze":
+                self.rfile.read()
 
     def _forward(self, request, marker):
         with socket.create_connection(("127.0.0.1", self.server.node_port)) as node:

@@ -216,6 +216,11 @@ def test_invalid_value_names_key_and_type(key: str, text: str, description: str)
     assert description in line
 
 
+def test_invalid_url_is_shown_without_its_password() -> None:
+    line = problem(SlimFaas__PublicUrl="https://ada:p@ss/word@jobs.example.com")
+    assert line.startswith("SlimFaas__PublicUrl: 'https://ada:***@jobs.example.com' is not valid")
+
+
 def test_every_problem_is_listed() -> None:
     assert len(read_result(SlimFaas__HttpPort="x", SlimData__Port="y", SlimFaas__LogLevel="z").problems) == 3
 

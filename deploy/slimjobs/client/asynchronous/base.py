@@ -67,12 +67,12 @@ class AsyncClientBase:
         self._generates_keys = generate_keys
 
     def __repr__(self) -> str:
-        return f"AsyncClient({self.url!r})"
+        return f"AsyncClient({self.transport.url!r})"
 
     @property
     def url(self) -> str:
         """The URLs, separated by commas."""
-        return self.transport.url
+        return self.transport.given_url
 
     async def request(
         self, method: str, path: str, body: object = None, headers: Mapping[str, Text] | None = None
@@ -124,7 +124,7 @@ class AsyncClientBase:
             yield
         except RequestRefused as refused:
             if refused.status in (404, 405) and refused.kind == "about:blank":
-                raise ServerTooOld(self.url, feature) from None
+                raise ServerTooOld(self.transport.url, feature) from None
             raise
 
 

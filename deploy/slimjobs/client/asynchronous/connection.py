@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from email.message import Message
 
 import anyio
@@ -52,7 +52,8 @@ class AsyncConnection:
         if self._http.our_state is h11.DONE:
             self._http.start_next_cycle()
         self._timeout = request.timeout
-        with _within(self._timeout):
+        # A proxy may refuse a large body and close the connection before all is sent. Its response says why.
+        with suppress(ConnectionError), _within(self._timeout):
             await self._stream.send(self._encode(request, headers))
         while not isinstance(response := await self._next_event(), h11.Response):
             pass  # such as 100 Continue
@@ -66,6 +67,10 @@ class AsyncConnection:
         if self._http.their_state is h11.SEND_BODY and isinstance(event := await self._next_event(), h11.Data):
             return bytes(event.data)
         return b""
+
+    def remove_timeout(self) -> None:
+        """Let the rest of this response be silent for any time."""
+        self._timeout = None
 
     def is_reusable(self) -> bool:
         if self._stream is None or self._http.their_state is not h11.DONE or any(self._http.trailing_data):

@@ -11,12 +11,10 @@ from ..errors import ClientError, refusal
 from ..results import LogEvent
 from ..transport import JsonObject
 from . import runtime
-from .transport import AsyncBackoff, AsyncHttpTransport, AsyncOpenResponse
+from .retries import AsyncBackoff
+from .transport import AsyncHttpTransport, AsyncOpenResponse
 
 COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
-
-IDLE_TIMEOUT_SECONDS: Final = 40.0
-"""Reconnect if a live stream is idle for this long. The service sends a heartbeat every 15 s."""
 
 RECONNECT_SECONDS: Final = 1.0
 
@@ -26,14 +24,16 @@ async def read_events(
 ) -> AsyncGenerator[LogEvent, None]:
     """Every event once and in order. A live stream that has begun outlasts any outage."""
     read_message = _read_server_sent_event if follow else _read_json_line
-    timeout = IDLE_TIMEOUT_SECONDS if follow else None
+    pauses = transport.new_pauses()
     backoff: AsyncBackoff | None = None
     while True:
         headers = {"Accept": "text/event-stream"} if follow else {}
         if after is not None:
             headers["Last-Event-ID"] = after
         try:
-            async with transport.open(path, headers, timeout, retry_seconds=0) as response:
+            async with transport.open(path, headers, transport.stream_timeout, pauses) as response:
+                if not follow:  # a node sends nothing while it searches the log for the next match
+                    response.connection.remove_timeout()
                 if (index := response.headers.get(COMPLETE_FROM)) is not None:
                     on_gap(int(index))
                 while message := await read_message(response):
@@ -41,11 +41,11 @@ async def read_events(
                     if event is not None and "Index" not in event:  # a problem document ends the stream
                         raise refusal(event["status"], event)
                     after = cursor or after
-                    backoff = AsyncBackoff(math.inf, transport.on_retry, RECONNECT_SECONDS) if follow else None
+                    backoff = AsyncBackoff(math.inf, transport.on_retry, pauses, RECONNECT_SECONDS) if follow else None
                     if event is not None:
                         yield LogEvent(event)
         except ClientError as error:
-            backoff = backoff or AsyncBackoff(transport.retry_seconds, transport.on_retry)
+            backoff = backoff or transport.default_backoff(pauses)
             if not await backoff.pause(error):
                 raise
         else:

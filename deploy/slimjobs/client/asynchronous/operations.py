@@ -202,7 +202,7 @@ class AsyncOperations(AsyncClientBase):
             await self.request("DELETE", f"/runs/{await self._checked_id(run)}/logs")
         except RequestRefused as refused:
             if refused.status == 405:
-                raise ServerTooOld(self.url, "delete stored output") from None
+                raise ServerTooOld(self.transport.url, "delete stored output") from None
             raise
 
     async def retry(self, run: RunLike, *, key: Text | None = None, skip_retried: bool = False) -> RunRef:

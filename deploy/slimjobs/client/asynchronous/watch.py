@@ -12,12 +12,14 @@ from functools import partial
 from typing import Final
 
 from ..deadline import WaitDeadline
-from ..errors import ClientError, NotFound, RequestRefused, WaitTimeout
+from ..errors import ClientError, NotFound, RequestRefused, WaitTimeout, is_throttled
 from ..results import GroupProgress, JobRun, RunRef, WorkStatus
+from ..retry_after import RequestedPauses
 from ..transport import quote_segment
 from . import runtime
 from .output import AsyncAttemptOutput
-from .transport import AsyncBackoff, AsyncHttpTransport
+from .retries import AsyncBackoff
+from .transport import AsyncHttpTransport
 from .waiters import SHORT_POLL_SECONDS, AsyncWaiters
 
 POLL_SECONDS: Final = 20.0
@@ -41,7 +43,7 @@ async def read_run(
     run: RunRef,
     wait: float = 0,
     timeout: float | None = None,
-    retry_seconds: float | None = None,
+    pauses: RequestedPauses | None = None,
     needs_result: bool = True,
     on_headers: Callable[[Mapping[str, str]], None] = lambda _: None,
     turn_seconds: float = math.inf,
@@ -49,9 +51,7 @@ async def read_run(
     """A run, after its next change or `wait` seconds. One that has expired or was deleted comes from the history."""
 
     async def read(path: str) -> JobRun:
-        response = await transport.request(
-            "GET", path, timeout=timeout, retry_seconds=retry_seconds, turn_seconds=turn_seconds
-        )
+        response = await transport.request("GET", path, timeout=timeout, pauses=pauses, turn_seconds=turn_seconds)
         on_headers(response.headers)
         return JobRun(response.body)
 
@@ -229,9 +229,9 @@ class AsyncRunWatch:
                 return
             except ClientError as error:
                 if backoff is None or output.responses > responses:
-                    backoff = AsyncBackoff(outage_seconds, self._transport.on_retry, FIRST_DELAY_SECONDS)
+                    backoff = AsyncBackoff(outage_seconds, self._transport.on_retry, output.pauses, FIRST_DELAY_SECONDS)
                 # If the service is there but the output is not, try only once more after the attempt's end.
-                is_refused = isinstance(error, RequestRefused)
+                is_refused = isinstance(error, RequestRefused) and not is_throttled(error)
                 if (is_refused and has_ended) or not await backoff.pause(error):
                     raise
             if is_refused:
@@ -239,7 +239,8 @@ class AsyncRunWatch:
                 has_ended = state.has_ended or state.attempts > (output.attempt or 0)
 
     async def _read(self, wait: float) -> JobRun:
-        backoff = AsyncBackoff(self._deadline.remaining(), self._transport.on_retry, FIRST_DELAY_SECONDS)
+        pauses = self._transport.new_pauses()
+        backoff = AsyncBackoff(self._deadline.remaining(), self._transport.on_retry, pauses, FIRST_DELAY_SECONDS)
         while True:
             remaining = max(0, self._deadline.remaining())
             timeout = min(wait + self._transport.timeout, self._deadline.request_seconds())
@@ -249,7 +250,7 @@ class AsyncRunWatch:
                     self._run,
                     min(wait, remaining),
                     timeout,
-                    retry_seconds=0,
+                    pauses=pauses,
                     needs_result=self._needs_result,
                     on_headers=self._deadline.read_headers,
                     turn_seconds=self._deadline.request_seconds(),

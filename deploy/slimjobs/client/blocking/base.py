@@ -68,12 +68,12 @@ class ClientBase:
         self._generates_keys = generate_keys
 
     def __repr__(self) -> str:
-        return f"Client({self.url!r})"
+        return f"Client({self.transport.url!r})"
 
     @property
     def url(self) -> str:
         """The URLs, separated by commas."""
-        return self.transport.url
+        return self.transport.given_url
 
     def request(
         self, method: str, path: str, body: object = None, headers: Mapping[str, Text] | None = None
@@ -125,7 +125,7 @@ class ClientBase:
             yield
         except RequestRefused as refused:
             if refused.status in (404, 405) and refused.kind == "about:blank":
-                raise ServerTooOld(self.url, feature) from None
+                raise ServerTooOld(self.transport.url, feature) from None
             raise
 
 

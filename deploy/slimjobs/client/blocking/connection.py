@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import http.client
+import ssl
 import weakref
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from email.message import Message
 
 from ..connector import Connector
@@ -27,6 +28,7 @@ class Connection:
         self._http.connect()
         if self.node.secure:
             self._http.sock = self._connector.start_tls(self._http.sock, self.node.host)
+        self._socket = self._http.sock  # `http.client` forgets it at a response that ends the connection
         # Not `self._http.close`: at exit, that would wait for a daemon thread that is reading a response.
         weakref.finalize(self, self._http.sock.close)
 
@@ -38,7 +40,9 @@ class Connection:
         self._is_complete = False
         self._http.sock.settimeout(request.timeout)
         with _as_os_error():
-            self._http.request(request.method, self.node.path + request.path, request.content, headers)
+            # A proxy may refuse a large body and close the connection before all is sent. Its response says why.
+            with suppress(ConnectionError, ssl.SSLEOFError):
+                self._http.request(request.method, self.node.path + request.path, request.content, headers)
             self._response = self._http.getresponse()
         return self._response.status, self._response.headers
 
@@ -53,6 +57,10 @@ class Connection:
             self._response.close()
             self._is_complete = True
         return block
+
+    def remove_timeout(self) -> None:
+        """Let the rest of this response be silent for any time."""
+        self._socket.settimeout(None)
 
     def is_reusable(self) -> bool:
         return self._is_complete and self._http.sock is not None and is_open_and_silent(self._http.sock)

@@ -12,12 +12,10 @@ from ..errors import ClientError, refusal
 from ..results import LogEvent
 from ..transport import JsonObject
 from . import runtime
-from .transport import Backoff, HttpTransport, OpenResponse
+from .retries import Backoff
+from .transport import HttpTransport, OpenResponse
 
 COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
-
-IDLE_TIMEOUT_SECONDS: Final = 40.0
-"""Reconnect if a live stream is idle for this long. The service sends a heartbeat every 15 s."""
 
 RECONNECT_SECONDS: Final = 1.0
 
@@ -27,14 +25,16 @@ def read_events(
 ) -> Generator[LogEvent, None, None]:
     """Every event once and in order. A live stream that has begun outlasts any outage."""
     read_message = _read_server_sent_event if follow else _read_json_line
-    timeout = IDLE_TIMEOUT_SECONDS if follow else None
+    pauses = transport.new_pauses()
     backoff: Backoff | None = None
     while True:
         headers = {"Accept": "text/event-stream"} if follow else {}
         if after is not None:
             headers["Last-Event-ID"] = after
         try:
-            with transport.open(path, headers, timeout, retry_seconds=0) as response:
+            with transport.open(path, headers, transport.stream_timeout, pauses) as response:
+                if not follow:  # a node sends nothing while it searches the log for the next match
+                    response.connection.remove_timeout()
                 if (index := response.headers.get(COMPLETE_FROM)) is not None:
                     on_gap(int(index))
                 while message := read_message(response):
@@ -42,11 +42,11 @@ def read_events(
                     if event is not None and "Index" not in event:  # a problem document ends the stream
                         raise refusal(event["status"], event)
                     after = cursor or after
-                    backoff = Backoff(math.inf, transport.on_retry, RECONNECT_SECONDS) if follow else None
+                    backoff = Backoff(math.inf, transport.on_retry, pauses, RECONNECT_SECONDS) if follow else None
                     if event is not None:
                         yield LogEvent(event)
         except ClientError as error:
-            backoff = backoff or Backoff(transport.retry_seconds, transport.on_retry)
+            backoff = backoff or transport.default_backoff(pauses)
             if not backoff.pause(error):
                 raise
         else:

@@ -203,7 +203,7 @@ class Operations(ClientBase):
             self.request("DELETE", f"/runs/{self._checked_id(run)}/logs")
         except RequestRefused as refused:
             if refused.status == 405:
-                raise ServerTooOld(self.url, "delete stored output") from None
+                raise ServerTooOld(self.transport.url, "delete stored output") from None
             raise
 
     def retry(self, run: RunLike, *, key: Text | None = None, skip_retried: bool = False) -> RunRef:

@@ -50,6 +50,8 @@ class AttemptOutput:
         self.attempt = attempt
         """None for the latest. A response with stored or kept output sets it."""
         self.responses = 0
+        self.pauses = transport.new_pauses()
+        """For the caller's backoff, if it follows the output."""
         self._position: str | None = None
         self._delivered = self._checksum = 0
         self._was_interrupted = False
@@ -93,8 +95,12 @@ class AttemptOutput:
             "timestamps": "true" if self._timestamps else None,
             "position": self._position,
         }
-        timeout, retry_seconds = (None, 0) if self._follow else (self._transport.timeout, None)
-        request = self._transport.open(with_query(path, query), _ACCEPT, timeout, retry_seconds)
+        if self._follow:
+            request = self._transport.open(
+                with_query(path, query), _ACCEPT, self._transport.stream_timeout, self.pauses
+            )
+        else:
+            request = self._transport.open(with_query(path, query), _ACCEPT, self._transport.timeout)
         try:
             response = stack.enter_context(request)
         except RequestRefused as refused:  # nodes up to 0.3.0 know neither parameter
@@ -104,6 +110,8 @@ class AttemptOutput:
                 raise
             self._position = None
             return self._request(path, stack)
+        if self._follow and _is_stream_without_heartbeats(response.headers):
+            response.connection.remove_timeout()
         response.wait_for_body()
         return response
 
@@ -160,6 +168,11 @@ def describe_kept_end(key: str) -> str:
 def _describe_gap(size: int | None, cause: str) -> str:
     what = "a part of this output may be missing" if size is None else f"{size:,} bytes of this output were left out"
     return f"{what}: {_CAUSES[cause]}" if cause in _CAUSES else f"{what} ({cause})"
+
+
+def _is_stream_without_heartbeats(headers: Message) -> bool:
+    """Nodes up to 0.3.0 send live output only as plain text, which is silent while the job is."""
+    return headers.get_content_type() != _NDJSON and headers.get("X-SlimFaas-Output") != "kept"
 
 
 def _older_node_lacks_timestamps(refused: RequestRefused) -> bool:

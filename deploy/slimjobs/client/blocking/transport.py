@@ -1,13 +1,8 @@
 # Generated from ../asynchronous/transport.py by `python -m tests.client.support.generate`. Do not edit.
 """HTTP/1.1 to the nodes of a service, with failover and retries.
 
-A request is sent again only if that cannot apply it twice:
-
-    no connection, or 503 from a node    nothing was done: always
-    no response, 504, a proxy's 502-504  the outcome is unknown: only reads, idempotent writes, and writes with a key
-
-Every URL is tried once, beginning with the one that responded last. Further rounds follow, with exponential backoff,
-for as long as `Backoff` allows.
+A round tries each URL once, in the order of `NodeOrder`. Further rounds follow for as long as the rules in `retries`
+allow. They leave out a URL until its `Retry-After` has passed.
 
 A node may close an idle connection just as a request is sent on it. So only a repeatable request reuses one.
 """
@@ -17,16 +12,18 @@ from __future__ import annotations
 import http
 import json
 import math
-import random
 from collections import deque
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from email.message import Message
+from functools import partial
 from typing import Final, TypeVar
 
 from .. import errors
 from ..connector import Connector
+from ..node_order import NodeOrder
 from ..per_process import PerProcess
+from ..retry_after import RequestedPauses
 from ..transport import (
     INDEX_HEADER,
     SIMULATION_HEADER,
@@ -38,43 +35,20 @@ from ..transport import (
     checked_headers,
     most_informative,
     parse_json,
-    parse_url,
+    parse_urls,
+    problem_error,
     unreachable_error,
 )
 from ..values import Text, to_list, to_text
 from . import runtime
 from .connection import Connection
 from .pool import IdleConnections, Turns
+from .retries import Backoff, Tries
 
-FIRST_DELAY_SECONDS: Final = 0.1
-MAX_DELAY_SECONDS: Final = 2.0
-
-_CONCLUSIVE: Final = frozenset({400, 409, 422})
-"""Refusals that a request would have got at every try.
-
-If a retry gets one, the earlier try whose response was lost cannot have had an effect either.
-"""
+STREAM_SILENCE_SECONDS: Final = 40.0
+"""A live stream that is silent for this long is dead. A node sends a heartbeat every 15 s."""
 
 _T = TypeVar("_T")
-
-
-class Backoff:
-    """The pauses between the tries of one operation, for at most `seconds`. They double, with jitter."""
-
-    def __init__(
-        self, seconds: float, on_retry: Callable[[errors.ClientError], None], delay: float = FIRST_DELAY_SECONDS
-    ) -> None:
-        self._deadline, self._on_retry, self._delay = runtime.now() + seconds, on_retry, delay
-
-    def pause(self, error: errors.ClientError) -> bool:
-        """Report the error and sleep. Returns False at once if it is permanent or the time is up."""
-        remaining = self._deadline - runtime.now()
-        if not error.is_temporary or remaining <= 0:
-            return False
-        self._on_retry(error)
-        runtime.sleep(min(remaining, self._delay * random.uniform(0.5, 1)))
-        self._delay = min(2 * self._delay, MAX_DELAY_SECONDS)
-        return True
 
 
 class OpenResponse:
@@ -113,35 +87,6 @@ class OpenResponse:
         return self._lines.popleft()
 
 
-class _Tries:
-    """What the failed tries of one request say about its outcome."""
-
-    def __init__(self, request: OutgoingRequest) -> None:
-        self._request, self._key_expires_at = request, math.inf
-        self.uncertain: errors.ClientError | None = None
-        """The error of a try that may have been applied. Later errors would wrongly say that nothing was done."""
-
-    def begin(self) -> float:
-        """The time at which the next try begins. Raises if the key can no longer prevent a duplicate."""
-        now = runtime.now()
-        if self.uncertain and now >= self._key_expires_at:
-            raise self.uncertain
-        return now
-
-    def record(self, error: errors.ClientError, began: float) -> None:
-        """Note the error of a try. Raises if no other may follow."""
-        request = self._request
-        error.idempotency_key = request.key
-        if not error.is_temporary:
-            if self.uncertain and not (isinstance(error, errors.RequestRefused) and error.status in _CONCLUSIVE):
-                raise self.uncertain from error
-            raise error
-        if request.is_write and error.outcome_unknown:
-            if not request.is_repeatable:
-                raise error
-            self.uncertain, self._key_expires_at = error, min(self._key_expires_at, began + request.key_seconds)
-
-
 class HttpTransport:
     """Sends requests to the first node that responds. All methods raise `ClientError`."""
 
@@ -157,8 +102,12 @@ class HttpTransport:
         on_warning: Callable[[str], None] = lambda _: None,
     ) -> None:
         urls = url.split(",") if isinstance(url, str) else to_list("url", url, "a string or a list of strings")
-        self._nodes = tuple(parse_url(to_text("url", each).strip()) for each in urls or [""])
+        texts = [to_text("url", each).strip() for each in urls or [""]]
+        self._nodes = parse_urls(texts)
+        self.given_url = ",".join(text.rstrip("/") for text in texts)
         self.url = ",".join(node.url for node in self._nodes)
+        """For messages: it has no password."""
+        self._order = PerProcess(partial(NodeOrder, self._nodes, runtime.now))
         self._connector, self._connect_timeout = connector, connect_timeout
         self.timeout, self.retry_seconds, self.on_retry = timeout, retry_seconds, on_retry
         self._on_warning, self._is_token_refused = on_warning, False
@@ -166,7 +115,20 @@ class HttpTransport:
         self.around_request: Callable[[], AbstractContextManager[None]] = nullcontext
         self._turns, self._idle = PerProcess(Turns), PerProcess(IdleConnections)
         self.keeps_connections = True
+        self.retries_outages = True
+        """If not, `retry_seconds` apply only after a gateway's 429, which shows that the URL is right."""
         self.is_simulation: bool | None = None  # unknown before the first response
+
+    @property
+    def stream_timeout(self) -> float:
+        """The idle timeout of a stream that has heartbeats."""
+        return max(self.timeout, STREAM_SILENCE_SECONDS)
+
+    def new_pauses(self) -> RequestedPauses:
+        return RequestedPauses((node.url for node in self._nodes), runtime.now)
+
+    def default_backoff(self, pauses: RequestedPauses) -> Backoff:
+        return Backoff(self.retry_seconds, self.on_retry, pauses, retries_outages=self.retries_outages)
 
     def close_idle_connections(self) -> None:
         self._idle.get().close_older(0)
@@ -179,7 +141,7 @@ class HttpTransport:
         headers: Mapping[str, Text] | None = None,
         *,
         timeout: float | None = None,
-        retry_seconds: float | None = None,
+        pauses: RequestedPauses | None = None,
         is_write: bool | None = None,
         key_seconds: float = math.inf,
         turn_seconds: float = math.inf,
@@ -189,6 +151,8 @@ class HttpTransport:
 
         `is_write` is False for a POST that may be repeated without a key, such as a dry run. A request with a key is
         not repeated later than `key_seconds` after the first try that may have been applied.
+
+        A caller that retries by itself passes its `pauses`, and gets a single round.
         """
         content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         is_write = method != "GET" if is_write is None else is_write
@@ -220,7 +184,7 @@ class HttpTransport:
                 raise errors.UnexpectedServer(response.url, status, is_write)
             return ClientResponse(status, headers, parse_json(response.url, status, data, is_write))
 
-        return self._send_with_retries(request, read, retry_seconds)
+        return self._send_with_retries(request, read, pauses)
 
     # A page is read whole before it is yielded, so that a slow consumer keeps no connection open.
     def pages(self, path: str, on_headers: OnHeaders | None = None) -> Generator[JsonObject, None, None]:
@@ -243,10 +207,9 @@ class HttpTransport:
         headers: Mapping[str, Text] | None = None,
         timeout: float | None = None,
         on_headers: OnHeaders | None = None,
-        retry_seconds: float | None = None,
     ) -> Generator[bytes, None, None]:
         """The body of a GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
-        with self.open(path, headers, timeout, retry_seconds) as response:
+        with self.open(path, headers, timeout) as response:
             if on_headers is not None:
                 on_headers(response.headers)
             while block := response.read():
@@ -254,51 +217,74 @@ class HttpTransport:
 
     @contextmanager
     def open(
-        self, path: str, headers: Mapping[str, Text] | None, timeout: float | None, retry_seconds: float | None = None
+        self,
+        path: str,
+        headers: Mapping[str, Text] | None,
+        timeout: float | None,
+        pauses: RequestedPauses | None = None,
     ) -> Iterator[OpenResponse]:
-        """The response to a GET, with its body unread."""
+        """The response to a GET, with its body unread. `pauses` is as for `request`."""
 
         def leave_unread(response: OpenResponse) -> OpenResponse:
             return response
 
         request = OutgoingRequest("GET", path, None, checked_headers(headers), timeout, False)
-        response = self._send_with_retries(request, leave_unread, retry_seconds)
+        response = self._send_with_retries(request, leave_unread, pauses)
         # The connection is not kept. The garbage collector may end this block, even while the pool's lock is held.
         with closing(response.connection):
-            yield response
+            try:
+                yield response
+            except errors.ResponseLost:
+                self._order.get().record_broken_stream(response.connection.node)
+                raise
 
     def _send_with_retries(
-        self, request: OutgoingRequest, read: Callable[[OpenResponse], _T], retry_seconds: float | None
+        self,
+        request: OutgoingRequest,
+        read: Callable[[OpenResponse], _T],
+        callers_pauses: RequestedPauses | None,
     ) -> _T:
         """Try the nodes in turn until one responds with success, and return the result of `read` for that response."""
-        seconds = self.retry_seconds if retry_seconds is None else retry_seconds
-        tries = _Tries(request)
+        tries, pauses = Tries(request), callers_pauses or self.new_pauses()
         backoff: Backoff | None = None
         while True:
             failures: list[errors.ClientError] = []
             with self._turn(request):
-                backoff = backoff or Backoff(seconds, self.on_retry)  # the wait for a turn is no outage
-                targets = deque((node, request.is_repeatable) for node in self._nodes)
+                backoff = backoff or self.default_backoff(pauses)  # the wait for a turn is no outage
+                allowed = pauses.allowed_urls()
+                nodes = (node for node in self._order.get().current() if node.url in allowed)
+                targets = deque((node, request.is_repeatable) for node in nodes)
                 while targets:
                     node, may_reuse = targets.popleft()
                     began, idle = tries.begin(), None
                     try:
-                        with self.around_request():
+                        with self.around_request(), self._tracked(node, request):
                             idle = self._idle.get().take(node) if may_reuse else None
-                            result = read(self._send(node, request, idle))
+                            return read(self._send(node, request, idle))
                     except errors.ClientError as error:
                         tries.record(error, began)
+                        pauses.record(node.url, errors.requested_pause(error))
                         if idle is not None and _is_disconnection(error):  # that says nothing about the node
                             targets.appendleft((node, False))
                         else:
                             failures.append(error)
-                    else:
-                        self._nodes = (node, *(each for each in self._nodes if each is not node))
-                        return result
             failure = tries.uncertain or most_informative(failures)
             failure.idempotency_key = request.key
-            if not backoff.pause(failure):
+            if callers_pauses is not None or not backoff.pause(failure):
                 raise failure
+
+    @contextmanager
+    def _tracked(self, node: NodeAddress, request: OutgoingRequest) -> Iterator[None]:
+        """Let the try in this block change the order of the nodes."""
+        order = self._order.get()
+        try:
+            with nullcontext() if request.is_long_poll else order.expect_response(node):
+                yield
+        except errors.RequestRefused as refused:
+            if refused.status < 500 and not refused.is_temporary:
+                order.record_response(node)
+            raise
+        order.record_response(node)
 
     @contextmanager
     def _turn(self, request: OutgoingRequest) -> Iterator[None]:
@@ -338,9 +324,9 @@ class HttpTransport:
         if "Authorization" in sent and INDEX_HEADER in headers:
             self._check_token(headers)
         if status >= 400 and headers.get_content_type() == "application/problem+json":
-            raise errors.refusal(status, parse_json(url, status, response.read_all(), request.is_write), headers)
+            raise problem_error(url, status, headers, response.read_all(), request.is_write)
         if status >= 400 or INDEX_HEADER not in headers:
-            raise errors.UnexpectedServer(url, status, request.is_write)
+            raise errors.UnexpectedServer(url, status, request.is_write, headers)
         self.is_simulation = SIMULATION_HEADER in headers
         return response
 

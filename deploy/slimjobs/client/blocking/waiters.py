@@ -20,7 +20,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from ..deadline import LAST_REQUEST_SECONDS
-from ..errors import ClientError
+from ..errors import ClientError, UnexpectedServer, is_throttled
 from ..results import WorkStatus
 from . import runtime
 from .transport import HttpTransport
@@ -75,6 +75,7 @@ class Waiters:
         self._sharing: dict[_Waiter, None] = {}
         self._poller: _Waiter | None = None
         self._max_ids = MAX_IDS
+        self._pauses = transport.new_pauses()
         self._next_poll_at = self._unsupported_until = -math.inf
 
     @contextmanager
@@ -142,7 +143,7 @@ class Waiters:
         path = f"/runs/status?id={','.join(ids)}&wait={wait:.3f}"
         timeout = min(wait + self._transport.timeout, seconds + LAST_REQUEST_SECONDS)
         try:
-            response = self._transport.request("GET", path, timeout=timeout, retry_seconds=0)
+            response = self._transport.request("GET", path, timeout=timeout, pauses=self._pauses)
         except ClientError as error:
             self._handle_failure(batch, error)
             return
@@ -155,12 +156,18 @@ class Waiters:
         self._release(each for each in batch if each.polls_alone or each.is_news(statuses[each.run_id]))
 
     def _handle_failure(self, batch: Sequence[_Waiter], error: ClientError) -> None:
+        requested = self._pauses.shortest()
+        if error.is_temporary:
+            self._next_poll_at = runtime.now() + max(requested, FAILURE_PAUSE_SECONDS * random.uniform(0.5, 1))
+        gateway_wants_pause = is_throttled(error) or (requested > 0 and isinstance(error, UnexpectedServer))
+        if gateway_wants_pause:  # it would refuse the callers' own reads too
+            self._transport.on_retry(error)
+            return
         # The runs' parameters may be too large for one response, or the URL for a proxy.
         self._max_ids = max(1, len(batch) // 2)
         with self._lock:
             oldest_first = list(self._sharing)
         if error.is_temporary:
-            self._next_poll_at = runtime.now() + FAILURE_PAUSE_SECONDS * random.uniform(0.5, 1)
             self._release(oldest_first[:READS_PER_FAILURE])
         elif len(batch) == 1:  # a node before 0.7.0, or a proxy that forbids the route
             self._unsupported_until = runtime.now() + UNSUPPORTED_SECONDS

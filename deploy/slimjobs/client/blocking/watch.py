@@ -13,12 +13,14 @@ from functools import partial
 from typing import Final
 
 from ..deadline import WaitDeadline
-from ..errors import ClientError, NotFound, RequestRefused, WaitTimeout
+from ..errors import ClientError, NotFound, RequestRefused, WaitTimeout, is_throttled
 from ..results import GroupProgress, JobRun, RunRef, WorkStatus
+from ..retry_after import RequestedPauses
 from ..transport import quote_segment
 from . import runtime
 from .output import AttemptOutput
-from .transport import Backoff, HttpTransport
+from .retries import Backoff
+from .transport import HttpTransport
 from .waiters import SHORT_POLL_SECONDS, Waiters
 
 POLL_SECONDS: Final = 20.0
@@ -42,7 +44,7 @@ def read_run(
     run: RunRef,
     wait: float = 0,
     timeout: float | None = None,
-    retry_seconds: float | None = None,
+    pauses: RequestedPauses | None = None,
     needs_result: bool = True,
     on_headers: Callable[[Mapping[str, str]], None] = lambda _: None,
     turn_seconds: float = math.inf,
@@ -50,9 +52,7 @@ def read_run(
     """A run, after its next change or `wait` seconds. One that has expired or was deleted comes from the history."""
 
     def read(path: str) -> JobRun:
-        response = transport.request(
-            "GET", path, timeout=timeout, retry_seconds=retry_seconds, turn_seconds=turn_seconds
-        )
+        response = transport.request("GET", path, timeout=timeout, pauses=pauses, turn_seconds=turn_seconds)
         on_headers(response.headers)
         return JobRun(response.body)
 
@@ -224,9 +224,9 @@ class RunWatch:
                 return
             except ClientError as error:
                 if backoff is None or output.responses > responses:
-                    backoff = Backoff(outage_seconds, self._transport.on_retry, FIRST_DELAY_SECONDS)
+                    backoff = Backoff(outage_seconds, self._transport.on_retry, output.pauses, FIRST_DELAY_SECONDS)
                 # If the service is there but the output is not, try only once more after the attempt's end.
-                is_refused = isinstance(error, RequestRefused)
+                is_refused = isinstance(error, RequestRefused) and not is_throttled(error)
                 if (is_refused and has_ended) or not backoff.pause(error):
                     raise
             if is_refused:
@@ -234,7 +234,8 @@ class RunWatch:
                 has_ended = state.has_ended or state.attempts > (output.attempt or 0)
 
     def _read(self, wait: float) -> JobRun:
-        backoff = Backoff(self._deadline.remaining(), self._transport.on_retry, FIRST_DELAY_SECONDS)
+        pauses = self._transport.new_pauses()
+        backoff = Backoff(self._deadline.remaining(), self._transport.on_retry, pauses, FIRST_DELAY_SECONDS)
         while True:
             remaining = max(0, self._deadline.remaining())
             timeout = min(wait + self._transport.timeout, self._deadline.request_seconds())
@@ -244,7 +245,7 @@ class RunWatch:
                     self._run,
                     min(wait, remaining),
                     timeout,
-                    retry_seconds=0,
+                    pauses=pauses,
                     needs_result=self._needs_result,
                     on_headers=self._deadline.read_headers,
                     turn_seconds=self._deadline.request_seconds(),

@@ -13,6 +13,7 @@ from click.core import ParameterSource
 
 from slimjobs import client
 from slimjobs.client.arguments import CA_FILE_VARIABLE, TOKEN_VARIABLE, URL_VARIABLE
+from slimjobs.client.errors import PROXY_CAUSES
 from slimjobs.client.json_reader import JsonReader, MalformedJson
 from slimjobs.client.transport import JsonObject
 from slimjobs.deploy.cli.connectors import CONNECT_SECONDS, InstalledConnector, LocalConnector
@@ -27,7 +28,7 @@ _SETTING_NAMES: Final = {"url": "--url", "token": TOKEN_VARIABLE, "ca_file": f"{
 
 
 def connect(url: str, warnings: list[str] | None = None) -> client.Client:
-    """A client that tries each URL once, and sends only the keys that the user gives.
+    """A client that tries each URL once, unless a gateway limits its rate. It sends only the keys that the user gives.
 
     The token comes from the environment: as an option, other users of the machine could read it. A user who gives
     neither a URL nor a token gets those of this machine's installation. Each warning is printed, and appended to
@@ -47,10 +48,9 @@ def connect(url: str, warnings: list[str] | None = None) -> client.Client:
             url, connector = endpoint.url, InstalledConnector(endpoint)
         else:
             connector = LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE))
-        return client.Client(
+        service = client.Client(
             url,
             connect_timeout=CONNECT_SECONDS,
-            retry_seconds=0,
             generate_keys=False,
             on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
             on_warning=on_warning,
@@ -60,6 +60,8 @@ def connect(url: str, warnings: list[str] | None = None) -> client.Client:
         if error.subject == "url" and url and url == os.environ.get(URL_VARIABLE):
             raise client.InvalidArgument(URL_VARIABLE, error.reason) from None
         raise
+    service.transport.retries_outages = False
+    return service
 
 
 def default_installation(url: str) -> InstalledService | None:
@@ -129,6 +131,8 @@ def command_error(error: client.ClientError) -> CommandError:
             code, message = ExitCode.USAGE, f"{_SETTING_NAMES.get(error.subject, error.subject)} {error.reason}".strip()
         case client.ServiceUnreachable(is_untrusted=True):
             message += f"; for a private CA, set {CA_FILE_VARIABLE}"
+        case client.UnexpectedServer() if error.status in PROXY_CAUSES:
+            pass  # the URL is right, and the error names the cause
         case client.ServiceUnreachable() | client.UnexpectedServer() if _installation_unless_configured():
             # Only root can read the installation's address, which may not be the default one.
             advice = "see" if os.geteuid() == 0 else "use sudo, or see"

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -559,7 +560,8 @@ def _read(
     try:
         value: object = row.kind.read(text if row.kind is kinds.ANY_TEXT else text.strip())
     except ValueError:
-        problems.append(f"{key}: {visible(repr(shortened(text)))} is not valid; must be {row.kind.description}")
+        shown = re.sub(r"(?s)(//[^:]*:).*@", r"\1***@", text)  # a URL's password
+        problems.append(f"{key}: {visible(repr(shortened(shown)))} is not valid; must be {row.kind.description}")
         return None
     return value
 

@@ -20,7 +20,7 @@ class RemoteHistory(HistorySource):
     """The `HistorySource` of a running service."""
 
     def __init__(self, client: Client) -> None:
-        self.client, self.location = client, client.url
+        self.client, self.location = client, client.transport.url
         self._has_checked_caller = False
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
@@ -34,7 +34,9 @@ class RemoteHistory(HistorySource):
     def csv(self, listing: Listing, where: HistoryFilter, limit: int | None, *, all_columns: bool) -> Iterator[bytes]:
         path = with_query(f"/{listing}", {**where.parameters(), "limit": limit, "allColumns": all_columns or None})
         with self._route():
-            yield from self.client.stream(path, {"Accept": "text/csv"}, on_headers=self._read_headers)
+            yield from self.client.stream(
+                path, {"Accept": "text/csv"}, self.client.transport.timeout, self._read_headers
+            )
 
     def run(self, run_id: str) -> Row | None:
         try:
@@ -73,7 +75,7 @@ class RemoteHistory(HistorySource):
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
         path = with_query(f"/runs/{quote_segment(run_id)}/logs", {"attempt": attempt, "tail": tail})
         try:
-            yield from self.client.stream(path, on_headers=self._read_headers)
+            yield from self.client.stream(path, None, self.client.transport.timeout, self._read_headers)
         except RequestRefused as refused:
             raise OutputNotFound(refused.problem.get("detail", str(refused))) from None
 

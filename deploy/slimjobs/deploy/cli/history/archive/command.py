@@ -14,6 +14,7 @@ import click
 import msgspec
 
 from slimjobs.client import ClientError, RequestRefused
+from slimjobs.client.errors import requested_pause
 from slimjobs.client.transport import with_query
 from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
 from slimjobs.core.audit.archive.errors import ArchiveError, ArchiveUnavailable
@@ -52,7 +53,7 @@ class ServiceSource:
     def __init__(self, url: str, *, reports: bool) -> None:
         self._client, self._reports = connect(url), reports
         self._warning = ""
-        self.location = self._client.url
+        self.location = self._client.transport.url
 
     def page(self, first: int, *, accept_gap: bool) -> RecordPage:
         path = with_query("/log/records", {"from": first, "acceptGap": "true" if accept_gap else None})
@@ -90,6 +91,12 @@ class ServiceSource:
             return 0
         self._warning = ""
         return int(response.body["Through"])
+
+
+def _retry_pause(error: ClientError | ArchiveUnavailable, interval_ms: int) -> float:
+    """The seconds before the next round of --follow. A `Retry-After` may extend them up to the interval."""
+    requested = requested_pause(error) if isinstance(error, ClientError) else None
+    return min(interval_ms / 1000, max(MAX_RETRY_PAUSE_SECONDS, requested or 0))
 
 
 @click.command()
@@ -143,7 +150,7 @@ def archive(
                 if failure != (text := str(command_error(error) if isinstance(error, ClientError) else error)):
                     warn(f"{text}; retrying")
                 failure = text
-                time.sleep(min(interval / 1000, MAX_RETRY_PAUSE_SECONDS))
+                time.sleep(_retry_pause(error, interval))
                 continue
             is_behind = indexing.work(archiver, INDEXING_SECONDS if follow else math.inf)
             if archiver.manifest.part != shown or failure:

@@ -149,7 +149,7 @@ def _schedules_of_owner(client: Client, owner: str) -> list[Row]:
             return [{"Name": row["Name"], "Id": row["Id"]} for row in reader.values()]
     except RequestRefused as refused:
         if refused.status == 404:
-            raise ServerTooOld(client.url, "list the schedules of an owner") from None
+            raise ServerTooOld(client.transport.url, "list the schedules of an owner") from None
         raise
 
 

@@ -97,7 +97,7 @@ class RemoteSchedule:
             return list(self._client.request("GET", with_query("/schedule-preview", query)).body["Instants"])
         except RequestRefused as refused:
             if refused.status == 404:
-                raise ServerTooOld(self._client.url, "make up for a period") from None
+                raise ServerTooOld(self._client.transport.url, "make up for a period") from None
             raise
 
     def plan(self, instants: list[int]) -> list[PlannedInstant]:

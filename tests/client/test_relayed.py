@@ -1,0 +1,122 @@
+"""Both clients and the commands behind a relay that falls silent or refuses. Nodes of releases must work too."""
+
+import socket
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import pytest
+
+from slimjobs.client import LimitReached, UnexpectedServer
+from tests.client.support.relay import PASS, foreign, freeze_after, refuse_with, relay
+from tests.deploy.cli.support.commands import slimjobs_in_process
+from tests.support.builds import CURRENT, FIRST_CODE, LAST_CODE, extract_release
+from tests.support.jobs import ENDLESS, held_command
+from tests.support.nodes import node, slimjobs
+from tests.timing import HANG_SECONDS
+
+pytestmark = pytest.mark.slow
+
+JOBS = {
+    "greet": {"Command": ["echo", "hello"], "TtlSecondsAfterFinished": 3600},
+    "held": {"Command": held_command("echo first; hold; echo last"), "TtlSecondsAfterFinished": 3600},
+    "full": {"Command": ENDLESS, "MaxQueuedJobs": 1},
+}
+THROTTLED = refuse_with(foreign(429))
+AFTER_FIRST_LINE = freeze_after(b'K","Position":"6"}\n')  # the K is the line feed, in base64
+
+
+@pytest.fixture(scope="module", params=["current", LAST_CODE, FIRST_CODE], ids=str)
+def served(request, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("relayed")
+    build = CURRENT if request.param == "current" else extract_release(folder / "tree", release=request.param)
+    with node(folder / "data", JOBS, build=build) as running:
+        yield running.ready()
+
+
+@pytest.fixture
+def impatient(monkeypatch):
+    """A stream counts as dead after two seconds."""
+    for transport in ("blocking.transport.HttpTransport", "asynchronous.transport.AsyncHttpTransport"):
+        monkeypatch.setattr(f"slimjobs.client.{transport}.stream_timeout", 2)
+
+
+def running_run(served, held):
+    run = served.client.trigger("held", [held.argument])
+    held.ready()
+    served.until_status(*run, "Running")
+    return run
+
+
+def test_followed_output_outlasts_silence(connect, served, held, impatient):
+    """The first connection freezes before its head. The second freezes after a line, if the node has heartbeats."""
+    run = running_run(served, held)
+    with relay(served, PASS, freeze_after(b""), AFTER_FIRST_LINE) as proxy:
+        output = connect(proxy.url).follow_logs(run, on_gap=pytest.fail)
+        assert next(output) == b"first\n"
+        held.release()
+        assert b"".join(output) == b"last\n"
+
+
+@pytest.mark.parametrize("served", [FIRST_CODE], ids=str, indirect=True)
+def test_output_without_heartbeats_may_be_silent(connect, served, held, impatient):
+    retries = []
+    output = connect(served.url, on_retry=retries.append).follow_logs(running_run(served, held))
+    assert next(output) == b"first\n"
+    retries.clear()
+    with ThreadPoolExecutor() as pool:
+        rest = pool.submit(b"".join, output)
+        time.sleep(3)  # the silence under test
+        held.release()
+        assert (rest.result(HANG_SECONDS), retries) == (b"last\n", [])
+
+
+def test_command_prints_each_line_once(served, impatient):
+    with relay(served, *[AFTER_FIRST_LINE] * 99) as proxy:
+        result = slimjobs_in_process("run", "--url", proxy.url, "--logs", "greet")
+    assert (result.returncode, result.stdout) == (0, "hello\n")
+
+
+def test_call_avoids_the_url_at_which_another_hangs(connect, served, monkeypatch):
+    monkeypatch.setattr("slimjobs.client.node_order.SILENT_SECONDS", 0)
+    with ThreadPoolExecutor() as pool, socket.create_server(("127.0.0.1", 0)) as frozen:
+        client = connect([f"http://127.0.0.1:{frozen.getsockname()[1]}", served.url], timeout=2 * HANG_SECONDS)
+        hanging = pool.submit(client.trigger, "greet")
+        with closing(frozen.accept()[0]):
+            later = pool.submit(client.trigger, "greet").result(HANG_SECONDS)
+            assert not hanging.done()
+        assert hanging.result(HANG_SECONDS) != later
+
+
+def test_calls_outlast_a_rate_limit(connect, served):
+    with relay(served, *[THROTTLED, PASS] * 99) as proxy:
+        client = connect(proxy.url)
+        assert client.logs(client.wait(client.trigger("greet"))) == "hello\n"
+
+
+def test_full_queue_is_not_taken_for_a_rate_limit(connect, served):
+    client = connect(served.url, on_retry=pytest.fail)
+    with pytest.raises(LimitReached):
+        list(map(client.trigger, ["full"] * 3))
+
+
+@pytest.mark.parametrize("command", ["wait", "logs --follow"])
+def test_command_outlasts_a_rate_limit_but_not_an_outage(served, command):
+    run = served.client.trigger("greet")
+    with relay(served, refuse_with(foreign(502)), *[THROTTLED, PASS] * 99) as proxy:
+        failed, repeated = (slimjobs(*command.split(), run, SLIMJOBS_URL=proxy.url) for _ in range(2))
+    assert (failed.returncode, repeated.returncode) == (1, 0)
+    assert "limits the rate of requests (it answered 429); retrying" in repeated.stderr
+
+
+@pytest.mark.parametrize("connect", ["blocking", "trio"], indirect=True)
+def test_refusal_in_the_middle_of_a_large_body_is_read(connect):
+    """asyncio drops unread input when a write fails. It needs a proxy that reads the rest, as nginx does."""
+    with ThreadPoolExecutor() as pool, socket.create_server(("127.0.0.1", 0)) as proxy:
+        client = connect(f"http://127.0.0.1:{proxy.getsockname()[1]}", retry_seconds=0)
+        call = pool.submit(client.request, "POST", "/jobs", bytes(32 << 20))
+        with closing(proxy.accept()[0]) as connection:
+            connection.recv(100)
+            connection.sendall(foreign(413))
+        with pytest.raises(UnexpectedServer, match="too large"):
+            call.result(HANG_SECONDS)

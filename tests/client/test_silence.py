@@ -1,0 +1,98 @@
+"""Nodes and connections that fall silent, in virtual time. `test_relayed` has real nodes and both clients."""
+
+import pytest
+import trio
+
+from slimjobs.client import AsyncClient
+from tests.client.support.scripted import ENDED, RUN, SILENCE, stream_head
+
+LINES = stream_head("application/x-ndjson")
+FIRST = b'{"Content":"Zmlyc3QK","Position":"6"}\n'
+LAST = b'{"Content":"bGFzdAo=","Position":"11"}\n{"End":true}\n'
+
+
+async def followed(*servers, **settings):
+    client = AsyncClient([each.url for each in servers], **settings)
+    return b"".join([block async for block in client.follow_logs(RUN)])
+
+
+async def test_silent_output_is_resumed_at_another_url_after_40_seconds(serve, clock):
+    frozen, other = await serve(ENDED, [LINES, FIRST, *SILENCE], SILENCE), await serve([LINES, LAST])
+    assert await followed(frozen, other) == b"first\nlast\n"
+    assert 40 <= other.times[0] <= 41
+    assert other.targets[0].endswith("position=6")
+
+
+async def test_output_without_a_head_is_asked_for_again(serve, clock):
+    server = await serve(ENDED, SILENCE, [LINES, FIRST, LAST])
+    assert await followed(server) == b"first\nlast\n"
+    assert 40 <= server.times[2] <= 41
+
+
+@pytest.mark.parametrize(
+    ("output", "seconds"),
+    [
+        ([1, LINES, FIRST, *[15, b"{}\n"] * 4, LAST], 0.5),
+        ([LINES, FIRST, 99, LAST], 100),
+        ([stream_head("text/plain"), 3600, b"first\n", 3600, b"last\n"], 30),
+    ],
+    ids=["heartbeats", "long-timeout", "node-without-heartbeats"],
+)
+async def test_quiet_job_keeps_its_connection(serve, clock, output, seconds):
+    assert await followed(await serve(ENDED, output), timeout=seconds, on_retry=pytest.fail) == b"first\nlast\n"
+
+
+async def test_search_of_the_events_may_take_long_once_it_has_begun(serve, clock):
+    frozen, other = await serve(SILENCE), await serve([LINES, 3600, b'{"Index":"7.0"}\n'])
+    assert [event.cursor async for event in AsyncClient([frozen.url, other.url]).events()] == ["7.0"]
+    assert other.times == [40]
+
+
+async def test_url_is_tried_last_after_three_silent_seconds(serve, clock, nursery):
+    frozen, other = await serve(*[SILENCE] * 9), await serve()
+    client = AsyncClient([frozen.url, other.url])
+    for begin in (0, 2.9):
+        await trio.sleep_until(begin)
+        nursery.start_soon(client.trigger, "work")
+    await trio.sleep_until(3.1)
+    await client.trigger("work")
+    assert (frozen.times, other.times) == ([0, 2.9], [3.1])
+
+
+async def test_silence_counts_although_its_callers_have_given_up(serve, clock):
+    frozen, other = await serve(*[SILENCE] * 9), await serve()
+    client = AsyncClient([frozen.url, other.url])
+    for _ in range(3):
+        with trio.move_on_after(2):
+            await client.get(RUN)
+    assert (frozen.times, other.times) == ([0, 2], [4])
+
+
+async def test_silence_counts_from_the_last_response(serve, clock, nursery):
+    first, other = await serve(SILENCE), await serve()
+    client = AsyncClient([first.url, other.url])
+    nursery.start_soon(client.get, RUN)
+    for begin in (2, 4, 6, 10):
+        await trio.sleep_until(begin)
+        await client.get(RUN)
+    assert (first.times, other.times) == ([0, 2, 4, 6], [10])
+
+
+async def test_long_poll_and_idle_time_are_no_silence(serve, clock, nursery):
+    first, other = await serve(ENDED, [20, ENDED]), await serve()
+    client = AsyncClient([first.url, other.url])
+    await client.get(RUN)
+    nursery.start_soon(client.request, "GET", f"/job/{RUN}?wait=20")
+    await trio.sleep(10)
+    await client.get(RUN)
+    assert other.times == []
+
+
+async def test_url_that_was_silent_takes_over_from_the_next_silent_one(serve, clock, nursery):
+    first, second = await serve(SILENCE), await serve(SILENCE, SILENCE)
+    client = AsyncClient([first.url, second.url])
+    for _ in range(2):
+        nursery.start_soon(client.get, RUN)
+        await trio.sleep(5)
+    await client.get(RUN)
+    assert (first.times, second.times) == ([0, 10], [5])

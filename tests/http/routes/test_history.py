@@ -10,6 +10,7 @@ import msgspec
 import pytest
 import trio
 
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.core.decide.errors import Unavailable
 from slimjobs.core.node.history import live
 from slimjobs.core.node.history.api import TOO_SLOW, HistoryRefused, HistoryTimeout, HistoryUnavailable, NoHistory
@@ -369,6 +370,17 @@ async def test_kept_output_replaces_unreachable_output(client, orchestrator, mon
     assert (await client.get(f"/runs/{failed}/logs")).body == b"why\n"
     assert f"/runs/{failed}/logs" in (await client.get(f"/job/slow/{failed}/logs")).json["detail"]
     assert (await client.get(f"/runs/{active}/logs")).status == 503
+
+
+@pytest.mark.parametrize("kind", OrchestratorKind)
+async def test_advice_for_expired_output_fits_the_orchestrator(node, orchestrator, kind):
+    for_pods, for_runners = {"TtlSecondsAfterFinished", "log store"}, {"runner", "StoreOutputDays"}
+    async with running(node, msgspec.structs.replace(TRUSTING, orchestrator=kind)) as client:
+        response = await client.get(f"/runs/{await expired_run(client, orchestrator, 0)}/logs")
+    assert response.status == 404
+    assert response.json["detail"].startswith("The output is gone. ")
+    named = {each for each in for_pods | for_runners if each in response.json["detail"]}
+    assert named == (for_pods if kind is OrchestratorKind.KUBERNETES else for_runners)
 
 
 async def test_missing_output_says_why(client, orchestrator):

@@ -424,7 +424,13 @@ def why_no_run(run: run_events.RunId, start: views.HistoryStart, viewer: Rights)
 
 
 def why_no_output(
-    run: StoredRun, attempt: int | None, kept: views.HistoryOutput | None, viewer: Rights, *, offline: bool = False
+    run: StoredRun,
+    attempt: int | None,
+    kept: views.HistoryOutput | None,
+    viewer: Rights,
+    *,
+    offline: bool = False,
+    on_kubernetes: bool = False,
 ) -> str:
     """The error for a run that has no live output, and no kept one or only the reason why it could not be read.
 
@@ -442,6 +448,13 @@ def why_no_output(
         return (
             "The log keeps only the end of a failed attempt's output (KeepFailedOutputBytes), and has none here. "
             "For live and stored output, ask the service with --url."
+        )
+    if on_kubernetes:
+        return (
+            "The output is gone. Kubernetes removes it with the pod, at the latest when the run expires. To keep it "
+            "longer, raise the job's TtlSecondsAfterFinished, or collect the pods' logs in a log store and link to "
+            "that with SlimFaas__LogsUrl. Without the pod, only the end of a failed attempt's output is kept "
+            "(KeepFailedOutputBytes), unless the job has KeepSucceededOutputBytes."
         )
     return (
         "The output is gone. A runner stores it for internal callers until it is deleted, within StoreOutputDays, "

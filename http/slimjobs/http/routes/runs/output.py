@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.core.decide.errors import UnknownRun, WrongState
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.node.history.rendering import why_no_output
@@ -156,7 +157,9 @@ async def _any_output(
         return kept_response(arguments, kept, "unreachable" if isinstance(missing, OutputUnavailable) else key)
     if missing is not None:
         return _problem(missing, context)
-    return plain_problem(404, why_no_output(run, attempt, kept, context.rights), context.path)
+    on_kubernetes = api.settings.orchestrator is OrchestratorKind.KUBERNETES
+    detail = why_no_output(run, attempt, kept, context.rights, on_kubernetes=on_kubernetes)
+    return plain_problem(404, detail, context.path)
 
 
 def _may_have_stored(run: StoredRun, attempt: int | None, viewer: Rights) -> bool:

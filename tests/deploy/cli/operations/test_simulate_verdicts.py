@@ -144,7 +144,12 @@ CASES = {
     ),
     "slow receiver": (notifying("Succeeded", NumberParallelJob=4), "--takes a=288m --for 7h", GROWS, "120%"),
     "slow receiver of failures": (notifying("Failed"), "--takes a=72m --fail b --for 4h", GROWS, "120%"),
-    "receiver without notifications": (notifying("Failed"), "--takes a=72m --for 4h", [], ""),
+    "receiver without notifications": (
+        notifying("Failed"),
+        "--takes a=72m --for 4h",
+        [],
+        "slimjobs: --takes has no effect on a: that job has no run in this period\n",
+    ),
     "follow-up of a bottleneck": (
         configuration({"a": HOURLY}, a={"OnSuccess": ["b"]}, b={}),
         "--takes a=2h --takes b=90m",
@@ -258,7 +263,27 @@ def test_verdict(given, options, findings, note, capfd):
     assert [(each["Kind"], each["Job"]) for each in json.loads(result.stdout)["Findings"]] == findings
     assert result.exit_code == bool(findings)
     notes = capfd.readouterr().err
-    assert note in notes if note else not notes
+    is_whole_text = not note or note.endswith("\n")
+    assert notes == note if is_whole_text else note in notes
+
+
+@pytest.mark.parametrize(
+    ("options", "ignored"),
+    [
+        ("--takes Idle=5m", [("--takes", "idle")]),
+        ("--fail idle --fail idle", [("--fail", "idle")]),
+        ("--takes a=5m --takes after=5m", []),
+        ("--fail a --takes after=5m", [("--takes", "after")]),
+        ("--takes both=5m", []),  # the group has no run, but passes its duration on to `a`
+        ("--takes both=5m --takes a=1m", [("--takes", "both")]),
+    ],
+)
+def test_option_for_a_job_without_runs_is_named_on_stderr(options, ignored, capfd):
+    jobs = configuration({"a": HOURLY}, a={"OnSuccess": ["after"]}, after={}, idle={})
+    assert report(with_group(jobs, both=["a", "idle"]), f"{options} --strict")["Findings"] == []
+    assert capfd.readouterr().err.splitlines() == [
+        f"slimjobs: {option} has no effect on {job}: that job has no run in this period" for option, job in ignored
+    ]
 
 
 UNCLEAR = ", but the period is too short to tell whether all work gets done."

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sqlite3
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
@@ -107,9 +107,8 @@ def simulate(
     jobs, job_of = sorted({*configuration.definitions, *configuration.schedules}), partial(known_job, configuration)
     try:
         given = _given_durations(configuration, takes)
-        failing = tuple(
-            sorted({each for job in map(job_of, failing) for each in (job, *group_members(configuration, job))})
-        )
+        named = {"--takes": {job_of(job) for job, _, _ in takes}, "--fail": set(map(job_of, failing))}
+        failing = tuple(sorted({each for job in named["--fail"] for each in (job, *group_members(configuration, job))}))
         variables = {key: value for key, value in os.environ.items() if key.casefold() in BY_KEY}
         variables |= {key: value for key, value in files.settings.items() if key not in map(str.casefold, variables)}
         settings = simulated_settings(variables)
@@ -136,7 +135,7 @@ def simulate(
     else:
         print_headline(report, result)
         print_report(report)
-    for note in result.notes:
+    for note in (*result.notes, *_notes_on_unused_options(configuration, named, result)):
         print_stderr(f"slimjobs: {note}")
     if strict and result.findings:
         raise CommandError(ExitCode.FAILED)
@@ -155,6 +154,18 @@ def _given_durations(configuration: Configuration, takes: Sequence[Takes]) -> di
                     f"--takes gives '{job}' different durations through two groups; give it its own."
                 )
     return own | inherited
+
+
+def _notes_on_unused_options(
+    configuration: Configuration, jobs_by_option: Mapping[str, Set[str]], result: Forecast
+) -> Iterator[str]:
+    """An option for a group is also used if one of its jobs inherits it, and runs outside the group."""
+    jobs_with_runs = {each.job for each in result.jobs if each.runs}
+    for option, named in jobs_by_option.items():
+        for job in sorted(named):
+            inheriting = set(group_members(configuration, job)) - named
+            if jobs_with_runs.isdisjoint({job, *inheriting}):
+                yield f"{option} has no effect on {job}: that job has no run in this period"
 
 
 def _search(scenario: Scenario, seeds: range) -> Forecast:

@@ -102,10 +102,14 @@ def read_screen(screen):
 
 @pytest.mark.dated
 def test_readme_runs_replays_and_simulates(tmp_path):
-    installation, usage = "echo =====\n".join(blocks("README.md", "sh")).split("\n", 1)
+    first_job, *others = blocks("README.md", "sh")
+    installation, first_job = first_job.split("\n", 1)
     assert installation.endswith("pip install .")  # needs a package index, so the tests' own installation stands in
-    rest, replay, simulation = run_in_shell(f"set -e\n{usage}", tmp_path, {}).split("=====\n")
+    start, stop = re.search(r"Run it with `(.*?)`, and stop the node with `(.*?)`", read("README.md")).groups()
+    usage = "echo =====\n".join([f"{first_job}cp ../app.py .\n{start}\n{stop}\n", *others])
+    rest, replay, simulation = run_in_shell(f"set -e\n{usage}", tmp_path, saved_files("README.md")).split("=====\n")
     assert "hello Ada\n" in rest
+    assert "hello Linus\n" in rest
     grace, ada = re.search(r'"Id":"(\w+)".*greet/(\w+) succeeded', rest, re.S).groups()
     assert (grace in replay, ada in replay) == (True, False)
     assert "greet skipped an instant 15 times" in simulation

@@ -103,7 +103,7 @@ def test_from_a_crontab_to_production(host, alice, user):
 def test_nightly_dump_by_the_readme(host, alice):
     host.sh("install -d -o alice /backups")
     alice.write("jobs.yaml", manual_yaml("A nightly dump", "README.md"))
-    on_one_machine, _ = manual_blocks("A nightly dump", "README.md")
+    (on_one_machine,) = manual_blocks("A nightly dump", "README.md")
     assert "nobody will be told" not in alice.install(on_one_machine)
     alice.sh("slimjobs run --wait dump; slimjobs status")
     assert alice.sh("cat /backups/shop-*.sql") == "dump of shop by alice"

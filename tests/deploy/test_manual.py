@@ -30,7 +30,7 @@ RECIPES = sorted(
     {f"recipes/{page.stem}" for page in REPOSITORY.glob("docs/recipes/*.md")} - {"recipes/compose", "recipes/sign-in"}
 )
 FAILING_COMMANDS = {
-    "getting-started": ["slimjobs check bad.yaml", "slimjobs status", "slimjobs run --wait nap soon"],
+    "getting-started": ["slimjobs check bad.yaml", "slimjobs status", "slimjobs wait $RUN", "slimjobs status"],
     "recipes/ci-token": ["slimjobs run drop-database"],
     "recipes/crontab": ["slimjobs try jobs.yaml tar"],
     "recipes/flaky-import": ["slimjobs run --logs import broken.csv"],

@@ -17,6 +17,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 import pytest
 import yaml
@@ -32,7 +33,9 @@ from tests.e2e.support.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, 
 from tests.e2e.support.manifests import built as kustomized
 from tests.e2e.support.namespaces import new_namespace, remove_namespace
 from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
+from tests.support import documents
 from tests.support.builds import FIRST_CODE, RELEASED_CODE
+from tests.support.nodes import slimjobs
 
 MONITORING: Final = CHART.parent / "monitoring"
 TOKENS: Final = KUSTOMIZATIONS / "components" / "tokens"
@@ -471,6 +474,33 @@ def test_values_for_production_give_a_node_128_mib_and_one_processor() -> None:
     [node] = one(objects, "StatefulSet", "jobs-slimfaas")["spec"]["template"]["spec"]["containers"]
     size = {"cpu": "1", "memory": "128Mi"}
     assert node["resources"] == {"requests": size, "limits": size}
+
+
+def checked(objects: list[Manifest], folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
+    (file := folder / "release.yaml").write_text(yaml.safe_dump_all(objects))
+    return slimjobs("check", *options, str(file))
+
+
+def test_values_of_the_web_recipe_connect_the_nodes_and_the_application(tmp_path: Path) -> None:
+    page = "docs/recipes/web-application.md"
+    jobs, values = (yaml.safe_load(manual_yaml(heading, page)) for heading in ("The job", "On Kubernetes"))
+    for section, entries in values["configuration"].items():
+        for name, keys in entries.items():
+            jobs[section][name] |= keys
+    objects = release("jobs", "jobs", **values | {"configuration": jobs})
+    result = checked(objects, tmp_path, "--strict")
+    assert result.returncode == 0, result.stderr
+    callback = urlsplit(jobs["Webhooks"]["web"]["Url"])
+    assert {"ports": [{"port": callback.port}]} in one(objects, "NetworkPolicy", "jobs-slimfaas")["spec"]["egress"]
+    [(service, port)] = re.findall(r"SLIMJOBS_URL=http://([\w-]+)\.jobs\.svc:(\d+)", documents.read(page))
+    assert int(port) in [each["port"] for each in one(objects, "Service", service)["spec"]["ports"]]
+
+
+def test_check_finds_the_misspelt_key_that_helm_accepts(tmp_path: Path) -> None:
+    jobs = {"Configurations": {"greet": {"Image": "busybox:1", "Comand": ["echo"]}}}
+    result = checked(release("jobs", "jobs", configuration=jobs), tmp_path)
+    assert result.returncode == 2
+    assert "unknown key 'Comand'" in result.stderr
 
 
 def test_long_release_name_is_rejected() -> None:

@@ -476,9 +476,9 @@ def test_values_for_production_give_a_node_128_mib_and_one_processor() -> None:
     assert node["resources"] == {"requests": size, "limits": size}
 
 
-def checked(objects: list[Manifest], folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
+def checked(objects: list[Manifest], folder: Path, *options: str, **variables: str) -> subprocess.CompletedProcess[str]:
     (file := folder / "release.yaml").write_text(yaml.safe_dump_all(objects))
-    return slimjobs("check", *options, str(file))
+    return slimjobs("check", *options, str(file), **variables)
 
 
 def test_values_of_the_web_recipe_connect_the_nodes_and_the_application(tmp_path: Path) -> None:
@@ -488,8 +488,9 @@ def test_values_of_the_web_recipe_connect_the_nodes_and_the_application(tmp_path
         for name, keys in entries.items():
             jobs[section][name] |= keys
     objects = release("jobs", "jobs", **values | {"configuration": jobs})
-    result = checked(objects, tmp_path, "--strict")
-    assert result.returncode == 0, result.stderr
+    secrets = {each["name"]: "whsec_" + "test" * 8 for each in values["extraEnv"]}
+    result = checked(objects, tmp_path, "--strict", **secrets)
+    assert result.returncode == 0, result.stdout + result.stderr
     callback = urlsplit(jobs["Webhooks"]["web"]["Url"])
     assert {"ports": [{"port": callback.port}]} in one(objects, "NetworkPolicy", "jobs-slimfaas")["spec"]["egress"]
     [(service, port)] = re.findall(r"SLIMJOBS_URL=http://([\w-]+)\.jobs\.svc:(\d+)", documents.read(page))

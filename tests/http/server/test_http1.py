@@ -611,6 +611,40 @@ async def test_per_address_limit_evicts_for_newcomer(clock: trio.testing.MockClo
             await stream.aclose()
 
 
+@pytest.mark.slow
+async def test_evicted_long_polls_return_ten_a_second_and_within_30_seconds(clock):
+    clock.autojump_threshold = math.inf
+    began = trio.Semaphore(0)
+
+    async def never(scope, receive, send):
+        began.release()
+        await trio.sleep_forever()
+
+    async def poll():
+        polls.append(await client.connect())
+        await polls[-1].send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
+        await began.acquire()
+        clock.jump(1e-6)  # the oldest is evicted first
+
+    async def evict():
+        await poll()
+        async with polls.pop(0) as oldest:
+            return int(re.search(rb"retry-after: (\d+)", await until_closed(oldest))[1])
+
+    polls = []
+    async with serving(never, ConnectionLimits(per_address=300)) as client:
+        for _ in range(300):
+            await poll()
+        clock.jump(EVICTION_GRACE_SECONDS)
+        pauses = Counter([await evict() for _ in range(300)])
+        clock.jump(30)
+        after_the_rush = await evict()
+        for stream in polls:
+            await stream.aclose()
+        clock.rate = 100
+    assert (pauses, after_the_rush) == ({4: 6, **dict.fromkeys(range(5, 30), 10), 30: 44}, 4)
+
+
 async def test_closed_connection_frees_its_slot() -> None:
     async with serving(hello, ConnectionLimits(total=1)) as client:
         for end in (trio.SocketStream.aclose, reset):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import errno
 import os
-import random
 import socket
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -47,9 +46,10 @@ REFUSALS: Final = {
     MEMORY: REQUEST_REFUSED,
 }
 
-# The range of `Retry-After` for an evicted long poll. Its return evicts another, so short pauses would keep the node
-# busy with nothing else.
-EVICTED_RETRY_SECONDS: Final = (4, 8)
+# An evicted long poll evicts another when it returns, and a few hundred would keep a small node busy with nothing else.
+# So `Retry-After` spaces their returns, within these bounds.
+RETURNS_PER_SECOND: Final = 10
+MIN_RETURN_SECONDS, MAX_RETURN_SECONDS = 4, 30
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -122,12 +122,6 @@ def _accept_waiting(listener: trio.SocketListener) -> list[trio.SocketStream]:
     return streams
 
 
-def _close_for(limit: str, client: ClientStream) -> None:
-    """Evict a connection. A request that waits learns the limit, and when to return."""
-    client.eviction_response = closing_response(503, REFUSALS[limit], random.randint(*EVICTED_RETRY_SECONDS))
-    client.abort()
-
-
 class Server:
     """The open connections of one node, and their limits."""
 
@@ -150,6 +144,7 @@ class Server:
         self._memory = metrics.memory
         self._memory.connections, self._memory.shed = self._connections.__len__, self._shed
         self._refusing = 0
+        self._last_return_at = 0.0
         self._all_closed = trio.Event()
 
     async def accept(self, listener: trio.SocketListener, nursery: trio.Nursery) -> None:
@@ -254,14 +249,27 @@ class Server:
         found = (each for each in self._connections if each.is_evictable)
         for each in nsmallest(surplus, found, key=self._eviction_order):
             self._refusals[MEMORY] += 1
-            _close_for(MEMORY, each)
+            self._close_for(MEMORY, each)
 
     def _evict(self, limit: str, is_candidate: Callable[[ClientStream], bool]) -> bool:
         """Close one candidate, but never one whose request may change something. Returns whether there was one."""
         found = [each for each in self._connections if is_candidate(each) and each.is_evictable]
         if found:
-            _close_for(limit, min(found, key=self._eviction_order))
+            self._close_for(limit, min(found, key=self._eviction_order))
         return bool(found)
+
+    def _close_for(self, limit: str, client: ClientStream) -> None:
+        """Evict a connection. A request that waits learns the limit, and when to return."""
+        if not client.is_idle:
+            client.eviction_response = closing_response(503, REFUSALS[limit], self._seconds_to_next_return())
+        client.abort()
+
+    def _seconds_to_next_return(self) -> int:
+        now = trio.current_time()
+        seconds = self._last_return_at + 1 / RETURNS_PER_SECOND - now
+        seconds = min(max(seconds, MIN_RETURN_SECONDS), MAX_RETURN_SECONDS)
+        self._last_return_at = now + seconds
+        return round(seconds)
 
     def _eviction_order(self, client: ClientStream) -> tuple[int, bool, float]:
         """The host with the most connections first; of its connections the idle ones, and then the oldest."""

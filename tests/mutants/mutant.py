@@ -25,7 +25,8 @@ class Mutant(NamedTuple):
     finders: tuple[str, ...]
 
     def path(self, tree: Path) -> Path:
-        root = self.file.partition("/")[0]
+        package = self.file.partition("/")[0]
+        root = "deploy" if package == "client" else package
         return tree / root / "slimjobs" / self.file
 
     def applied(self, source: str) -> str:

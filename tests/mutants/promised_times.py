@@ -19,6 +19,34 @@ STATIC: Final = "http/dashboard/static"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
+        "wait-is-answered-after-59-seconds",
+        "http/context.py",
+        "WAIT_RESPONSE_SECONDS: Final = 57.5",
+        "WAIT_RESPONSE_SECONDS: Final = 59.0",
+        ("http/routes/test_longest_wait.py::test_trigger_keeps_its_id_if_the_result_comes_too_late",),
+    ),
+    Mutant(
+        "wait-lasts-56-seconds",
+        "http/context.py",
+        "LONGEST_WAIT_SECONDS: Final = 55.0",
+        "LONGEST_WAIT_SECONDS: Final = 56.0",
+        ("http/routes/test_longest_wait.py::test_time_before_the_wait_counts",),
+    ),
+    Mutant(
+        "silent-url-stays-first-for-four-seconds",
+        "client/node_order.py",
+        "SILENT_SECONDS: Final = 3.0",
+        "SILENT_SECONDS: Final = 4.0",
+        ("client/test_silence.py::test_url_is_tried_last_after_three_silent_seconds",),
+    ),
+    Mutant(
+        "silent-stream-is-kept-for-a-minute",
+        "client/asynchronous/transport.py",
+        "STREAM_SILENCE_SECONDS: Final = 40.0",
+        "STREAM_SILENCE_SECONDS: Final = 60.0",
+        ("client/test_silence.py::test_silent_output_is_resumed_at_another_url_after_40_seconds",),
+    ),
+    Mutant(
         "status-waits-three-seconds-for-progress",
         "http/progress/reader.py",
         "READ_SECONDS: Final = 2.0",

@@ -5,15 +5,8 @@ real oauth2-proxy.
 """
 
 import json
-import os
 import re
 import shlex
-import signal
-import subprocess
-import sys
-import tempfile
-from contextlib import contextmanager, suppress
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -24,46 +17,19 @@ from slimjobs.http.middleware.proxies import HIDDEN_PROXY
 from slimjobs.http.routes.triggers.hooks import HOOK_REFUSED
 from tests.e2e.dashboard.support.browser import confirm, press, visit
 from tests.e2e.dashboard.support.oauth2_proxy import PROGRAMS, oauth2_proxy
-from tests.e2e.dashboard.support.sign_in_service import is_listening, sign_in_service
+from tests.e2e.dashboard.support.sign_in_service import sign_in_service
+from tests.e2e.support.nginx import NGINX, shell
 from tests.support.documents import read
 from tests.support.nodes import node
 from tests.support.ports import free_port, free_ports
-from tests.support.processes import environment, until
+from tests.support.processes import until
 from tests.support.transcripts import Transcript, saved_files
-from tests.timing import HANG_SECONDS
 
 PAGE = "docs/recipes/sign-in.md"
-NGINX = """/usr/sbin/nginx -p "$PWD" -c nginx.conf -g 'daemon off;'"""
 # The default log folder and group of this build do not exist on Debian.
 RECENT_NGINX = f"""{PROGRAMS}/sbin/nginx -e stderr -p "$PWD" -c nginx.conf -g 'daemon off; user nobody nogroup;'"""
 
 pytestmark = pytest.mark.usefixtures("failing_requests")  # the page for signing in has the status 403
-
-
-@contextmanager
-def shell(script, files, port, **variables):
-    """Runs a script that starts nginx on this port. Its `read` ends with the block. Yields its directory and output."""
-    with tempfile.TemporaryDirectory() as name:
-        started = SimpleNamespace(directory=Path(name), output=None)
-        started.directory.chmod(0o755)  # under root, the workers of nginx run as another user
-        for file, text in files.items():
-            (started.directory / file).write_text(text)
-        with subprocess.Popen(
-            ["bash", "-c", script],
-            cwd=name,
-            env=environment({"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", **variables}),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-            start_new_session=True,
-        ) as process:
-            try:
-                until(lambda: is_listening(port), "nginx listens")
-                yield started
-                started.output, _ = process.communicate(timeout=HANG_SECONDS)
-            finally:
-                with suppress(ProcessLookupError):
-                    os.killpg(process.pid, signal.SIGKILL)
 
 
 @pytest.fixture(scope="module", params=["stand-in", pytest.param("real", marks=pytest.mark.release_check)])

@@ -83,6 +83,32 @@ async def test_pause_ends_with_the_time_limit_and_a_last_try(serve, clock):
     assert (server.times, caught.value.is_temporary, caught.value.retry_after) == ([0, 30, 30, 40], True, 600)
 
 
+@pytest.mark.parametrize(("method", "runs"), [("wait", "a" * 16), ("wait_all", ["a" * 16])], ids=["wait", "wait_all"])
+async def test_time_limit_includes_finding_the_job_of_an_id(serve, clock, method, runs):
+    server = await serve(*[PAUSES["429"]] * 9)
+    with pytest.raises(WaitTimeout, match="limits the rate"):
+        await getattr(AsyncClient(server.url), method)(runs, 2)
+    assert server.times == [0, 2]
+
+
+async def test_pause_ends_while_the_generated_key_is_valid(serve, clock):
+    server = await serve(response(503, Retry_After=700))
+    await AsyncClient(server.url, retry_seconds=900).trigger("work")
+    assert 290 < server.times[1] < 300
+
+
+async def test_shared_pause_ends_when_the_gateway_serves_another_waiter(serve, clock, set_constant):
+    set_constant("waiters.OWN_POLLS", 0)
+    server = await serve(ENDED, response(503, Retry_After=600), ENDED, from_node(200, []))
+    client = AsyncClient(server.url)
+    await client.get(RUN)
+    async with trio.open_nursery() as callers:
+        callers.start_soon(client.wait, RUN)
+        await trio.sleep(10)
+        await client.wait(RUN, 0)
+    assert trio.current_time() <= 11
+
+
 async def test_wait_without_a_limit_pauses_for_an_hour_at_most(serve, clock):
     server = await serve(response(503, Retry_After=10**17))
     await AsyncClient(server.url).wait(RUN)
@@ -121,9 +147,10 @@ async def test_rate_limit_keeps_an_earlier_outcome_unknown(serve, clock):
         (response(308, Location="https://jobs.example/job/work"), "redirects to https://jobs.example/job/work "),
         (response(302, Location="/login?next=%2Fjob"), "redirects to /login?next=%2Fjob "),
         (response(301, Location="https://ada:secret@jobs.example/\x1b[2J"), "https://ada:***@jobs.example/%1B[2J"),
+        (response(302, Location="https://sso:8443/?hint=ada@example.com"), "https://sso:8443/?hint=ada@example.com"),
         (response(301), "is not slimjobs"),
     ],
-    ids=["413", "502", "308", "302", "password", "no-location"],
+    ids=["413", "502", "308", "302", "password", "no-password", "no-location"],
 )
 async def test_error_names_the_cause(serve, clock, refusal, text):
     server = await serve(refusal)

@@ -71,10 +71,12 @@ def test_output_without_heartbeats_may_be_silent(connect, served, held, impatien
         assert (rest.result(HANG_SECONDS), retries) == (b"last\n", [])
 
 
+@pytest.mark.parametrize("served", ["current", LAST_CODE], ids=str, indirect=True)
 def test_command_prints_each_line_once(served, impatient):
     with relay(served, *[AFTER_FIRST_LINE] * 99) as proxy:
         result = slimjobs_in_process("run", "--url", proxy.url, "--logs", "greet")
     assert (result.returncode, result.stdout) == (0, "hello\n")
+    assert "(timed out); retrying" in result.stderr
 
 
 def test_call_avoids_the_url_at_which_another_hangs(connect, served, monkeypatch):

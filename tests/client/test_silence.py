@@ -1,10 +1,12 @@
 """Nodes and connections that fall silent, in virtual time. `test_relayed` has real nodes and both clients."""
 
+import copy
+
 import pytest
 import trio
 
 from slimjobs.client import AsyncClient
-from tests.client.support.scripted import ENDED, RUN, SILENCE, stream_head
+from tests.client.support.scripted import ENDED, RUN, SILENCE, from_node, stream_head
 
 LINES = stream_head("application/x-ndjson")
 FIRST = b'{"Content":"Zmlyc3QK","Position":"6"}\n'
@@ -89,10 +91,43 @@ async def test_long_poll_and_idle_time_are_no_silence(serve, clock, nursery):
 
 
 async def test_url_that_was_silent_takes_over_from_the_next_silent_one(serve, clock, nursery):
-    first, second = await serve(SILENCE), await serve(SILENCE, SILENCE)
+    first, second = await serve(SILENCE), await serve(ENDED, SILENCE, SILENCE)
     client = AsyncClient([first.url, second.url])
-    for _ in range(2):
+    for _ in range(3):
         nursery.start_soon(client.get, RUN)
         await trio.sleep(5)
     await client.get(RUN)
-    assert (first.times, second.times) == ([0, 10], [5])
+    assert (first.times, second.times) == ([0, 15, 15], [5, 10])
+    assert first.targets[1:] == ["/health", f"/job/{RUN}"]
+
+
+@pytest.mark.parametrize("mishap", ["slow-request", "election"])
+async def test_url_that_is_still_frozen_costs_only_the_time_for_connecting(serve, clock, nursery, mishap):
+    frozen, other = await serve(*[SILENCE] * 9), await serve()
+    client = AsyncClient([frozen.url, other.url], generate_keys=False)
+    await client.get(RUN)
+    if mishap == "election":
+        other.script.append(from_node(503, {}))
+    else:
+        other.script.append([20, ENDED])
+        nursery.start_soon(client.get, RUN)
+    await trio.sleep_until(34)
+    await client.trigger("work")
+    assert (frozen.targets[1:], trio.current_time() <= 39.1) == (["/health"], True)
+
+
+async def test_only_url_always_gets_its_whole_timeout(serve, clock, nursery):
+    server = await serve(*[[20, ENDED]] * 2)
+    client = AsyncClient(server.url, retry_seconds=0)
+    nursery.start_soon(client.get, RUN)
+    await trio.sleep(10)
+    assert (await client.get(RUN)).succeeded
+
+
+async def test_copy_of_a_client_knows_which_url_works(serve, clock):
+    """A forked process starts afresh in the same way."""
+    frozen, other = await serve(SILENCE), await serve()
+    client = AsyncClient([frozen.url, other.url])
+    await client.get(RUN)
+    await copy.deepcopy(client).get(RUN)
+    assert (frozen.times, other.times) == ([0], [30, 30])

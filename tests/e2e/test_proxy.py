@@ -92,10 +92,10 @@ def test_waits_and_followed_output_outlast_the_leader(site, held, tmp_path):
     assert site.retries, "no output came from the leader"
 
 
-def test_frozen_leader_is_avoided(site, tmp_path):
+def test_nginx_gives_up_on_a_frozen_leader_before_the_client_does(site, tmp_path):
     with paused(leader(site).pid):
         check_triggers_run_once(site, tmp_path / "ledger")
-    assert 504 in [error.status for error in site.retries]
+    assert 504 in [error.status for error in site.retries if isinstance(error, UnexpectedServer)]
 
 
 def test_nodes_are_used_right_after_all_have_failed(site):

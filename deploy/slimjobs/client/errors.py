@@ -23,8 +23,7 @@ PROXY_CAUSES: Final = {
 
 PROBLEM_URN: Final = "urn:slimjobs:problem:"
 _MAY_BE_DONE: Final = "; the request may or may not have been carried out"
-# The password ends at the last @, even if it has characters that should have been escaped.
-_PASSWORD: Final = re.compile(r"^((?:[^:/]*:?//)?+[^:]*:).*@", re.DOTALL)
+_PASSWORD: Final = re.compile(r"(//[^:/?#]*:)[^/?#]*@")
 
 
 class ClientError(Exception):
@@ -214,11 +213,11 @@ def is_throttled(error: ClientError) -> bool:
     return isinstance(error, RequestRefused | UnexpectedServer) and error.status == 429 and error.is_temporary
 
 
-def requested_pause(error: ClientError) -> int | None:
-    """The `Retry-After` of the error's response, if it has one."""
-    return error.retry_after if isinstance(error, RequestRefused | UnexpectedServer) else None
+def requested_pause(error: ClientError) -> int:
+    """The `Retry-After` of the error's response, or 0."""
+    return (error.retry_after or 0) if isinstance(error, RequestRefused | UnexpectedServer) else 0
 
 
 def without_password(url: str) -> str:
-    """The URL for a message. It need not be valid."""
+    """The URL for a message."""
     return _PASSWORD.sub(r"\1***@", url)

@@ -1,10 +1,10 @@
-"""The order in which a client tries its URLs: the one that responded last comes first, and a silent one last."""
+"""The order in which a client tries its URLs: the one that succeeded last comes first, and a silent one last."""
 
 from __future__ import annotations
 
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -15,13 +15,18 @@ SILENT_SECONDS: Final = 3.0
 
 
 class NodeOrder:
-    """The nodes of one client. Its threads or tasks share it."""
+    """The nodes of one client. Its threads or tasks share it.
 
-    def __init__(self, nodes: Sequence[NodeAddress], now: Callable[[], float]) -> None:
+    It reorders the list that it is given, so that a forked process begins with its parent's order.
+    """
+
+    def __init__(self, nodes: list[NodeAddress], now: Callable[[], float]) -> None:
         self._lock = threading.Lock()  # never held while waiting
-        self._nodes, self._now = list(nodes), now
+        self._nodes, self._now = nodes, now
         self._open_requests = Counter[NodeAddress]()
         self._silent_since: dict[NodeAddress, float] = {}
+        self._suspects: set[NodeAddress] = set()
+        self._responded_last = nodes[0]
 
     def current(self) -> list[NodeAddress]:
         """All nodes, in the order in which to try them now."""
@@ -31,6 +36,10 @@ class NodeOrder:
                 if since <= cutoff:
                     self._move_to_end(node)
             return list(self._nodes)
+
+    def may_be_frozen(self, node: NodeAddress) -> bool:
+        """Whether it has not responded since it fell silent. All may merely be slow, so one is always trusted."""
+        return node in self._suspects and node != self._responded_last
 
     @contextmanager
     def expect_response(self, node: NodeAddress) -> Iterator[None]:
@@ -47,10 +56,12 @@ class NodeOrder:
             with self._lock:
                 self._open_requests[node] -= 1
 
-    def record_response(self, node: NodeAddress) -> None:
-        """The node has responded with a success, or with a refusal that any other node would give too."""
+    def record_response(self, node: NodeAddress, *, is_success: bool) -> None:
         with self._lock:
-            self._nodes.sort(key=lambda each: each != node)
+            if is_success:
+                self._nodes[:] = sorted(self._nodes, key=lambda each: each != node)
+            self._responded_last = node
+            self._suspects.discard(node)
             self._silent_since.pop(node, None)
             if self._open_requests[node]:
                 self._silent_since[node] = self._now()
@@ -60,5 +71,6 @@ class NodeOrder:
             self._move_to_end(node)
 
     def _move_to_end(self, node: NodeAddress) -> None:
-        self._nodes.sort(key=lambda each: each == node)
+        self._nodes[:] = sorted(self._nodes, key=lambda each: each == node)
+        self._suspects.add(node)
         self._silent_since.pop(node, None)

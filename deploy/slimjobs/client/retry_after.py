@@ -45,8 +45,8 @@ class RequestedPauses:
     def __init__(self, urls: Iterable[str], now: Callable[[], float]) -> None:
         self._ends, self._now = dict.fromkeys(urls, -math.inf), now
 
-    def record(self, url: str, seconds: int | None) -> None:
-        if seconds is not None and seconds > IGNORED_SECONDS:
+    def record(self, url: str, seconds: float) -> None:
+        if seconds > IGNORED_SECONDS:
             self._ends[url] = self._now() + min(seconds, MAX_SECONDS)
 
     def shortest(self) -> float:

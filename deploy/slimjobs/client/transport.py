@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import math
+import re
 import selectors
 import socket
 import ssl
@@ -21,6 +22,9 @@ SIMULATION_HEADER: Final = "X-SlimFaas-Simulation"
 KEY_HEADER: Final = "Idempotency-Key"
 
 BLOCK_BYTES: Final = 64 * 1024
+
+_POSSIBLE_PASSWORD: Final = re.compile(r"^((?:[^:/]*:?//)?[^:]*:).*@", re.DOTALL)
+"""In an invalid URL, a password may have any character that should have been escaped. So it ends at the last @."""
 
 JsonObject = Mapping[str, Any]
 """A JSON object from the service."""
@@ -140,7 +144,8 @@ def parse_urls(urls: Sequence[str]) -> list[NodeAddress]:
         if (node := _parse_url(url)) is None:
             # A comma in a password splits its URL, and the parts no longer show where the password is.
             shown = ",".join(urls) if any("@" in each for each in urls) else url
-            raise errors.InvalidArgument("url", f"must be http://HOST:PORT, not '{errors.without_password(shown)}'")
+            shown = _POSSIBLE_PASSWORD.sub(r"\1***@", shown)
+            raise errors.InvalidArgument("url", f"must be http://HOST:PORT, not '{shown}'")
         nodes.append(node)
     return nodes
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import urllib.parse
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing
@@ -18,7 +19,7 @@ from ..arguments import (
     TriggerOptions,
 )
 from ..deadline import WaitDeadline
-from ..errors import ClientError, InvalidArgument, NotFound, RequestRefused, ServerTooOld
+from ..errors import ClientError, InvalidArgument, NotFound, RequestRefused, ServerTooOld, WaitTimeout
 from ..gaps import describe_gap, gaps_in_period
 from ..results import (
     AttentionItem,
@@ -123,9 +124,9 @@ class AsyncOperations(AsyncClientBase):
         its status, and every 20 s. For a group, `on_progress` gets the counts of its items every second, and at its
         end.
         """
-        seconds = None if timeout is None else values.to_seconds("timeout", timeout)
-        ref = await self._ref(run)
-        return await AsyncRunWatch(self.transport, ref, on_status, seconds, on_progress, self._waiters.get()).last_try()
+        deadline = WaitDeadline(None if timeout is None else values.to_seconds("timeout", timeout), runtime.now)
+        ref, waiters = await self._ref(run, deadline.remaining()), self._waiters.get()
+        return await AsyncRunWatch(self.transport, ref, on_status, deadline, on_progress, waiters).last_try()
 
     async def wait_all(self, runs: Iterable[RunLike], timeout: Seconds | None = None) -> list[JobRun]:
         """`wait` for each run, whatever the others' outcomes, and return them in order. `timeout` is for all."""
@@ -133,7 +134,8 @@ class AsyncOperations(AsyncClientBase):
         if arguments.is_run(given) or not isinstance(given, Iterable):
             raise values.wrong_type("runs", "a list of runs", runs)
         deadline = WaitDeadline(None if timeout is None else values.to_seconds("timeout", timeout), runtime.now)
-        refs = [await self._ref(run) for run in runs]  # if a generator triggers them, they still run side by side
+        # If a generator triggers them, they still run side by side.
+        refs = [await self._ref(run, deadline.remaining()) for run in runs]
         waiters = self._waiters.get()
         return [await AsyncRunWatch(self.transport, ref, None, deadline, waiters=waiters).last_try() for ref in refs]
 
@@ -425,12 +427,23 @@ class AsyncOperations(AsyncClientBase):
         with self._route("pause pools"):
             return QueueState((await self.request("POST", path, body)).body)
 
-    async def _ref(self, run: RunLike) -> RunRef:
+    async def _ref(self, run: RunLike, wait_seconds: float = math.inf) -> RunRef:
+        """The run with its job. Raises `WaitTimeout` if the service is unavailable for `wait_seconds`."""
         job, run_id = arguments.split_run(run)
         if job is not None:
             return RunRef(job, run_id)
-        with self._route("find a run by its id alone"):
-            return JobRun((await self.request("GET", f"/runs/{transport.quote_segment(run_id)}")).body).ref
+        path, pauses = f"/runs/{transport.quote_segment(run_id)}", self.transport.new_pauses()
+        backoff = self.transport.default_backoff(pauses, wait_seconds)
+        while True:
+            try:
+                with self._route("find a run by its id alone"):
+                    return JobRun((await self.transport.request("GET", path, pauses=pauses)).body).ref
+            except ClientError as error:
+                if await backoff.pause(error):
+                    continue
+                if error.is_temporary and wait_seconds < self.transport.retry_seconds:
+                    raise WaitTimeout(f"{run_id} was not seen to end in time: {error}") from error
+                raise
 
     async def _checked_id(self, run: RunLike) -> str:
         """The id for a route that does not take the job. Raises `NotFound` if `NAME/ID` names another job's run."""

@@ -13,7 +13,7 @@ import json
 import math
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, aclosing, asynccontextmanager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, aclosing, asynccontextmanager, contextmanager, nullcontext, suppress
 from email.message import Message
 from functools import partial
 from typing import Final, TypeVar
@@ -106,7 +106,7 @@ class AsyncHttpTransport:
         self.given_url = ",".join(text.rstrip("/") for text in texts)
         self.url = ",".join(node.url for node in self._nodes)
         """For messages: it has no password."""
-        self._order = PerProcess(partial(NodeOrder, self._nodes, runtime.now))
+        self._order = PerProcess(partial(NodeOrder, list(self._nodes), runtime.now))
         self._connector, self._connect_timeout = connector, connect_timeout
         self.timeout, self.retry_seconds, self.on_retry = timeout, retry_seconds, on_retry
         self._on_warning, self._is_token_refused = on_warning, False
@@ -126,8 +126,9 @@ class AsyncHttpTransport:
     def new_pauses(self) -> RequestedPauses:
         return RequestedPauses((node.url for node in self._nodes), runtime.now)
 
-    def default_backoff(self, pauses: RequestedPauses) -> AsyncBackoff:
-        return AsyncBackoff(self.retry_seconds, self.on_retry, pauses, retries_outages=self.retries_outages)
+    def default_backoff(self, pauses: RequestedPauses, max_seconds: float = math.inf) -> AsyncBackoff:
+        seconds = min(self.retry_seconds, max_seconds)
+        return AsyncBackoff(seconds, self.on_retry, pauses, retries_outages=self.retries_outages)
 
     async def close_idle_connections(self) -> None:
         await self._idle.get().close_older(0)
@@ -259,11 +260,12 @@ class AsyncHttpTransport:
                     began, idle = tries.begin(), None
                     try:
                         with self.around_request(), self._tracked(node, request):
+                            await self._probe_if_suspect(node, request)
                             idle = await self._idle.get().take(node) if may_reuse else None
                             return await read(await self._send(node, request, idle))
                     except errors.ClientError as error:
                         tries.record(error, began)
-                        pauses.record(node.url, errors.requested_pause(error))
+                        pauses.record(node.url, tries.pause_after(error))
                         if idle is not None and _is_disconnection(error):  # that says nothing about the node
                             targets.appendleft((node, False))
                         else:
@@ -280,11 +282,24 @@ class AsyncHttpTransport:
         try:
             with nullcontext() if request.is_long_poll else order.expect_response(node):
                 yield
-        except errors.RequestRefused as refused:
-            if refused.status < 500 and not refused.is_temporary:
-                order.record_response(node)
+        except errors.RequestRefused:
+            order.record_response(node, is_success=False)
             raise
-        order.record_response(node)
+        order.record_response(node, is_success=True)
+
+    async def _probe_if_suspect(self, node: NodeAddress, request: OutgoingRequest) -> None:
+        """Raise if a node that fell silent still is. Its kernel accepts connections, so only a request can tell.
+
+        The caller's own request would wait for its whole timeout, and a write would then have an unknown outcome.
+        """
+        if self._order.get().may_be_frozen(node):
+            probe = OutgoingRequest("GET", "/health", None, {}, self._connect_seconds(request), False)
+            with suppress(errors.RequestRefused, errors.UnexpectedServer):
+                response = await self._send(node, probe, None)
+                await response.connection.aclose()
+
+    def _connect_seconds(self, request: OutgoingRequest) -> float:
+        return min(self._connect_timeout, request.timeout or math.inf)
 
     @asynccontextmanager
     async def _turn(self, request: OutgoingRequest) -> AsyncIterator[None]:
@@ -305,7 +320,7 @@ class AsyncHttpTransport:
         try:
             if idle is None:
                 try:
-                    await connection.connect(min(self._connect_timeout, request.timeout or math.inf))
+                    await connection.connect(self._connect_seconds(request))
                 except OSError as error:
                     raise unreachable_error(node, error) from error
             return await self._exchange(connection, request)

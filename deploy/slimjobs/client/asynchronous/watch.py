@@ -88,13 +88,13 @@ class AsyncRunWatch:
         transport: AsyncHttpTransport,
         run: RunRef,
         on_status: runtime.Callback[JobRun] | None,
-        timeout: WaitDeadline | float | None = None,
+        deadline: WaitDeadline | None = None,
         on_progress: runtime.Callback[GroupProgress] | None = None,
         waiters: AsyncWaiters | None = None,
     ) -> None:
         self._on_progress, self._needs_result = on_progress, True
         self._transport, self._run, self._on_status = transport, run, on_status
-        self._deadline = timeout if isinstance(timeout, WaitDeadline) else WaitDeadline(timeout, runtime.now)
+        self._deadline = deadline or WaitDeadline(None, runtime.now)
         self._waiters, self._new_until = waiters, runtime.now() + SHORT_POLL_SECONDS
 
     async def until(self, is_reached: Callable[[JobRun], bool]) -> JobRun:

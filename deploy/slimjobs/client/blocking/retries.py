@@ -90,3 +90,8 @@ class Tries:
             raise error
         if request.is_write and error.outcome_unknown:
             self.uncertain, self._key_expires_at = error, min(self._key_expires_at, began + request.key_seconds)
+
+    def pause_after(self, error: errors.ClientError) -> float:
+        """The seconds that a recorded error asks for. They end in time for a last try with the key."""
+        key_seconds = self._key_expires_at - runtime.now() - MAX_DELAY_SECONDS
+        return min(errors.requested_pause(error), key_seconds)

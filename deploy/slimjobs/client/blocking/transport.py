@@ -14,7 +14,7 @@ import json
 import math
 from collections import deque
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from email.message import Message
 from functools import partial
 from typing import Final, TypeVar
@@ -107,7 +107,7 @@ class HttpTransport:
         self.given_url = ",".join(text.rstrip("/") for text in texts)
         self.url = ",".join(node.url for node in self._nodes)
         """For messages: it has no password."""
-        self._order = PerProcess(partial(NodeOrder, self._nodes, runtime.now))
+        self._order = PerProcess(partial(NodeOrder, list(self._nodes), runtime.now))
         self._connector, self._connect_timeout = connector, connect_timeout
         self.timeout, self.retry_seconds, self.on_retry = timeout, retry_seconds, on_retry
         self._on_warning, self._is_token_refused = on_warning, False
@@ -127,8 +127,9 @@ class HttpTransport:
     def new_pauses(self) -> RequestedPauses:
         return RequestedPauses((node.url for node in self._nodes), runtime.now)
 
-    def default_backoff(self, pauses: RequestedPauses) -> Backoff:
-        return Backoff(self.retry_seconds, self.on_retry, pauses, retries_outages=self.retries_outages)
+    def default_backoff(self, pauses: RequestedPauses, max_seconds: float = math.inf) -> Backoff:
+        seconds = min(self.retry_seconds, max_seconds)
+        return Backoff(seconds, self.on_retry, pauses, retries_outages=self.retries_outages)
 
     def close_idle_connections(self) -> None:
         self._idle.get().close_older(0)
@@ -259,11 +260,12 @@ class HttpTransport:
                     began, idle = tries.begin(), None
                     try:
                         with self.around_request(), self._tracked(node, request):
+                            self._probe_if_suspect(node, request)
                             idle = self._idle.get().take(node) if may_reuse else None
                             return read(self._send(node, request, idle))
                     except errors.ClientError as error:
                         tries.record(error, began)
-                        pauses.record(node.url, errors.requested_pause(error))
+                        pauses.record(node.url, tries.pause_after(error))
                         if idle is not None and _is_disconnection(error):  # that says nothing about the node
                             targets.appendleft((node, False))
                         else:
@@ -280,11 +282,24 @@ class HttpTransport:
         try:
             with nullcontext() if request.is_long_poll else order.expect_response(node):
                 yield
-        except errors.RequestRefused as refused:
-            if refused.status < 500 and not refused.is_temporary:
-                order.record_response(node)
+        except errors.RequestRefused:
+            order.record_response(node, is_success=False)
             raise
-        order.record_response(node)
+        order.record_response(node, is_success=True)
+
+    def _probe_if_suspect(self, node: NodeAddress, request: OutgoingRequest) -> None:
+        """Raise if a node that fell silent still is. Its kernel accepts connections, so only a request can tell.
+
+        The caller's own request would wait for its whole timeout, and a write would then have an unknown outcome.
+        """
+        if self._order.get().may_be_frozen(node):
+            probe = OutgoingRequest("GET", "/health", None, {}, self._connect_seconds(request), False)
+            with suppress(errors.RequestRefused, errors.UnexpectedServer):
+                response = self._send(node, probe, None)
+                response.connection.close()
+
+    def _connect_seconds(self, request: OutgoingRequest) -> float:
+        return min(self._connect_timeout, request.timeout or math.inf)
 
     @contextmanager
     def _turn(self, request: OutgoingRequest) -> Iterator[None]:
@@ -303,7 +318,7 @@ class HttpTransport:
         try:
             if idle is None:
                 try:
-                    connection.connect(min(self._connect_timeout, request.timeout or math.inf))
+                    connection.connect(self._connect_seconds(request))
                 except OSError as error:
                     raise unreachable_error(node, error) from error
             return self._exchange(connection, request)

@@ -76,6 +76,7 @@ class Waiters:
         self._poller: _Waiter | None = None
         self._max_ids = MAX_IDS
         self._pauses = transport.new_pauses()
+        self._gateway_refused_at = math.inf
         self._next_poll_at = self._unsupported_until = -math.inf
 
     @contextmanager
@@ -97,6 +98,17 @@ class Waiters:
                 yield max(0, end - runtime.now()) if waiter.polls_alone else 0
         finally:
             self._leave(waiter)
+        if waiter.arrived_at > self._gateway_refused_at:
+            self._end_pause()
+
+    def _end_pause(self) -> None:
+        """The gateway has served a later caller, which must not wait for the rest of a long `Retry-After`."""
+        with self._lock:
+            self._gateway_refused_at = math.inf
+            self._pauses.clear()
+            self._next_poll_at = min(self._next_poll_at, runtime.now() + FAILURE_PAUSE_SECONDS)
+            if self._poller is not None:
+                self._poller.wake_up.set()
 
     def _join(self, waiter: _Waiter, is_new: bool) -> float | None:
         """Returns the limit in seconds of the caller's own poll, or None if it shares."""
@@ -128,7 +140,7 @@ class Waiters:
             if self._poller is not waiter:
                 waiter.wake_up.wait(end)
             elif now < self._next_poll_at:
-                runtime.sleep(min(end, self._next_poll_at) - now)
+                waiter.wake_up.wait(min(end, self._next_poll_at))
             else:
                 self._poll(end - now)
 
@@ -161,6 +173,7 @@ class Waiters:
             self._next_poll_at = runtime.now() + max(requested, FAILURE_PAUSE_SECONDS * random.uniform(0.5, 1))
         gateway_wants_pause = is_throttled(error) or (requested > 0 and isinstance(error, UnexpectedServer))
         if gateway_wants_pause:  # it would refuse the callers' own reads too
+            self._gateway_refused_at = runtime.now()
             self._transport.on_retry(error)
             return
         # The runs' parameters may be too large for one response, or the URL for a proxy.

@@ -95,8 +95,8 @@ class ServiceSource:
 
 def _retry_pause(error: ClientError | ArchiveUnavailable, interval_ms: int) -> float:
     """The seconds before the next round of --follow. A `Retry-After` may extend them up to the interval."""
-    requested = requested_pause(error) if isinstance(error, ClientError) else None
-    return min(interval_ms / 1000, max(MAX_RETRY_PAUSE_SECONDS, requested or 0))
+    requested = requested_pause(error) if isinstance(error, ClientError) else 0
+    return min(interval_ms / 1000, max(MAX_RETRY_PAUSE_SECONDS, requested))
 
 
 @click.command()

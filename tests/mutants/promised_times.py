@@ -62,9 +62,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "late-work-is-a-notice-after-two-hours",
-        "core/machine/attention/lateness.py",
-        "expected_at >= HOUR_MS",
-        "expected_at >= 2 * HOUR_MS",
+        "core/machine/attention/grace.py",
+        "expected_at < HOUR_MS",
+        "expected_at < 2 * HOUR_MS",
         (f"{LATE_WORK}::test_hung_run_is_a_notice_after_an_hour_and_a_fault_after_a_day",),
     ),
     Mutant(
@@ -83,7 +83,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "work-has-two-hours-to-catch-up",
-        "core/machine/attention/lateness.py",
+        "core/machine/attention/grace.py",
         "ended < HOUR_MS",
         "ended < 2 * HOUR_MS",
         (f"{LATE_WORK}::test_work_has_an_hour_to_catch_up_after_an_outage",),

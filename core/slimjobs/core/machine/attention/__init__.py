@@ -12,8 +12,9 @@ forgets them when it restarts. `node.attention` gets them from the leader, and p
 - `findings`: what this node has found, and what the members have reported to it
 - `failures`, `schedules`, `queues`, `stuck_runs`, `hooks`, `unreachable_members`: the entries of one topic each
 - `service`: the problems and findings, as far as one caller may see them
-- `lateness`: the rule that needs no known cause: work that is not done in time. `pace` has its thresholds, `waits`
-  the progress of queues, `holdups` what only the leader knows of it, and `late_work` its entries
+- `lateness`: finds work that is not done in time, whatever the cause. It judges `late_runs` and `late_times` by the
+  formula in `grace`, with the lengths from `pace`. `waits` has the progress of queues, `workers` the exception for
+  permanent workers, and `holdups` what only the leader knows. `late_work` writes the entries
 - `remedies`: the commands that do the work which a schedule owes
 - `work_list`: all that follows from the state, for callers and for alerts. Each `item` makes its text on demand
 - `lasting`: the entries of that list that alerts send as notices after a day

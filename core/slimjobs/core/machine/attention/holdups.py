@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from slimjobs.core.machine.attention.lateness import Lateness
+from slimjobs.core.machine.attention.grace import moment_of
+from slimjobs.core.machine.attention.lateness import find_late
 from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import Holdups
@@ -58,7 +59,7 @@ class HoldupTracker:
         return bool(late and late - self._late_work((outage,), now_ms))
 
     def _late_work(self, outages: tuple[Interval, ...], now_ms: int) -> set[str]:
-        found = Lateness(self._journal.state, Holdups((), outages), now_ms).find()
+        found = find_late(moment_of(self._journal.state, Holdups((), outages), now_ms))
         return {each.job for each in found if each.is_fault or each.may_be_worker}
 
     def holdups(self, now_ms: int) -> Holdups | None:

@@ -8,8 +8,10 @@ from typing import Final
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
+from slimjobs.core.machine.attention.grace import Late, moment_of
 from slimjobs.core.machine.attention.item import AttentionItem
-from slimjobs.core.machine.attention.lateness import Late, Lateness
+from slimjobs.core.machine.attention.late_runs import may_hang
+from slimjobs.core.machine.attention.lateness import find_late
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.problems.stalled_work import DEPENDENCY_WAIT_MS
 from slimjobs.core.machine.requests.queries import Holdups
@@ -40,34 +42,35 @@ class LateWork:
 
     def __init__(self, state: State, holdups: Holdups, viewer: Rights, now_ms: int, kept_since: int) -> None:
         self._state = state
-        self._lateness = Lateness(state, holdups, now_ms)
+        self._moment = moment_of(state, holdups, now_ms)
         self._reasons = dict(holdups.reasons)
         self._viewer = viewer
         self._now_ms = now_ms
         self._remedies = Remedies(state, viewer, kept_since)
-        self._late_runs: dict[str, list[RunId]] = {}
 
     def items(self, others: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
         """An item for each late job that none of the `others` explains, by name."""
-        for late in sorted(self._by_job(others), key=lambda late: late.job):
+        worst, late_runs = self._by_job(others)
+        for late in sorted(worst, key=lambda late: late.job):
             describe = partial(self._entry, late)
             item = AttentionItem(AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe)
-            yield item._replace(may_be_worker=late.may_be_worker, late_runs=self._late_runs.get(late.job, ()))
+            yield item._replace(may_be_worker=late.may_be_worker, late_runs=late_runs.get(late.job, ()))
 
-    def _by_job(self, others: Iterable[AttentionEntry]) -> Collection[Late]:
-        """The most serious late work of each job, unless one of the `others` explains it."""
+    def _by_job(self, others: Iterable[AttentionEntry]) -> tuple[Collection[Late], dict[str, list[RunId]]]:
+        """Each job's most serious late work that none of the `others` explains, and its active runs that are faults."""
         watch = self._state.conditions.get("Jobs")
         if self._viewer.has_role and watch is not None and watch.detail:
-            return ()  # no run can start or end, and that is listed as a problem
+            return (), {}  # no run can start or end, and that is listed as a problem
         explained = {each.job for each in others if each.kind in _EXPLAINING}
         worst: dict[str, Late] = {}
-        for late in self._lateness.find():
+        late_runs: dict[str, list[RunId]] = {}
+        for late in find_late(self._moment):
             if late.is_fault and late.run is not None and late.run in self._state.active:
-                self._late_runs.setdefault(late.job, []).append(late.run)
+                late_runs.setdefault(late.job, []).append(late.run)
             is_worse = late.job not in worst or self._rank(late) > self._rank(worst[late.job])
             if is_worse and late.job not in explained and self._may_see(late) and not self._lacks_dependency(late):
                 worst[late.job] = late
-        return worst.values()
+        return worst.values(), late_runs
 
     def _rank(self, late: Late) -> tuple[bool, bool, bool, int]:
         return late.is_fault, late.may_be_worker, late.run in self._reasons, -late.since
@@ -151,6 +154,6 @@ class LateWork:
             and late.schedule.plan.concurrency is ConcurrencyPolicy.REPLACE
         ):
             return f"if its runs need more time, change the policy Replace; to see this one: slimjobs show {name}"
-        if not self._lateness.may_hang(active):
+        if not may_hang(self._moment, active):
             return f"slimjobs show {name}"
         return f"if it hangs: slimjobs cancel {name} && slimjobs retry {name}"

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.machine.attention.item import AttentionItem
-from slimjobs.core.machine.attention.lateness import skip_is_under_way
+from slimjobs.core.machine.attention.late_times import skip_is_under_way
 from slimjobs.core.machine.attention.remedies import Remedies, make_up
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Author, schedule_id_text

@@ -1,0 +1,44 @@
+"""Tells whether late work may be a permanent worker, which looks like a hung run. It is then only a notice."""
+
+from __future__ import annotations
+
+from slimjobs.core.machine.attention.grace import Late, Moment
+from slimjobs.core.machine.attention.pace import DAY_MS
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import Queue, QueuedRun, Run
+from slimjobs.projections.views import RunStatus
+from slimjobs.projections.work.owed import Cause, Unmet
+
+
+def as_worker(late: Late) -> Late:
+    return late._replace(is_fault=False, may_be_worker=late.is_fault)
+
+
+def may_be_worker(moment: Moment, queue: Queue, run_id: RunId, run: Run | QueuedRun) -> bool:
+    """Only a scheduled run of a job that has succeeded before is certainly meant to end."""
+    is_scheduled = run.scheduled_at is not None or run_id in moment.by_hand
+    return not (is_scheduled and moment.pace.has_succeeded(queue))
+
+
+def may_restart_worker(moment: Moment, queue: Queue, schedule: Schedule, latest: Unmet, run: RunId | None) -> bool:
+    """Whether the schedule's only purpose may be to restart a permanent worker, whose runs never succeed."""
+    is_replaced = latest.cause is Cause.INTERRUPTED and schedule.plan.concurrency is ConcurrencyPolicy.REPLACE
+    is_overlap = is_replaced or latest.cause is Cause.OVERLAP
+    is_alive = run is not None or moment.now_ms - max(latest.instant, latest.ended_at) < DAY_MS
+    return is_overlap and is_alive and not moment.pace.has_succeeded(queue) and schedule.job not in moment.held_up
+
+
+def is_working(moment: Moment, run: Run) -> bool:
+    """Whether the run's program is running, or is about to be restarted. For a group, that of every item.
+
+    A run that only a sidecar keeps active after the program's end is not working.
+    """
+    if (group := moment.state.groups.get(run.run)) is not None:
+        items = filter(None, map(moment.state.active.get, group.running))
+        return not group.queued and all(is_working(moment, each) for each in items)
+    if run.status is RunStatus.RUNNING and run.job not in moment.held_up:
+        return True
+    has_run_before = bool(run.attempt or run.requeues)
+    return has_run_before and moment.now_ms - run.events[-1].at < DAY_MS

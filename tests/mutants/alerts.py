@@ -15,8 +15,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "alerts-new-notice-waits-for-the-reminder",
         "core/machine/alerts/changes.py",
-        "NEW_NOTICE_MS: Final = HOUR_MS // 2",
-        "NEW_NOTICE_MS: Final = REMINDER_MS",
+        "EARLY_REMINDER_MS: Final = HOUR_MS // 2",
+        "EARLY_REMINDER_MS: Final = REMINDER_MS",
         MONTHS,
     ),
     Mutant(
@@ -28,9 +28,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "alerts-returning-fault-is-sent-at-once",
-        "core/machine/alerts/changes.py",
-        'f"back {row.key}", HOUR_MS',
-        'f"back {row.key}", 0',
+        "core/machine/alerts/known_faults.py",
+        "HOLD_MS: Final = HOUR_MS",
+        "HOLD_MS: Final = 0",
         FLAKY,
     ),
     Mutant(

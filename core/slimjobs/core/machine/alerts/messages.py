@@ -12,11 +12,11 @@ from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.machine.alerts.advice import failures_command
-from slimjobs.core.machine.alerts.changes import Changes
+from slimjobs.core.machine.alerts.changes import Changes, Part
 from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
-from slimjobs.core.machine.alerts.parts import Part
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, alert_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
+from slimjobs.core.machine.alerts.steps import Move
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.faults import Fault, FaultList, FaultMessageQueued, FaultOutcome, ReportedFault
@@ -55,9 +55,9 @@ class MessageWriter:
         state, names = self._state, defaultdict[FaultMessageQueued, list[str]](list)
         for name, output_lines in sorted(webhooks.items()):
             is_own, is_new = partial(_is_own_failure, name, self._settings.name), name not in state.faults.webhooks
-            parts = changes.began, changes.ongoing, changes.notices
+            parts = changes.part(Move.BEGINS), changes.part(Move.GOES_ON), changes.notices
             began, ongoing, notices = (_listed(part, is_own, _mended_at, self._open) for part in parts)
-            ended = FaultList() if is_new else _listed(changes.ended, is_own, self._is_closed, self._ended)
+            ended = FaultList() if is_new else _listed(changes.part(Move.ENDS), is_own, self._is_closed, self._ended)
             if not changes.is_daily:  # only a reminder counts the failures that go on
                 listed = ongoing.listed if awaits_summary(state, name) else ()
                 ongoing = FaultList(ongoing.count, tuple(replace(each, failures=0) for each in listed))

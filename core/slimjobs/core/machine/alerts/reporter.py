@@ -75,7 +75,7 @@ class FaultReporter:
         self._present_since: dict[str, int] = {}
         self._absent_since: dict[str, int] = {}
         self._timers_started: dict[str, int] = {}
-        """See `Timers`. Only this field holds Unix ms."""
+        """See `steps.Timer`. Only this field holds Unix ms."""
 
     def on_elected(self, now: Now) -> None:
         self._elected_ms = _monotonic_ms(now)
@@ -148,23 +148,24 @@ class FaultReporter:
 
     def _compare(self, present: Iterable[Sighting], loaded: WebhooksLoaded, now: Now) -> int:
         """Record what has changed. Returns for how long time alone will change nothing."""
-        from slimjobs.core.machine.alerts import changes, messages, outcomes, timers
+        from slimjobs.core.machine.alerts import changes, messages, outcomes, records, steps
 
         state, wall_ms = self._journal.state, now.wall_ms
-        waits = timers.Timers(wall_ms, self._timers_started)
-        work = outcomes.Outcomes(state, self._settings.kept_since(wall_ms))
-        found = changes.Changes(state.faults, present, work, lambda row: self._may_end(row, now), waits)
-        self._timers_started = waits.started
+        ends = outcomes.Outcomes(state, self._settings.kept_since(wall_ms))
+        comparison = steps.Comparison(state, wall_ms, ends, lambda row: self._may_end(row, now), self._timers_started)
+        found = changes.compare(comparison, present)
+        self._timers_started = found.timers
         names = tuple(sorted(loaded.faults))
         needs_summary = any(messages.awaits_summary(state, name) for name in names)
         events: list[FaultEvent]
-        if found.is_worth_a_message() or needs_summary or names != state.faults.webhooks:
-            writer = messages.MessageWriter(state, work, self._settings)
-            events = [*writer.messages(found, loaded.faults, wall_ms), found.event(names)]
-        elif (event := found.silent_event()) is not None:
+        if changes.message_at(comparison, found) <= wall_ms or needs_summary or names != state.faults.webhooks:
+            writer = messages.MessageWriter(state, ends, self._settings)
+            events = list(writer.messages(found, loaded.faults, wall_ms))
+            events.append(records.event_with_message(comparison, found, names))
+        elif (event := records.event_without_message(comparison, found)) is not None:
             events = [event]
         else:
-            return IDLE_LOOK_MS if waits.next_ms is None else min(waits.next_ms - wall_ms, IDLE_LOOK_MS)
+            return int(min(changes.next_change_at(comparison, found) - wall_ms, IDLE_LOOK_MS))
         # The message may be about a full disk, so it may use the space that is reserved for existing runs.
         self._journal.record(events, causes.NOTIFICATIONS, wall_ms)
         return 0

@@ -16,7 +16,7 @@ from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.schedules import possibly_missed
 from slimjobs.core.machine.attention.work_list import WorkList
 from slimjobs.core.machine.requests.queries import Holdups
-from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, FailedRun
+from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
@@ -89,8 +89,12 @@ def _next_run_at(schedule: Schedule) -> float:
     return inf if schedule.next_due == NEVER else schedule.next_due
 
 
-def passed_failure(job: str, run: FailedRun) -> Sighting:
-    """A failure that is no longer listed, for example because another run has succeeded since."""
+def unreported_failure(state: State, job: str) -> Sighting | None:
+    """The job's last final failure, if no message has counted it. Another run may have ended since."""
+    failures = state.faults.failures.get(job)
+    if failures is None or not failures.unreported:
+        return None
+    run = failures.last
     entry = failure_entry(job, run.id, run.ended_at)
     return sighting_of(replace(entry, text=f"a run failed at {utc_offset_seconds(run.ended_at)}"))
 

@@ -1,0 +1,87 @@
+"""The steps of the faults that have no row in the state.
+
+The state has a row for at most `REMEMBERED` faults of each kind, and an open fault takes the row of an ended one.
+Further faults are only counted: a higher count means that some began, and a lower one that some ended. A beginning and
+an end can cancel out, so the reminder comes every hour while one of these faults is newer than the last report.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
+
+from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.alerts.sightings import Sighting, unreported_failure
+from slimjobs.core.machine.alerts.steps import Comparison, Move, Step, beginning, row_of
+from slimjobs.core.machine.alerts.survey import REMEMBERED, Shortlist, Survey
+from slimjobs.eventlog.events.faults import ReportedFault, failure_key
+
+
+class Tally(NamedTuple):
+    """What becomes of some faults of one kind, if a message is sent now."""
+
+    kind: str
+    steps: Sequence[Step]
+    still_without_row: int
+    unnamed: Mapping[Move, int] = {}
+    """The numbers of the faults that have no step."""
+    remembered: Mapping[str, Sighting] = {}
+    """The present faults that get a row, by key."""
+    evicted: Collection[str] = ()
+    """The keys of the ended faults whose rows they take."""
+    has_unnamed_news: bool = False
+    """Whether a fault is newer than the last message, although the count has not risen for it."""
+
+
+def tallies_of(
+    comparison: Comparison, survey: Survey, rows: Mapping[str, ReportedFault], in_use: Collection[str]
+) -> list[Tally]:
+    """`in_use` has the keys of the `rows` that must stay, because their faults are open or have returned."""
+    tallies = []
+    for kind in sorted({*survey.without_row, *dict(comparison.state.faults.others)}):
+        spare = [row for row in rows.values() if row.kind == kind and row.key not in in_use]
+        tallies.append(_of_kind(comparison, survey, kind, _free_rows(kind, rows, ()), spare))
+    free = _free_rows(AttentionKind.RUN_FAILED, rows, tallies)
+    return [*tallies, _of_passed_failures(comparison, survey, rows, free)]
+
+
+def _free_rows(kind: str, rows: Mapping[str, ReportedFault], tallies: Sequence[Tally]) -> int:
+    taken = sum(len(each.remembered) - len(each.evicted) for each in tallies if each.kind == kind)
+    return REMEMBERED - sum(row.kind == kind for row in rows.values()) - taken
+
+
+def _of_kind(comparison: Comparison, survey: Survey, kind: str, free: int, spare: list[ReportedFault]) -> Tally:
+    reported, due = comparison.state.faults, survey.due.get(kind, Shortlist())
+    before = going_on = dict(reported.others).get(kind, 0)
+    if comparison.may_end(None):
+        going_on = min(before, survey.without_row[kind])
+    began = max(due.total - before, 0)
+    new, old = due.first[:began], due.first[began:]
+
+    missing_rows = max(len(due.first) - free, 0)
+    evicted = sorted(spare, key=lambda row: row.ended_at or 0)[:missing_rows]
+    remembered = {each.key: each for each in due.first[: free + len(evicted)]}
+    steps = [_first_step(each, gets_row=each.key in remembered) for each in new]
+    steps += (Step(Move.GOES_ON, each, row_of(each) if each.key in remembered else None) for each in old)
+    return Tally(
+        kind,
+        steps,
+        still_without_row=going_on + began - len(remembered),
+        unnamed={Move.BEGINS: began - len(new), Move.GOES_ON: going_on - len(old), Move.ENDS: before - going_on},
+        remembered=remembered,
+        evicted=[row.key for row in evicted],
+        has_unnamed_news=any(each.at > reported.written_at for each in old),
+    )
+
+
+def _of_passed_failures(comparison: Comparison, survey: Survey, rows: Collection[str], free: int) -> Tally:
+    """A first failure begins a fault even if the job has recovered. The next comparison finds it gone."""
+    state = comparison.state
+    jobs = (job for job in reversed(state.faults.failures) if job not in survey.failing)
+    passed = filter(None, (unreported_failure(state, job) for job in jobs if failure_key(job) not in rows))
+    steps = [_first_step(each, gets_row=number < free) for number, each in enumerate(passed)]
+    return Tally(AttentionKind.RUN_FAILED, steps, still_without_row=len(steps[free:]))
+
+
+def _first_step(sighting: Sighting, *, gets_row: bool) -> Step:
+    return beginning(sighting) if gets_row else Step(Move.BEGINS, sighting)

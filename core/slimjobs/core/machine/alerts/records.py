@@ -1,0 +1,69 @@
+"""The event that makes the state remember some `Changes`."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.alerts.changes import Changes
+from slimjobs.core.machine.alerts.steps import Comparison, Move, Step
+from slimjobs.eventlog.events.faults import FaultsChanged, ReportedFault
+
+
+def event_with_message(comparison: Comparison, changes: Changes, webhooks: tuple[str, ...]) -> FaultsChanged:
+    """The event that makes the state agree with the messages."""
+    reported, told = comparison.state.faults, _told_failures(changes)
+    sent = {each.fault.key: each.sent_row for each in changes.steps if each.sent_row is not None}
+    forgotten = {*changes.expired, *(key for each in changes.tallies for key in each.evicted)}
+    counted = {*changes.survey.failing, *(each.fault.job for each in told)}
+    event = replace(
+        _event(comparison, changes, _noted_rows(changes) | sent),
+        webhooks=webhooks,
+        forgotten=tuple(key for key in reported.by_key if key in forgotten),
+        others=_without_row(changes),
+        counted=tuple(job for job, each in reported.failures.items() if each.unreported and job in counted),
+    )
+    leaves_nothing_out = changes.is_daily or not changes.awaits_daily
+    if leaves_nothing_out:
+        return replace(event, reminded_at=comparison.now_ms, noticed=tuple(each.key for each in changes.notices.named))
+    return event
+
+
+def event_without_message(comparison: Comparison, changes: Changes) -> FaultsChanged | None:
+    """What must be recorded even if no message is sent; None if there is nothing."""
+    event = _event(comparison, changes, _noted_rows(changes))
+    return event if event.changed or event.affected else None
+
+
+def _told_failures(changes: Changes) -> list[Step]:
+    """The steps whose failures the message counts."""
+    told = (each for each in changes.steps if changes.is_daily or each.move in (Move.BEGINS, Move.ENDS))
+    return [each for each in told if each.fault.kind == AttentionKind.RUN_FAILED]
+
+
+def _noted_rows(changes: Changes) -> dict[str, ReportedFault]:
+    return {each.fault.key: each.noted_row for each in changes.steps if each.noted_row is not None}
+
+
+def _without_row(changes: Changes) -> tuple[tuple[str, int], ...]:
+    counts = Counter[str]()
+    for each in changes.tallies:
+        counts[each.kind] += each.still_without_row
+    return tuple(sorted((kind, count) for kind, count in counts.items() if count))
+
+
+def _event(comparison: Comparison, changes: Changes, changed: Mapping[str, ReportedFault]) -> FaultsChanged:
+    reported = comparison.state.faults
+    with_row = (each for key, each in changes.present.items() if key in changes.survey.with_row or key in changed)
+    due = filter(comparison.is_due, with_row)
+    return FaultsChanged(
+        webhooks=reported.webhooks,
+        changed=tuple(changed.values()),
+        others=reported.others,
+        reminded_at=reported.reminded_at,
+        noticed=reported.noticed,
+        affected=tuple(work for each in due for work in comparison.outcomes.unnoted_work(each)),
+    )

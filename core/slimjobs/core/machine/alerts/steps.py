@@ -1,0 +1,87 @@
+"""The input of one comparison of faults, and its result for a single fault. Times are Unix ms; `inf` means never."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Callable, Mapping
+from math import inf
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
+from slimjobs.core.machine.alerts.sightings import Sighting
+from slimjobs.eventlog.events.faults import ReportedFault
+from slimjobs.projections.state import State
+
+REMEMBERED_TEXT_LENGTH: Final = 150
+
+
+class Timer(NamedTuple):
+    """Since when a fault has been gone, or back. It runs for as long as every comparison returns it."""
+
+    name: str
+    since: int
+
+
+class Comparison(NamedTuple):
+    """What a comparison reads, beside the sightings."""
+
+    state: State
+    now_ms: int
+    outcomes: Outcomes
+    may_end: Callable[[ReportedFault | None], bool]
+    """Whether a fault that is gone may be reported as ended. It gets None for faults without a row."""
+    timers: Mapping[str, int]
+    """Those that the previous comparison has returned. A new leader has none."""
+
+    def timer(self, name: str) -> Timer:
+        return Timer(name, self.timers.get(name, self.now_ms))
+
+    def after(self, since: int, length_ms: int) -> int:
+        """When a wait is over. One that begins far in the future is over now: another leader's clock was ahead."""
+        return self.now_ms if since - self.now_ms >= length_ms else since + length_ms
+
+    def is_due(self, sighting: Sighting) -> bool:
+        return sighting.due_at is not None and sighting.due_at <= self.now_ms
+
+
+class Move(enum.Enum):
+    BEGINS = enum.auto()
+    GOES_ON = enum.auto()
+    ENDS = enum.auto()
+    IS_HELD_BACK = enum.auto()
+
+
+class Step(NamedTuple):
+    """What a message would say about one fault, if it were sent now."""
+
+    move: Move
+    fault: AnyFault
+    sent_row: ReportedFault | None = None
+    """The row to record together with that message."""
+    noted_row: ReportedFault | None = None
+    """The row to record even without a message."""
+    send_at: float = inf
+    """When this step alone is worth a message."""
+    changes_at: float = inf
+    """When time alone may turn it into another step."""
+    timer: Timer | None = None
+
+
+def beginning(fault: AnyFault, *, has_returned: bool = False) -> Step:
+    return Step(Move.BEGINS, fault, replace(row_of(fault), ended_at=None, has_returned=has_returned), send_at=0)
+
+
+def ending(fault: AnyFault, now_ms: int) -> Step:
+    return Step(Move.ENDS, fault, replace(row_of(fault), ended_at=now_ms, has_returned=False))
+
+
+def row_of(fault: AnyFault) -> ReportedFault:
+    if isinstance(fault, ReportedFault):
+        return fault
+    entry = fault.describe()
+    text = entry.text
+    if len(text) > REMEMBERED_TEXT_LENGTH:
+        text = f"{text[:REMEMBERED_TEXT_LENGTH]}..."
+    return ReportedFault(fault.key, fault.kind, fault.job, text, entry.nodes, fault.schedule)

@@ -1,0 +1,87 @@
+"""Sorts the sightings for a comparison. There may be 10,000, so it reads them once and keeps a bounded number."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from heapq import heappush, heappushpop
+from math import inf
+from typing import Final, NamedTuple
+
+from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.alerts.sightings import Sighting
+from slimjobs.core.machine.alerts.steps import Comparison
+from slimjobs.eventlog.events.faults import ReportedFault
+from slimjobs.projections.notifications.faults import ReportedFaults
+
+REMEMBERED: Final = 100
+
+
+class Shortlist(NamedTuple):
+    """At most `REMEMBERED` of `total` sightings: first the new ones, then those whose next run is furthest away."""
+
+    first: tuple[Sighting, ...] = ()
+    total: int = 0
+
+
+class Survey(NamedTuple):
+    """The sightings, by what a comparison does with them."""
+
+    with_row: Mapping[str, Sighting]
+    """By key."""
+    without_row: Counter[str]
+    """The number of the other faults, by kind."""
+    due: Mapping[str, Shortlist]
+    """Those of them that may be sent now, by kind."""
+    failing: Collection[str]
+    """The jobs that have a failure among them."""
+    notices: Shortlist
+    has_new_notice: bool
+    next_due_at: float
+    """When the next sighting becomes due (Unix ms)."""
+
+
+def survey_of(comparison: Comparison, rows: Mapping[str, ReportedFault], sightings: Iterable[Sighting]) -> Survey:
+    reported = comparison.state.faults
+    with_row: dict[str, Sighting] = {}
+    without_row, due, failing = Counter[str](), defaultdict[str, _Foremost](_Foremost), set[str]()
+    notices, has_new_notice, next_due_at = _Foremost(), False, inf
+    for each in sightings:
+        is_due = comparison.is_due(each)
+        if not is_due and each.due_at is not None:
+            next_due_at = min(next_due_at, each.due_at)
+        if each.is_notice:
+            is_open_fault = each.key in rows and rows[each.key].awaits_end
+            if is_due and not is_open_fault:
+                is_new = _is_new_notice(reported, each)
+                notices.add(each, is_new)
+                has_new_notice |= is_new
+        elif each.key in rows:
+            with_row.setdefault(each.key, each)
+        else:
+            without_row[each.kind] += 1
+            if is_due:
+                due[each.kind].add(each, is_new=each.at > reported.written_at)
+            if each.kind == AttentionKind.RUN_FAILED and each.job in reported.failures:
+                failing.add(each.job)
+    shortlists = {kind: each.shortlist() for kind, each in due.items()}
+    return Survey(with_row, without_row, shortlists, failing, notices.shortlist(), has_new_notice, next_due_at)
+
+
+def _is_new_notice(reported: ReportedFaults, notice: Sighting) -> bool:
+    is_unsent = len(reported.noticed) < REMEMBERED and notice.key not in reported.noticed
+    return is_unsent or (notice.due_at or 0) > reported.reminded_at
+
+
+class _Foremost:
+    def __init__(self) -> None:
+        self._count = 0
+        self._heap: list[tuple[bool, float, int, int, Sighting]] = []
+
+    def add(self, sighting: Sighting, is_new: bool) -> None:
+        self._count += 1
+        push = heappush if len(self._heap) < REMEMBERED else heappushpop
+        push(self._heap, (is_new, sighting.mended_at, sighting.at, -self._count, sighting))
+
+    def shortlist(self) -> Shortlist:
+        return Shortlist(tuple(each[-1] for each in sorted(self._heap, reverse=True)), self._count)

@@ -16,7 +16,7 @@ from slimjobs.core.node.event_feed.fields import field_name
 from slimjobs.core.node.history.offline import open_history
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.runs import RunEnqueued, run_id_text
-from slimjobs.projections.history.views import WorkState
+from slimjobs.projections.history.views import PieceState
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.node.history.support.logs import LoggedDirectory
 from tests.core.support import run_exceptions as exceptions
@@ -166,7 +166,7 @@ def test_source_of_a_retry(seen):
     assert (sample.status, sample.reason) == ("Failed", "BackoffLimitExceeded")
     assert [(each.trusted, each.external) for each in (sample, outside)] == [(True, False), (False, True)]
     assert [(each.is_group, each.failed_items) for each in (sample, group)] == [(False, None), (True, 1)]
-    assert (running["RetrySource", GROUP].group_state, group.group_state) == (WorkState.UNDER_WAY, WorkState.UNDONE)
+    assert (running["RetrySource", GROUP].group_state, group.group_state) == (PieceState.UNDER_WAY, PieceState.UNDONE)
     assert group.overrides.showable == ("TOKEN",), "the others stay hidden if the job comes to show them"
 
 

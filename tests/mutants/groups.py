@@ -10,7 +10,7 @@ MUTANTS = (
     Mutant(
         "group-retry-repeats-repaired-item",
         "core/node/history/queries/retries.py",
-        "if skips.done_items and state is WorkState.DONE:",
+        "if skips.done_items and state is PieceState.DONE:",
         "if False:",
         (f"{WORK}::test_group_retry_repeats_only_undone_items[/runs/{{}}/retry]",),
     ),

@@ -34,7 +34,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-group-retry-repeats-repaired-item",
         "core/node/history/queries/retries.py",
-        "if skips.done_items and state is WorkState.DONE:",
+        "if skips.done_items and state is PieceState.DONE:",
         "if False:",
         CALLERS,
     ),

@@ -40,7 +40,7 @@ from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.schedules.tables import Schedules
 from slimjobs.projections.views import Restriction, RunStatus
-from slimjobs.projections.work.outcomes import WorkTable
+from slimjobs.projections.work.outcomes import OutcomeTable
 from slimjobs.projections.work.owed import OwedTable
 
 DEFAULT_DEFINITION = "default"
@@ -649,7 +649,7 @@ class State:
         self.faults = ReportedFaults()
         self.undone = UndoneTable()
         self.intended: dict[str, dict[str, int]] = {}
-        self.work = WorkTable()
+        self.work = OutcomeTable()
         self.owed = OwedTable()
         self.counters = Counters()
         self.last_quiet = 0, 0

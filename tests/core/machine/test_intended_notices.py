@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
-from slimjobs.core.machine.attention.work_list import WorkList
+from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, Grant, Rights, Role
@@ -22,7 +22,7 @@ NEXT_MONTH = MIDNIGHT_MS + 30_000 * DAY
 def lasting(scene):
     """The kinds of the day-old notices, in a state that is restored from a snapshot."""
     state, now = restore(snapshot_frames(scene.state)), scene.world.now.wall_ms
-    items = WorkList(state, ADMINISTRATOR, now, 0).items(state.schedules.by_id.values(), Holdups(), (), ())
+    items = StateEntries(state, ADMINISTRATOR, now, 0).items(state.schedules.by_id.values(), Holdups(), (), ())
     return [each.kind for each in items if now - (lasting_since(state, each) or now) >= LASTING_MS]
 
 

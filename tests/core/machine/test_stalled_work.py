@@ -9,7 +9,7 @@ from slimjobs.core.machine.problems.problem import LISTED_PER_KIND
 from slimjobs.core.machine.problems.stalled_work import (
     DEPENDENCY_WAIT_MS,
     REFUSAL_LISTED_MS,
-    StalledWork,
+    StallFinder,
 )
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
@@ -88,7 +88,7 @@ def test_refused_instant_is_logged_and_listed():
 
 
 def test_long_awaited_dependency_is_listed():
-    log, stalled = LogBuilder(), StalledWork(MachineSettings())
+    log, stalled = LogBuilder(), StallFinder(MachineSettings())
 
     def problems_at(now_ms):
         stalled.observe(log.state, now_ms)
@@ -106,7 +106,7 @@ def test_long_awaited_dependency_is_listed():
 
 
 def test_list_of_dependencies_is_bounded():
-    log, stalled = LogBuilder(), StalledWork(MachineSettings())
+    log, stalled = LogBuilder(), StallFinder(MachineSettings())
     names = tuple(f"db-{number}" for number in range(LISTED_PER_KIND + 3))
     log.configure({"fib": Definition(command=("run",), depends_on=names)})
     for name in names:
@@ -124,7 +124,7 @@ def test_list_of_dependencies_is_bounded():
     [(Limits(queued_bytes=1100), None, "SlimFaas__MaxQueuedBytes"), (Limits(), 1, "its MaxQueuedJobs of 1")],
 )
 def test_every_kind_of_full_queue_is_listed(limits, of_job, setting):
-    log, stalled = LogBuilder(), StalledWork(MachineSettings(limits))
+    log, stalled = LogBuilder(), StallFinder(MachineSettings(limits))
     log.configure({"fib": Definition(command=("run",), depends_on=("db",), max_queued_jobs=of_job)})
     assert list(stalled.problems(log.state)) == []
     log.enqueue("fib", Overrides(args=("x" * 1000,)))
@@ -133,7 +133,7 @@ def test_every_kind_of_full_queue_is_listed(limits, of_job, setting):
 
 
 def test_growing_queue_is_logged_once():
-    log, stalled = LogBuilder(), StalledWork(MachineSettings(Limits(queued_bytes=1100)))
+    log, stalled = LogBuilder(), StallFinder(MachineSettings(Limits(queued_bytes=1100)))
     log.configure({"fib": Definition(command=("run",), depends_on=("db",))})
     log.enqueue("fib", Overrides(args=("x" * 1000,)))
     before = list(stalled.problems(log.state))

@@ -23,9 +23,9 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from slimjobs.core.work.pieces import RunRecord, WorkOutcome, outcome_of
+from slimjobs.core.work.pieces import PieceOutcome, RunRecord, outcome_of
 
-_MAY_BE_DONE: Final = (WorkOutcome.SUCCEEDED, WorkOutcome.UNFINISHED, WorkOutcome.UNKNOWN)
+_MAY_BE_DONE: Final = (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED, PieceOutcome.UNKNOWN)
 
 
 class MakeUpPeriod(NamedTuple):
@@ -43,7 +43,7 @@ class InstantRun(NamedTuple):
     id: str
     instant: int
     schedule: str
-    state: WorkOutcome
+    state: PieceOutcome
     ended_at: int
     accepted_at: int = 0
     """When its input was taken from the schedule. For a retry, that is the time of the original run."""
@@ -53,12 +53,12 @@ class PlannedInstant(NamedTuple):
     """An instant with its state, and the run from which that follows."""
 
     instant: int
-    state: WorkOutcome
+    state: PieceOutcome
     run: InstantRun | None = None
 
     @property
     def needs_run(self) -> bool:
-        return self.state in (WorkOutcome.MISSED, WorkOutcome.FAILED)
+        return self.state in (PieceOutcome.MISSED, PieceOutcome.FAILED)
 
     @property
     def has_moved(self) -> bool:
@@ -102,16 +102,16 @@ class PeriodRuns:
         for state in _MAY_BE_DONE:
             if (run := next((run for run in reversed(runs) if run.state is state), None)) is not None:
                 return PlannedInstant(instant, state, run)
-        if runs and runs[-1].state is WorkOutcome.CANCELLED:
-            return PlannedInstant(instant, WorkOutcome.CANCELLED, runs[-1])
+        if runs and runs[-1].state is PieceOutcome.CANCELLED:
+            return PlannedInstant(instant, PieceOutcome.CANCELLED, runs[-1])
         if not runs and instant in self._nearby:
-            return PlannedInstant(instant, WorkOutcome.UNKNOWN, self._nearby[instant])
+            return PlannedInstant(instant, PieceOutcome.UNKNOWN, self._nearby[instant])
         # An instant may have been made up for, or its failure retried, at any later time. So every later gap counts.
         if (runs[0].ended_at if runs else instant) < complete_from:
-            return PlannedInstant(instant, WorkOutcome.UNKNOWN)
+            return PlannedInstant(instant, PieceOutcome.UNKNOWN)
         if runs and runs[-1].schedule == self._schedule and runs[-1].accepted_at >= self._replaced_at:
-            return PlannedInstant(instant, WorkOutcome.FAILED, runs[-1])
-        return PlannedInstant(instant, WorkOutcome.MISSED)
+            return PlannedInstant(instant, PieceOutcome.FAILED, runs[-1])
+        return PlannedInstant(instant, PieceOutcome.MISSED)
 
 
 def _scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:

@@ -20,7 +20,7 @@ ReadRun = Callable[[str], RunRecord | None]
 """Finds a run by its id; None if the history lacks it, or the caller may not see it."""
 
 
-class WorkOutcome(enum.StrEnum):
+class PieceOutcome(enum.StrEnum):
     """The outcome of a piece of work. `slimjobs schedule run --json` prints these values."""
 
     MISSED = "Missed"
@@ -34,19 +34,19 @@ class WorkOutcome(enum.StrEnum):
     """It may have been done."""
 
 
-def outcome_of(run: RunRecord) -> WorkOutcome:
+def outcome_of(run: RunRecord) -> PieceOutcome:
     """The outcome of this run alone, without its tries and retries."""
     if run["Status"] == "Succeeded":
-        return WorkOutcome.SUCCEEDED
+        return PieceOutcome.SUCCEEDED
     if run["Reason"] == "OutcomeUnknown" or (run["Reason"] == "ClusterRecovered" and not run.get("Retried")):
-        return WorkOutcome.UNKNOWN
+        return PieceOutcome.UNKNOWN
     if run["Status"] == "Deleted" or run["Reason"] == "Cancelled" or "ReplacedBy" in run:
-        return WorkOutcome.CANCELLED
-    return WorkOutcome.FAILED if run["Status"] == "Failed" else WorkOutcome.UNFINISHED
+        return PieceOutcome.CANCELLED
+    return PieceOutcome.FAILED if run["Status"] == "Failed" else PieceOutcome.UNFINISHED
 
 
 def has_succeeded(run: RunRecord) -> bool:
-    return outcome_of(run) is WorkOutcome.SUCCEEDED
+    return outcome_of(run) is PieceOutcome.SUCCEEDED
 
 
 def earlier_runs(run: RunRecord, read: ReadRun) -> Iterator[RunRecord]:

@@ -121,7 +121,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     parameters: ParameterFilter | None = None
 
 
-class WorkState(enum.IntEnum):
+class PieceState(enum.IntEnum):
     """Whether other tries or retries have done the work of an unsuccessful run.
 
     If several values apply, the highest one counts.
@@ -157,7 +157,7 @@ class RetrySource(msgspec.Struct, frozen=True, gc=False):
     failed_items: int | None = None
     first_run: RunId | None = None
     """The first run of its piece of work, unless that is this run itself."""
-    group_state: WorkState = WorkState.UNDONE
+    group_state: PieceState = PieceState.UNDONE
     """For a group, how far retries have done its work. Retries of its items count too."""
     scheduled_date: str = ""
 

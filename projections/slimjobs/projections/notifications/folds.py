@@ -22,7 +22,7 @@ from slimjobs.projections.notifications import tables, undone_folds
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import HEALTH_LEVEL, JobHealth
 from slimjobs.projections.notifications.parameters import aliases_to_send, parameters_of_faults, values_to_send
-from slimjobs.projections.notifications.undone import FaultWork
+from slimjobs.projections.notifications.undone import UndoneList
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table, one_per_block
 from slimjobs.projections.views import RunStatus
@@ -242,7 +242,7 @@ TOPIC: Final = Topic(
             save=lambda state: [state.faults] if state.faults.webhooks or state.faults.failures else [],
             restore=lambda state, row: setattr(state, "faults", row),
         ),
-        mapping_table(69, tuple[str, dict[str, FaultWork]], lambda state: state.undone),
+        mapping_table(69, tuple[str, dict[str, UndoneList]], lambda state: state.undone),
     ),
     reset_clock=_reset_clock,
 )

@@ -18,7 +18,7 @@ from slimjobs.eventlog.events.schedules import ScheduleId
 
 MAX_PER_FAULT: Final = 50
 MAX_ROWS: Final = 600
-"""The limit for faults and their pieces of work together. A row takes about 300 bytes."""
+"""The limit for faults and their `Undone` entries together. A row takes about 300 bytes."""
 
 
 @added(OUTCOMES_LEVEL)
@@ -39,26 +39,26 @@ class Undone(msgspec.Struct, array_like=True, gc=False):
 
 
 @added(OUTCOMES_LEVEL)
-class FaultWork(msgspec.Struct, array_like=True, gc=False):
+class UndoneList(msgspec.Struct, array_like=True, gc=False):
     """What one fault has left undone. Times are Unix ms."""
 
     first_at: int | None
-    """When its first piece of work was noted. None if it has failures from before that."""
+    """When its first entry was noted. None if it has failures from before that."""
     last_at: int
     was_declared: bool
     """Whether its job had a definition of its own."""
     undone: tuple[Undone, ...] = ()
     is_complete: bool = True
-    """False if a piece is missing, for example because of a limit."""
+    """False if an entry is missing, for example because of a limit."""
 
 
-class UndoneTable(dict[str, dict[str, FaultWork]]):
+class UndoneTable(dict[str, dict[str, UndoneList]]):
     """The work of each fault, by the fault's job and key."""
 
-    def of(self, job: str, key: str) -> FaultWork | None:
+    def of(self, job: str, key: str) -> UndoneList | None:
         return self.get(job, {}).get(key)
 
-    def every(self) -> Iterator[FaultWork]:
+    def every(self) -> Iterator[UndoneList]:
         return (work for by_key in self.values() for work in by_key.values())
 
     def is_full(self) -> bool:

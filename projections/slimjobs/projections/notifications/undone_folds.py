@@ -8,7 +8,7 @@ from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, AffectedWork, Faults
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
-from slimjobs.projections.notifications.undone import MAX_PER_FAULT, FaultWork, Undone
+from slimjobs.projections.notifications.undone import MAX_PER_FAULT, Undone, UndoneList
 from slimjobs.projections.schedules.inputs import effective_input
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.work.folds import failed_schedules
@@ -61,7 +61,7 @@ def candidate_of(state: State, run_id: RunId, schedule: ScheduleId | None) -> Ca
     return None if run is None else _of_run(state, run, schedule)
 
 
-def _unresolved(state: State, job: str, definition: int) -> list[FaultWork]:
+def _unresolved(state: State, job: str, definition: int) -> list[UndoneList]:
     """The faults with undone work that a run may do. An undeclared name shares those of `Default`."""
     names = {job, state.versions[definition].name}
     return [work for name in names for work in state.undone.get(name, {}).values() if work.undone]
@@ -110,7 +110,7 @@ def note_report(state: State, event: FaultsChanged) -> None:
             _add_affected(state, work, each)
 
 
-def _add_affected(state: State, work: FaultWork, affected: AffectedWork) -> None:
+def _add_affected(state: State, work: UndoneList, affected: AffectedWork) -> None:
     if state.owed.is_settled(run := parse_run_id(affected.id)):
         return
     if run is not None and (candidate := candidate_of(state, run, state.owed.schedule_of(run) or affected.schedule)):
@@ -129,14 +129,14 @@ def _is_open(state: State, job: str) -> bool:
     return (row is not None and row.awaits_end) or state.faults.failures[job].unreported > 1
 
 
-def _work_of(state: State, job: str, key: str, *, is_new: bool) -> FaultWork | None:
+def _work_of(state: State, job: str, key: str, *, is_new: bool) -> UndoneList | None:
     """The row of a fault, which is added if there is room.
 
     A fault that is not new may have failures that were never noted, for example from before its webhook was added.
     """
     if (work := state.undone.of(job, key)) is None and not state.undone.is_full():
         is_complete = is_new or key != failure_key(job) or _has_one_failure(state, job)
-        work = FaultWork(state.at if is_complete else None, state.at, job in state.current, is_complete=is_complete)
+        work = UndoneList(state.at if is_complete else None, state.at, job in state.current, is_complete=is_complete)
         state.undone.setdefault(job, {})[key] = work
     return work
 
@@ -149,7 +149,7 @@ def _has_one_failure(state: State, job: str) -> bool:
     return schedules == 1 if schedules else is_try or work.failures_in_a_row <= tries
 
 
-def _add_run(state: State, work: FaultWork, candidate: Candidate) -> None:
+def _add_run(state: State, work: UndoneList, candidate: Candidate) -> None:
     """Add a run's work, in place of that of ended runs which its success would have done too."""
     new = candidate.work
     same = [each for each in work.undone if candidate.does(each) and not is_unfinished(state, each.run)]
@@ -159,7 +159,7 @@ def _add_run(state: State, work: FaultWork, candidate: Candidate) -> None:
     _add(state, work, new, same)
 
 
-def _add(state: State, work: FaultWork, new: Undone, replaced: list[Undone]) -> None:
+def _add(state: State, work: UndoneList, new: Undone, replaced: list[Undone]) -> None:
     work.last_at = state.at
     if replaced or not work.undone or (len(work.undone) < MAX_PER_FAULT and not state.undone.is_full()):
         work.undone = (*(each for each in work.undone if each not in replaced), new)

@@ -24,7 +24,7 @@ from slimjobs.projections.work.outcomes import (
     EARLIER_PAUSES_KEPT,
     MEASURING_MS,
     WORK_LEVEL,
-    JobWork,
+    JobOutcomes,
     Outcome,
 )
 from slimjobs.projections.work.owed import Cause, Claim, Owed, Pending, Unmet
@@ -234,7 +234,7 @@ def _add_outcome(state: State, run: Run) -> None:
         work.private_until = state.at
 
 
-def _measure(state: State, work: JobWork, run: Run) -> None:
+def _measure(state: State, work: JobOutcomes, run: Run) -> None:
     """Adds a success to the usual times of its job and its schedule. Both begin with the durations of level 6."""
     first = usual_time.with_success(b"", max(work.durations), state.at) if work.durations else b""
     duration = _duration(run)
@@ -373,7 +373,7 @@ TOPIC: Final = Topic(
     folds={schedules.JobDismissed: _dismissed},
     tables=(
         intended.TABLE,
-        mapping_table(124, tuple[str, JobWork], lambda state: state.work),
+        mapping_table(124, tuple[str, JobOutcomes], lambda state: state.work),
         SnapshotTable(
             125,
             tuple[ScheduleId, Owed],

@@ -18,7 +18,7 @@ WORK_LEVEL: Final = 6
 DURATIONS_KEPT: Final = 5
 EARLIER_PAUSES_KEPT: Final = 3
 MEASURING_MS: Final = 7 * 86_400_000
-"""How long `JobWork.durations` outlast an upgrade. Five durations may lack the slowest run of a day or a week."""
+"""How long `JobOutcomes.durations` outlast an upgrade. Five durations may lack the slowest run of a day or a week."""
 
 Interval = tuple[int, int]
 """When a pause or an outage began and ended (Unix ms)."""
@@ -51,7 +51,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @added(WORK_LEVEL)
 @added(usual_time.USUAL_TIME_LEVEL, "successes", "measured_since", "earlier_pauses")
-class JobWork(msgspec.Struct, array_like=True, gc=False):
+class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     """What is kept of one definition, for as long as its queue exists. Times are Unix ms."""
 
     ended_last: Outcome | None = None
@@ -147,13 +147,13 @@ class JobWork(msgspec.Struct, array_like=True, gc=False):
             self.ended_last, self.started_last, self.due_last = map(change, outcomes)
 
 
-class WorkTable(dict[str, JobWork]):
-    """The `JobWork` of each definition, by its name."""
+class OutcomeTable(dict[str, JobOutcomes]):
+    """The `JobOutcomes` of each definition, by its name."""
 
-    def of(self, name: str) -> JobWork:
+    def of(self, name: str) -> JobOutcomes:
         """The row of a definition, for reading. If it has none, the result is an empty row that is not stored."""
-        return self.get(name) or JobWork()
+        return self.get(name) or JobOutcomes()
 
-    def row(self, name: str) -> JobWork:
+    def row(self, name: str) -> JobOutcomes:
         """The row of a definition, for a fold to change. It is added if it is missing."""
-        return self.get(name) or self.setdefault(name, JobWork())
+        return self.get(name) or self.setdefault(name, JobOutcomes())

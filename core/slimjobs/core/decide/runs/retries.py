@@ -12,7 +12,7 @@ from slimjobs.core.decide.errors import NotPossible, WrongState
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.history.rows import StoredRun
-from slimjobs.projections.history.views import HistoryStatus, RetrySource, WorkState
+from slimjobs.projections.history.views import HistoryStatus, PieceState, RetrySource
 
 REPAIRED_LEVEL: Final = 4
 """The event level that added `RunRequest.is_repaired`."""
@@ -20,10 +20,10 @@ REPAIRED_LEVEL: Final = 4
 ENDED: Final = (HistoryStatus.SUCCEEDED, HistoryStatus.FAILED, HistoryStatus.DELETED)
 
 _GROUP_RULES: Final = {
-    WorkState.UNKNOWN: "the history lacks the outcome of a retry of it or of an item. To repeat all its failed items "
+    PieceState.UNKNOWN: "the history lacks the outcome of a retry of it or of an item. To repeat all its failed items "
     "anyway, use a bulk retry that includes retried runs",
-    WorkState.DONE: "a retry of it has succeeded already",
-    WorkState.UNDER_WAY: "a retry of it or of one of its items has not ended. Wait for that, or cancel it",
+    PieceState.DONE: "a retry of it has succeeded already",
+    PieceState.UNDER_WAY: "a retry of it or of one of its items has not ended. Wait for that, or cancel it",
 }
 
 

@@ -8,7 +8,7 @@ from slimjobs.core.machine.attention.remedies import make_up
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
-from slimjobs.projections.notifications.undone import FaultWork, Undone
+from slimjobs.projections.notifications.undone import Undone, UndoneList
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 MAX_COMMANDS: Final = 3
@@ -20,8 +20,8 @@ def failures_command(job: str, since: int | None) -> str:
     return command if since is None else f"{command} --since {utc_seconds(since)}"
 
 
-def for_undone(state: State, job: str, work: FaultWork, undone: list[Undone], kept_since: int) -> str:
-    """The commands for these pieces of a fault's work."""
+def for_undone(state: State, job: str, work: UndoneList, undone: list[Undone], kept_since: int) -> str:
+    """The commands for this part of a fault's undone work."""
     is_kept = work.last_at >= kept_since
     commands = "; ".join(dict.fromkeys(_command(state, each, is_kept) for each in undone[:MAX_COMMANDS]))
     if len(undone) <= MAX_COMMANDS and work.is_complete:

@@ -15,7 +15,7 @@ from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, AffectedWork, ReportedFault
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.notifications.undone import FaultWork, Undone
+from slimjobs.projections.notifications.undone import Undone, UndoneList
 from slimjobs.projections.notifications.undone_folds import Candidate, candidate_of, is_unfinished
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
@@ -70,7 +70,7 @@ class Outcomes:
         further = (AffectedWork(fault.key, fault.job, run_id_text(run)) for run in fault.late_runs[:MAX_LATE_RUNS])
         affected = dict.fromkeys((first, *(further if first.id else ())))
         unnoted = [each for each in affected if not any(_includes(undone, each) for undone in noted)]
-        # Settled work only creates the fault's row, which then says that nothing is undone.
+        # If the run is already settled, the fold records the fault without it. Its end then counts as resolved.
         return [each for each in unnoted if work is None or not self._state.owed.is_settled(parse_run_id(each.id))]
 
     def _affected(self, fault: Sighting) -> AffectedWork:
@@ -135,7 +135,7 @@ class Outcomes:
             return None
         return Closure(self._reason(fault, work), self.remedy(fault) or f"wait for its run: slimjobs list {job}")
 
-    def _reason(self, fault: AnyFault, work: FaultWork) -> str:
+    def _reason(self, fault: AnyFault, work: UndoneList) -> str:
         undone = work.undone[-1]
         schedule = self._schedule(undone)
         if self._is_removed(fault.job, work):
@@ -172,16 +172,16 @@ class Outcomes:
             known += state.owed.schedule_of(subject), ScheduleId(subject)
         return next((state.schedules.by_id[each] for each in known if each in state.schedules.by_id), None)
 
-    def _work(self, fault: AnyFault) -> FaultWork | None:
+    def _work(self, fault: AnyFault) -> UndoneList | None:
         return self._state.undone.of(fault.job, fault.key)
 
     def _schedule(self, undone: Undone) -> Schedule | None:
         return None if undone.schedule is None else self._state.schedules.by_id.get(undone.schedule)
 
-    def _is_removed(self, job: str, work: FaultWork) -> bool:
+    def _is_removed(self, job: str, work: UndoneList) -> bool:
         return work.was_declared and job not in self._state.current
 
-    def _was_dismissed(self, job: str, work: FaultWork) -> bool:
+    def _was_dismissed(self, job: str, work: UndoneList) -> bool:
         at = self._state.work.of(job if job in self._state.queues else DEFAULT_DEFINITION).dismissed_at
         return at is not None and at >= work.last_at
 

@@ -128,9 +128,9 @@ class FaultReporter:
         from slimjobs.core.machine.alerts import sightings  # most nodes never need it
 
         state, wall_ms, now_ms = self._journal.state, now.wall_ms, _monotonic_ms(now)
-        work = sightings.WorkFaults(state, wall_ms, self._settings.kept_since(wall_ms))
+        finder = sightings.SightingFinder(state, wall_ms, self._settings.kept_since(wall_ms))
         findings = self._findings.for_alerts(now)
-        entries = (*findings, *work.conditions())
+        entries = (*findings, *finder.conditions())
         conditions = self._time_conditions(map(sightings.sighting_of, entries), now)
         inputs = state.index, loaded, entries
         awaits_end = not all(self._may_end(state.faults.by_key[key], now) for key in self._absent_since)
@@ -140,7 +140,8 @@ class FaultReporter:
         if abs(wall_ms - state.faults.written_at) < MESSAGE_INTERVAL_MS:
             return
         holdups = self._holdups.holdups(wall_ms) or Holdups()
-        quiet_ms = self._compare(chain(conditions, work.find(holdups, findings, loaded.earlier_failures)), loaded, now)
+        present = chain(conditions, finder.find(holdups, findings, loaded.earlier_failures))
+        quiet_ms = self._compare(present, loaded, now)
         if not awaits_end and self._may_end(None, now):
             # Work may be overdue by an hour when the hour after an outage ends, so it cannot wait for a later look.
             catch_up_ms = (ended + HOUR_MS - wall_ms for _, ended in holdups.outages)

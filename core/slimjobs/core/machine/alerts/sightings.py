@@ -1,4 +1,4 @@
-"""Takes the faults from an administrator's `WorkList`, and gives each its key and the time when it may be sent."""
+"""Takes the faults from an administrator's `StateEntries`, and gives each its key and the time when it may be sent."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.schedules import possibly_missed
-from slimjobs.core.machine.attention.work_list import WorkList
+from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
@@ -99,7 +99,7 @@ def unreported_failure(state: State, job: str) -> Sighting | None:
     return sighting_of(replace(entry, text=f"a run failed at {utc_offset_seconds(run.ended_at)}"))
 
 
-class WorkFaults:
+class SightingFinder:
     """The faults that follow from one state and the clock.
 
     `kept_since`: the history has the runs that ended since then (Unix ms).
@@ -109,11 +109,11 @@ class WorkFaults:
         self._state = state
         self._now_ms = now_ms
         self._kept_since = kept_since
-        self._work = WorkList(state, ADMINISTRATOR, now_ms, kept_since)
+        self._entries = StateEntries(state, ADMINISTRATOR, now_ms, kept_since)
 
     def conditions(self) -> Iterator[AttentionEntry]:
         """The faults that often pass within a minute: images that cannot be pulled. `find` leaves them out."""
-        return (each for each in self._work.of_queues if each.kind == AttentionKind.IMAGE_NOT_PULLED)
+        return (each for each in self._entries.of_queues if each.kind == AttentionKind.IMAGE_NOT_PULLED)
 
     def find(
         self, holdups: Holdups, findings: Iterable[AttentionEntry], from_history: Iterable[AttentionEntry] | None
@@ -128,13 +128,13 @@ class WorkFaults:
         keys = {each.schedule: key for key, each in state.faults.by_key.items() if each.schedule is not None}
         unpaused = (each for each in possibly_missed(state) if not each.is_paused)
         paused = (each for each in state.schedules.by_id.values() if each.is_paused)
-        for item in self._work.items(chain(unpaused, paused), holdups, findings, kept):
+        for item in self._entries.items(chain(unpaused, paused), holdups, findings, kept):
             if item.is_fault and (sighting := self._sighting(item, keys)) is not None:
                 yield sighting
             if state.level >= OUTCOMES_LEVEL and (since := lasting_since(state, item)) is not None:
                 yield _notice(item, since)
         if from_history is None:
-            for job in sorted(self._work.failures.unknown_jobs()):
+            for job in sorted(self._entries.failures.unknown_jobs()):
                 yield sighting_of(failure_entry(job, "", 0), None)
 
     def _sighting(self, item: AttentionItem, keys: Mapping[ScheduleId, str]) -> Sighting | None:
@@ -159,7 +159,7 @@ class WorkFaults:
 
     def _of_failure(self, item: AttentionItem) -> Sighting | None:
         """If both a job's last run and its schedule have failed, the run is sent, unless a further try follows it."""
-        if (latest := self._work.failures.latest(item.job)) is None:
+        if (latest := self._entries.failures.latest(item.job)) is None:
             return _of_job(item)
         prefers_schedule = not self._is_final(latest) and any(failed_schedules(self._state, item.job))
         if item.schedule is not None:

@@ -34,7 +34,7 @@ _CAUSES: Final = {
 }
 
 
-class LateWork:
+class LateEntries:
     """Builds the entries of late work that one caller may see.
 
     `kept_since`: the history has the runs that ended since then (Unix ms).

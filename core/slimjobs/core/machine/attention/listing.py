@@ -11,7 +11,7 @@ from slimjobs.core.decide.commands import DismissJob
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.service import service_entries
-from slimjobs.core.machine.attention.work_list import WorkList
+from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import AttentionList, Holdups, ShowAttention
 from slimjobs.core.machine.requests.reads import ReadContext
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
@@ -34,9 +34,9 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
     `kept_since`: the history has the runs that ended since then (Unix ms).
     """
     of_service = service_entries(ctx, query.findings, query.rights, node)
-    work = WorkList(ctx.state, query.rights, ctx.now_ms, kept_since)
+    of_state = StateEntries(ctx.state, query.rights, ctx.now_ms, kept_since)
     schedules = (each for job in ctx.state.schedules.by_job for each in ctx.state.schedules.of(job))
-    items = work.items(schedules, query.holdups or Holdups(), of_service, query.failures)
+    items = of_state.items(schedules, query.holdups or Holdups(), of_service, query.failures)
     entries = [
         *(each for each in (*query.failures, *of_service) if not each.job),
         *_capped(_without_repeated_failures(items)),
@@ -48,7 +48,7 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
 
 def count_late_jobs(state: State, holdups: Holdups, findings: Iterable[AttentionEntry], now_ms: int) -> int:
     """The number of jobs for which an administrator's list has the fault `WorkLate`."""
-    return sum(each.is_fault for each in WorkList(state, ADMINISTRATOR, now_ms, 0).late_work(holdups, findings))
+    return sum(each.is_fault for each in StateEntries(state, ADMINISTRATOR, now_ms, 0).late_work(holdups, findings))
 
 
 def notices_to_dismiss(
@@ -63,9 +63,9 @@ def notices_to_dismiss(
         since = lasting_since(state, item)
         return since is not None and since + LASTING_MS <= now_ms
 
-    work = WorkList(state, command.rights, now_ms, kept_since)
+    of_state = StateEntries(state, command.rights, now_ms, kept_since)
     paused = (each for each in state.schedules.of(command.job) if each.is_paused)
-    items = work.items(paused, Holdups(holdups.reasons if holdups else ()), (), ())
+    items = of_state.items(paused, Holdups(holdups.reasons if holdups else ()), (), ())
     return tuple(_capped(each for each in items if each.job == command.job and is_lasting(each)))
 
 

@@ -53,7 +53,7 @@ class SchedulerJournal(Protocol):
     ) -> object | None: ...
 
 
-class NewWorkLimiter(Protocol):
+class MemoryLimiter(Protocol):
     """What the scheduler uses of `MemoryGauge`."""
 
     def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal: ...
@@ -74,7 +74,7 @@ class Scheduler:
         self,
         journal: SchedulerJournal,
         timetables: TimetableCache,
-        memory: NewWorkLimiter,
+        memory: MemoryLimiter,
         settings: MachineSettings,
         finishing: FinishingGuard,
     ) -> None:

@@ -15,7 +15,7 @@ from slimjobs.core.machine.problems.idempotency_keys import key_problems
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem, released_problems
 from slimjobs.core.machine.problems.revoked_owners import revoked_owner_problems
-from slimjobs.core.machine.problems.stalled_work import StalledWork, overdue_problems
+from slimjobs.core.machine.problems.stalled_work import StallFinder, overdue_problems
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
 from slimjobs.core.machine.problems.webhooks import delivery_problems, unusable_webhooks
 from slimjobs.core.machine.settings import MachineSettings
@@ -51,7 +51,7 @@ class KnownProblems:
         self._shared_runner = settings.shared_runner
         self._image_required = settings.image_required
         self.wall_ms = 0
-        self._stalled = StalledWork(settings)
+        self._stalled = StallFinder(settings)
         self._unavailable_reason = unavailable_reason
         self._other_clusters = other_clusters
         self._memory_problems = memory_problems

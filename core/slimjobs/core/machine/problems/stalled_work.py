@@ -36,7 +36,7 @@ DEPENDENCY_WAIT_MS: Final = 900_000
 """A dependency may take this long to become ready, as after a scale-up, before it is a problem."""
 
 
-class StalledWork:
+class StallFinder:
     """Derives problems from the state. It is not replicated: each node finds them by itself."""
 
     def __init__(self, settings: MachineSettings) -> None:

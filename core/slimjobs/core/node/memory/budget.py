@@ -138,7 +138,7 @@ class MemoryBudget:
         return MemoryMeasured(self.free(), self.refuses_requests, self._guard_bytes)
 
     def reservation(self, share: Share) -> Reservation:
-        """An empty reservation for a piece of work."""
+        """An empty reservation for one task."""
         return Reservation(self.reservations, share)
 
     def allows(self, size: int) -> bool:

@@ -3,7 +3,7 @@
 Work reserves its `cost` before it decodes anything, and releases it when only bytes are left. Each `Share` has a
 minimum, which comes out of the reserve. What the shares hold beyond their minimums must together fit the free memory.
 
-- Each piece of work has one `Reservation`, which waits only while it is empty. So there are no deadlocks.
+- Each task has one `Reservation`, which waits only while it is empty. So there are no deadlocks.
 - Release it before a long wait, such as for a client or for the end of a run.
 - Reserve before proposing. After that, a refusal must not turn the response into a 503.
 """
@@ -135,7 +135,7 @@ class Reservations:
 
 
 class Reservation:
-    """The memory of one piece of work. Without `reservations`, or without a limit, all is granted and nothing counted.
+    """The memory of one task. Without `reservations`, or without a limit, all is granted and nothing counted.
 
     In its `with` block it is the `current_reservation`, also of child tasks. It is released at the end.
     """

@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 
 
 class RunData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
-    """How a piece of work has ended."""
+    """How a run has ended, after all its tries."""
 
     job: str
     id: str

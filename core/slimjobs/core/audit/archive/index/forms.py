@@ -88,7 +88,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Histogram": "bounds counts total",
     "JobFailures": "last unreported parameters unreported_since schedule",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
-    "JobWork": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
+    "JobOutcomes": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
     "failures_in_a_row successes measured_since earlier_pauses",
     "Lag": "longest_ms shortest_ms shrank_at",
     "LoggedEvent": "index at event",

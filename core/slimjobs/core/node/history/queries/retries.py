@@ -25,7 +25,7 @@ from slimjobs.core.node.history.store.tables import EACH, Tables, Value, json_ar
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, StoredRun, StoredTrigger
-from slimjobs.projections.history.views import HistoryStatus, RetryCounts, RetrySkips, RetrySource, WorkState
+from slimjobs.projections.history.views import HistoryStatus, PieceState, RetryCounts, RetrySkips, RetrySource
 from slimjobs.projections.runs.groups import final_progress
 from slimjobs.projections.runs.parameter_filter import ParameterFilter
 from slimjobs.projections.runs.parameters import showable_names
@@ -54,17 +54,17 @@ def _first_run(row: str) -> str:
 
 
 def _work_state(row: str) -> str:
-    """SQL for the `WorkState` of a row that has ended without success."""
-    return f"""CASE WHEN {row}.retry_of IS NULL AND NOT {has_retry(row)} THEN {WorkState.UNDONE} ELSE (
+    """SQL for the `PieceState` of a row that has ended without success."""
+    return f"""CASE WHEN {row}.retry_of IS NULL AND NOT {has_retry(row)} THEN {PieceState.UNDONE} ELSE (
         WITH RECURSIVE work (id, state) AS (
-            SELECT {_first_run(row)}, {WorkState.UNDONE}
+            SELECT {_first_run(row)}, {PieceState.UNDONE}
             UNION ALL
             SELECT other.id, CASE
-                WHEN other.ended_at IS NULL THEN {WorkState.UNDER_WAY}
-                WHEN other.status = {_SUCCEEDED} THEN {WorkState.DONE}
-                WHEN other.seq <= {row}.seq THEN {WorkState.UNDONE}
-                WHEN other.reason = '{OUTCOME_UNKNOWN}' AND NOT {has_retry("other")} THEN {WorkState.UNKNOWN}
-                ELSE {WorkState.FAILED_AGAIN} END
+                WHEN other.ended_at IS NULL THEN {PieceState.UNDER_WAY}
+                WHEN other.status = {_SUCCEEDED} THEN {PieceState.DONE}
+                WHEN other.seq <= {row}.seq THEN {PieceState.UNDONE}
+                WHEN other.reason = '{OUTCOME_UNKNOWN}' AND NOT {has_retry("other")} THEN {PieceState.UNKNOWN}
+                ELSE {PieceState.FAILED_AGAIN} END
             FROM work CROSS JOIN runs AS other INDEXED BY runs_by_original WHERE other.retry_of = work.id
         ) SELECT max(state) FROM work) END"""
 
@@ -74,10 +74,10 @@ def _failed_items(group: str) -> str:
 
 
 _HAS_ITEMS: Final = f"EXISTS (SELECT 1 FROM {ITEMS.format('runs.id')})"
-_IS_REPAIRED: Final = f"{_work_state('item')} = {WorkState.DONE}"
+_IS_REPAIRED: Final = f"{_work_state('item')} = {PieceState.DONE}"
 _GROUP_STATE: Final = f"""max({_work_state("runs")}, coalesce(
-    (SELECT max(nullif({_work_state("item")}, {WorkState.DONE})) FROM {_failed_items("runs.id")}), 0))"""
-"""SQL for the `WorkState` of a group.
+    (SELECT max(nullif({_work_state("item")}, {PieceState.DONE})) FROM {_failed_items("runs.id")}), 0))"""
+"""SQL for the `PieceState` of a group.
 
 A group is under way while one of its items is. Repaired items do not make it done: only a success of the group itself
 does, since that starts its follow-ups.
@@ -117,7 +117,7 @@ class RetryQuery:
         if skips.retried:  # a replaced run counts too: another run has its work, with newer input
             self._retried = f"""{NOT_SUCCEEDED} AND ({has_retry("runs")}
                 OR (reason = '{CANCELLED}' OR definition IN ({", ".join(replacing)})) AND is_replaced(body)
-                OR {_work_state("runs")} != {WorkState.UNDONE})"""
+                OR {_work_state("runs")} != {PieceState.UNDONE})"""
         if skips.by_group:
             where.add(
                 f"""CASE WHEN {_HAS_ITEMS} THEN EXISTS (SELECT 1 FROM {_failed_items("runs.id")})
@@ -160,7 +160,7 @@ class RetryQuery:
         """Choose the groups to retry first, and skip the other runs whose work those retries will do anyway."""
         is_taken, piece = self.is_taken, "seq"
         if skips.done_items:
-            is_taken, piece = f"{is_taken} AND {_GROUP_STATE} <= {WorkState.FAILED_AGAIN}", _first_run("runs")
+            is_taken, piece = f"{is_taken} AND {_GROUP_STATE} <= {PieceState.FAILED_AGAIN}", _first_run("runs")
             if skips.repaired_groups:
                 is_taken += f" AND EXISTS (SELECT 1 FROM {_failed_items('runs.id')} AND NOT {_IS_REPAIRED})"
             self._retried += f""" OR {_HAS_ITEMS} AND id NOT IN (SELECT id FROM taken_groups)
@@ -178,7 +178,8 @@ class RetryQuery:
 def sources_at(tables: Tables, triggers: TriggerReader, seqs: list[int]) -> Iterator[RetrySource]:
     """What a retry needs of the rows with these values of `seq`, oldest first."""
     select = f"""SELECT seq, {_first_run("runs")} AS first_run,
-        CASE WHEN {_HAS_ITEMS} THEN {_GROUP_STATE} ELSE {WorkState.UNDONE} END AS state FROM runs WHERE seq IN {EACH}"""
+        CASE WHEN {_HAS_ITEMS} THEN {_GROUP_STATE} ELSE {PieceState.UNDONE} END AS state
+        FROM runs WHERE seq IN {EACH}"""
     for row, trigger, first_run, state in _rows(tables, triggers, select, json_array(seqs)):
         progress = final_progress(each.event for each in row.events)
         yield RetrySource(
@@ -220,7 +221,7 @@ def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, skips: Retr
     items, after = ItemsToRetry(), -1
     while page := list(_rows(tables, triggers, select, group, after)):
         for row, trigger, first_run, state in page:
-            if skips.done_items and state is WorkState.DONE:
+            if skips.done_items and state is PieceState.DONE:
                 items.repaired += 1
             else:
                 items.requests.append(ItemRequest(row.job, replace(trigger.overrides, not_before=None), row.id))
@@ -231,12 +232,12 @@ def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, skips: Retr
 
 def _rows(
     tables: Tables, triggers: TriggerReader, select: str, *parameters: Value
-) -> Iterator[tuple[StoredRun, StoredTrigger, RunId | None, WorkState]]:
+) -> Iterator[tuple[StoredRun, StoredTrigger, RunId | None, PieceState]]:
     """Read the runs that `select` names, in order. It must give the columns `seq`, `first_run` and `state`.
 
     The yielded `first_run` is None if the run is itself the first of its piece of work.
     """
-    found = sorted(tables.tuples(tuple[int, str, WorkState], "seq, hex(first_run), state", select, parameters))
+    found = sorted(tables.tuples(tuple[int, str, PieceState], "seq, hex(first_run), state", select, parameters))
     rows = {each.seq: each for each in tables.at(StoredRun, "runs", (seq for seq, _, _ in found))}
     by_seq = triggers.read(rows)
     _keep_hidden(tables, rows.values(), by_seq)

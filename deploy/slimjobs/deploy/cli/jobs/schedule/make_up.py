@@ -10,7 +10,7 @@ from datetime import date, datetime
 
 from slimjobs.client import ClientError
 from slimjobs.core.work.make_up import PlannedInstant
-from slimjobs.core.work.pieces import WorkOutcome
+from slimjobs.core.work.pieces import PieceOutcome
 from slimjobs.deploy.cli.arguments.confirmation import confirm, counted, needs_yes
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.jobs.schedule.make_up_requests import MakeUpOutcome, RemoteSchedule
@@ -69,7 +69,7 @@ def _summary(plan: Sequence[PlannedInstant]) -> str:
     if not plan:
         return "the period has no scheduled time in the past"
     counts = Counter(each.state for each in plan)
-    states = ", ".join(f"{counts[state]:,} {state.lower()}" for state in WorkOutcome if counts[state])
+    states = ", ".join(f"{counts[state]:,} {state.lower()}" for state in PieceOutcome if counts[state])
     return f"{counted(len(plan), 'scheduled time')}: {states}"
 
 
@@ -85,7 +85,7 @@ def _warnings(schedule: RemoteSchedule, plan: Sequence[PlannedInstant]) -> Itera
             f"so {counted(earlier, 'time')} may have run in the former cluster"
         )
     added_at = schedule.job_added_at()
-    if earlier := sum(each.state is WorkOutcome.MISSED and each.instant < added_at for each in plan):
+    if earlier := sum(each.state is PieceOutcome.MISSED and each.instant < added_at for each in plan):
         yield (
             f"the job '{schedule.job}' was added at {local_time(added_at, dated=True)}, "
             f"so {counted(earlier, 'time')} before that may have run under another name"
@@ -93,7 +93,7 @@ def _warnings(schedule: RemoteSchedule, plan: Sequence[PlannedInstant]) -> Itera
 
 
 def _is_own_success(schedule: RemoteSchedule, planned: PlannedInstant) -> bool:
-    return planned.state is WorkOutcome.SUCCEEDED and planned.run is not None and planned.run.schedule == schedule.id
+    return planned.state is PieceOutcome.SUCCEEDED and planned.run is not None and planned.run.schedule == schedule.id
 
 
 def _words(schedule: RemoteSchedule, planned: PlannedInstant, outcome: MakeUpOutcome | None) -> Iterator[str]:
@@ -127,7 +127,7 @@ def _problems(schedule: RemoteSchedule, plan: Sequence[PlannedInstant], refused:
             f"left out {counted(moved, 'time')} that may have run already: a schedule that was edited or removed "
             "has a run at a nearby time; to run one anyway, use --for"
         )
-    runs = [each.run for each in plan if each.state is WorkOutcome.UNKNOWN and not each.has_moved]
+    runs = [each.run for each in plan if each.state is PieceOutcome.UNKNOWN and not each.has_moved]
     if without_outcome := sum(run is not None for run in runs):
         yield f"left out {counted(without_outcome)} that may have succeeded; to repeat one anyway, use `slimjobs retry`"
     if unknown := runs.count(None):

@@ -9,7 +9,7 @@ from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.failures import Failures
 from slimjobs.core.machine.attention.item import AttentionItem, item_of
-from slimjobs.core.machine.attention.late_work import LateWork
+from slimjobs.core.machine.attention.late_work import LateEntries
 from slimjobs.core.machine.attention.queues import job_entries, pool_entries
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_items
@@ -21,7 +21,7 @@ from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
 
-class WorkList:
+class StateEntries:
     """What follows from one state and the clock, as far as one caller may see it.
 
     `kept_since`: the history has the runs that ended since then (Unix ms).
@@ -60,7 +60,7 @@ class WorkList:
 
     def late_work(self, holdups: Holdups, of_service: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
         """Only the `items` of the kind `WorkLate`."""
-        work = LateWork(self._state, holdups, self._viewer, self._now_ms, self._kept_since)
+        work = LateEntries(self._state, holdups, self._viewer, self._now_ms, self._kept_since)
         return work.items((*of_service, *self.of_queues))
 
     def _allowed(self, right: Right, jobs: Iterable[str]) -> Iterator[str]:

@@ -20,6 +20,8 @@ from slimjobs.eventlog.events.schedules import ScheduleId
 FAULTS_LEVEL: Final = 6
 OUTCOMES_LEVEL: Final = 7
 """From this event level on, messages have notices and local times, and tell whether a fault's work was done."""
+GROWTH_LEVEL: Final = 8
+"""From this event level on, the state knows how many failures the messages about a job have counted."""
 
 
 def failure_key(job: str) -> str:
@@ -65,11 +67,11 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @event_part(
     archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command "
-    "schedule"
+    "schedule failing_schedules"
 )
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
-@added(8, "schedule", optional=True)
+@added(8, "schedule", "failing_schedules", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -95,6 +97,8 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Lists the `failures`."""
     schedule: ScheduleId | None = None
     """The schedule that it is about, if that has an alias. The fold looks the alias up, so no event repeats it."""
+    failing_schedules: int = 0
+    """How many of the job's schedules have a failure that is not settled."""
 
 
 @event_part(archive="count listed")
@@ -106,8 +110,9 @@ class FaultList(msgspec.Struct, frozen=True, array_like=True, gc=False):
     listed: tuple[Fault, ...] = ()
 
 
-@event_part(archive="key kind job text nodes schedule ended_at has_returned")
+@event_part(archive="key kind job text nodes schedule ended_at has_returned failing_schedules peak_failures peak_at")
 @added(FAULTS_LEVEL)
+@added(GROWTH_LEVEL, "failing_schedules", "peak_failures", "peak_at")
 class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """What is remembered of a `Fault` until a day after its end, or an hour if it has no job."""
 
@@ -123,6 +128,12 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     ended_at: int | None = None
     has_returned: bool = False
     """Whether the fault came back while its end was remembered."""
+    failing_schedules: int | None = None
+    """The number in the last message about this failure; None if it was not recorded."""
+    peak_failures: int = 0
+    """The most failed triggered runs that a recent message has counted."""
+    peak_at: int | None = None
+    """When that message was written."""
 
     @property
     def is_held_back(self) -> bool:

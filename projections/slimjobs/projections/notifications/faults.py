@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from slimjobs.eventlog.events.faults import (
     FAULTS_LEVEL,
+    GROWTH_LEVEL,
     OUTCOMES_LEVEL,
     FailedRun,
     FaultsChanged,
@@ -28,7 +29,7 @@ There may be 10,000 names with a schedule, so the oldest failure is forgotten fi
 
 @added(FAULTS_LEVEL)
 @added(7, "parameters", "unreported_since")
-@added(8, "schedule")
+@added(8, "schedule", "triggered")
 class JobFailures(msgspec.Struct, array_like=True, gc=False):
     """The last final failure under one job name, and how many failures no message has counted yet."""
 
@@ -40,6 +41,8 @@ class JobFailures(msgspec.Struct, array_like=True, gc=False):
     """When the first of the unreported failures happened; None if that is unknown."""
     schedule: ScheduleId | None = None
     """The schedule of `last`, if that has an alias."""
+    triggered: int = 0
+    """How many of the unreported failures were not of one of the job's schedules."""
 
 
 @added(FAULTS_LEVEL)
@@ -69,12 +72,24 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         return (row is not None and row.awaits_end) or (failures is not None and failures.unreported > 0)
 
     def add_failure(
-        self, job: str, run: FailedRun, parameters: tuple[SentValue, ...], schedule: ScheduleId | None, level: int
+        self,
+        job: str,
+        run: FailedRun,
+        parameters: tuple[SentValue, ...],
+        schedule: ScheduleId | None,
+        level: int,
+        *,
+        is_triggered: bool,
     ) -> None:
         row = self.failures.pop(job, None) or JobFailures(run)
-        is_first = level >= OUTCOMES_LEVEL and self.webhooks and not row.unreported
-        since = run.ended_at if is_first else row.unreported_since
-        self.failures[job] = JobFailures(run, row.unreported + bool(self.webhooks), parameters, since, schedule)
+        row.last, row.parameters, row.schedule = run, parameters, schedule
+        if self.webhooks:
+            if level >= OUTCOMES_LEVEL and not row.unreported:
+                row.unreported_since = run.ended_at
+            row.unreported += 1
+            if level >= GROWTH_LEVEL and is_triggered:
+                row.triggered += 1
+        self.failures[job] = row
         if len(self.failures) > FAILING_JOBS_KEPT:
             del self.failures[next(iter(self.failures))]
 
@@ -86,7 +101,7 @@ class ReportedFaults(msgspec.Struct, array_like=True):
             del self.by_key[key]
         self.by_key.update((each.key, each) for each in event.changed)
         for job in event.counted:
-            self.failures[job].unreported = 0
+            self.failures[job].unreported = self.failures[job].triggered = 0
 
     def note_message(self, webhooks: tuple[str, ...], written_at: int, follows_loss: bool) -> None:
         self.written_at = written_at
@@ -106,6 +121,7 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         """Clamp the times from which waits count, after a clock reset."""
         self.written_at, self.reminded_at = min(self.written_at, at), min(self.reminded_at, at)
         for key, fault in self.by_key.items():
-            self.by_key[key] = replace(fault, ended_at=fault.ended_at and min(fault.ended_at, at))
+            ended_at, peak_at = (each and min(each, at) for each in (fault.ended_at, fault.peak_at))
+            self.by_key[key] = replace(fault, ended_at=ended_at, peak_at=peak_at)
         for each in self.failures.values():
             each.unreported_since = each.unreported_since and min(each.unreported_since, at)

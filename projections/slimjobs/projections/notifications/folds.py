@@ -52,7 +52,9 @@ def notify_of_end(state: State, run: Run, schedule: ScheduleId | None) -> None:
         # Any caller can choose new names under `Default`, so only those with a schedule get their own row.
         job = run.job if has_failed_schedule(state, run.job) else version.name
         aliased = schedule if aliases_to_send(state, (schedule,)) else None
-        state.faults.add_failure(job, _failed_run(run), values_to_send(state, run), aliased, state.level)
+        state.faults.add_failure(
+            job, _failed_run(run), values_to_send(state, run), aliased, state.level, is_triggered=schedule is None
+        )
         undone_folds.note_failure(state, job, run, schedule)
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:

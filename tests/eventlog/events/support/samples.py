@@ -319,5 +319,16 @@ EVENTS: tuple[Event, ...] = (
         notices=faults.FaultList(1),
     ),
     schedules.JobDismissed("fib", ("SchedulePaused", "WorkLate")),
+    faults.FaultsChanged(
+        ("ops",),
+        (faults.ReportedFault("key", "RunFailed", "fib", "", failing_schedules=2, peak_failures=10, peak_at=AT),),
+    ),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        began=faults.FaultList(),
+        ended=faults.FaultList(),
+        ongoing=faults.FaultList(1, (faults.Fault("key", "RunFailed", "fib", "", failing_schedules=2),)),
+    ),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

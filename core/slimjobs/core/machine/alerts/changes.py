@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from math import inf
 from typing import Final, NamedTuple
 
+from slimjobs.core.machine.alerts.growth import has_doubled
 from slimjobs.core.machine.alerts.known_faults import forgotten_at, next_step, released
 from slimjobs.core.machine.alerts.new_faults import Tally, tallies_of
 from slimjobs.core.machine.alerts.outcomes import AnyFault
@@ -20,7 +21,7 @@ from slimjobs.core.machine.attention.pace import HOUR_MS
 REMINDER_MS: Final = 24 * HOUR_MS
 
 EARLY_REMINDER_MS: Final = HOUR_MS // 2
-"""A new notice brings the daily message forward, but no closer to the last one than this."""
+"""A new notice or doubled failures bring the daily message forward, but no closer to the last one than this."""
 
 
 class Part(NamedTuple):
@@ -38,6 +39,8 @@ class Changes(NamedTuple):
     tallies: Sequence[Tally]
     expired: Collection[str]
     """The keys of the faults whose end need not be remembered any longer."""
+    doubled: Collection[str]
+    """The keys of the failures that have doubled since they were last reported."""
     is_daily: bool = False
 
     def part(self, move: Move) -> Part:
@@ -83,7 +86,9 @@ def compare(comparison: Comparison, sightings: Iterable[Sighting]) -> Changes:
     of_rows = [step for row in rows.values() if (step := next_step(comparison, row, survey.with_row))]
     tallies = tallies_of(comparison, survey, rows, in_use={each.fault.key for each in of_rows})
     steps = [*of_rows, *(step for each in tallies for step in each.steps)]
-    changes = Changes(survey, steps, tallies, expired=reported.keys() - rows.keys())
+    waiting = (each.fault for each in of_rows if each.move is not Move.BEGINS)
+    doubled = {fault.key for fault in waiting if has_doubled(comparison.state, fault)}
+    changes = Changes(survey, steps, tallies, expired=reported.keys() - rows.keys(), doubled=doubled)
     if _daily_at(comparison, changes) <= comparison.now_ms:
         return _as_daily(comparison, changes)
     return changes
@@ -115,7 +120,7 @@ def _daily_at(comparison: Comparison, changes: Changes) -> float:
     if changes.has(Move.IS_HELD_BACK) and not comparison.may_end(None):
         return inf  # a new leader cannot tell yet which of them are gone
     reported = comparison.state.faults
-    has_news = changes.survey.has_new_notice
+    has_news = changes.survey.has_new_notice or bool(changes.doubled)
     at = comparison.after(reported.reminded_at, EARLY_REMINDER_MS if has_news else REMINDER_MS)
     if any(each.has_unnamed_news for each in changes.tallies):
         return min(at, comparison.after(reported.written_at, HOUR_MS))

@@ -19,6 +19,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.alerts.growth import has_doubled
 from slimjobs.core.machine.alerts.sightings import RESTRICTIONS, Sighting, unreported_failure
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step, beginning, ending, row_of
 from slimjobs.core.machine.attention.pace import HOUR_MS
@@ -47,8 +48,12 @@ def next_step(comparison: Comparison, row: ReportedFault, present: Mapping[str, 
 
 
 def released(comparison: Comparison, held: Step, present: Mapping[str, Sighting]) -> Step:
-    """What the daily message says about a fault that was held back."""
-    if _goes_on(comparison, comparison.state.faults.by_key[held.fault.key], present):
+    """What the daily message says about a fault that was held back.
+
+    Failures that have doubled begin a fault like a first failure, even if the very last run has succeeded.
+    """
+    state = comparison.state
+    if has_doubled(state, held.fault) or _goes_on(comparison, state.faults.by_key[held.fault.key], present):
         step = beginning(held.fault)
     else:
         step = ending(held.fault, comparison.now_ms)
@@ -94,6 +99,7 @@ def _held_back(comparison: Comparison, row: ReportedFault, due: Sighting | None)
     if returned is None:
         return None
     noted = replace(row_of(returned), ended_at=row.ended_at, has_returned=True)
+    noted = replace(noted, peak_failures=row.peak_failures, peak_at=row.peak_at)
     return Step(Move.IS_HELD_BACK, returned, noted_row=noted)
 
 

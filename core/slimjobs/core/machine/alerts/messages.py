@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
 from math import inf
 from typing import Final
@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.machine.alerts.advice import failures_command
 from slimjobs.core.machine.alerts.changes import Changes, Part
+from slimjobs.core.machine.alerts.growth import failing_schedules
 from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, alert_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
@@ -56,8 +57,12 @@ class MessageWriter:
         for name, output_lines in sorted(webhooks.items()):
             is_own, is_new = partial(_is_own_failure, name, self._settings.name), name not in state.faults.webhooks
             parts = changes.part(Move.BEGINS), changes.part(Move.GOES_ON), changes.notices
-            began, ongoing, notices = (_listed(part, is_own, _mended_at, self._open) for part in parts)
-            ended = FaultList() if is_new else _listed(changes.part(Move.ENDS), is_own, self._is_closed, self._ended)
+            began, ongoing, notices = (_listed(part, is_own, changes.doubled, _mended_at, self._open) for part in parts)
+            ended = (
+                FaultList()
+                if is_new
+                else _listed(changes.part(Move.ENDS), is_own, changes.doubled, self._is_closed, self._ended)
+            )
             if not changes.is_daily:  # only a reminder counts the failures that go on
                 listed = ongoing.listed if awaits_summary(state, name) else ()
                 ongoing = FaultList(ongoing.count, tuple(replace(each, failures=0) for each in listed))
@@ -105,6 +110,7 @@ class MessageWriter:
             page=fault.job,
             nodes=described.nodes if len(state.members) > 1 else (),
             time_zone=self._time_zone(fault),
+            failing_schedules=failing_schedules(fault),
         )
         if failures is not None and failures.unreported:
             command = failures_command(fault.job, failures.unreported_since)
@@ -156,21 +162,26 @@ def _mended_at(fault: AnyFault) -> float:
 def _listed(
     part: Part,
     is_own: Callable[[AnyFault], bool],
+    doubled: Collection[str],
     importance: Callable[[AnyFault], float],
     describe: Callable[[AnyFault], Fault],
 ) -> FaultList:
-    """The most important faults of each kind, and among equals the latest.
+    """The most important faults of each kind, and among equals the latest. Those with a `doubled` key come first.
 
     The kinds take turns, so that a thousand skipped schedules do not hide one failure.
     """
+
+    def order(fault: AnyFault) -> tuple[bool, float]:
+        return fault.key not in doubled, -importance(fault)
+
     named, places = [each for each in part.named if not is_own(each)], Counter[str]()
-    named.sort(key=lambda each: (-importance(each), -each.at if isinstance(each, Sighting) else 0))
+    named.sort(key=lambda each: (*order(each), -each.at if isinstance(each, Sighting) else 0))
 
     def rank(fault: AnyFault) -> tuple[int, bool]:
         places[fault.kind] += 1
         return places[fault.kind], bool(fault.job)
 
-    first = sorted(sorted(named, key=rank)[:MAX_LISTED], key=lambda each: (-importance(each), each.job))
+    first = sorted(sorted(named, key=rank)[:MAX_LISTED], key=lambda each: (*order(each), each.job))
     return FaultList(len(named) + part.others, tuple(map(describe, first)))
 
 

@@ -76,7 +76,9 @@ class Outcomes:
     def _affected(self, fault: Sighting) -> AffectedWork:
         state, key, job, subject = self._state, fault.key, fault.job, fault.describe().subject
         if fault.kind == AttentionKind.RUN_FAILED:
-            for each, failure in failed_schedules(state, job):
+            run = parse_run_id(subject)
+            own = ((each, failure) for each, failure in failed_schedules(state, job) if failure.run == run)
+            for each, failure in chain(own, failed_schedules(state, job)):
                 return AffectedWork(key, job, subject, each.schedule, failure.instant)
         if (schedule := ScheduleId(parse_run_id(subject) or b"")) in state.schedules.by_id:
             # A skip is only about its own time. The success of a run that blocks later times settles those, but not it.

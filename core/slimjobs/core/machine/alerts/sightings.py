@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache, partial
 from itertools import chain
 from math import inf
 from typing import Final, NamedTuple
@@ -16,7 +17,7 @@ from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.schedules import possibly_missed
 from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import Holdups
-from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL
+from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, ReportedFault, failure_key
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
@@ -26,6 +27,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.views import Restriction
 from slimjobs.projections.work.folds import failed_schedules
 from slimjobs.projections.work.outcomes import Outcome
+from slimjobs.projections.work.owed import Cause, Unmet
 
 RESTRICTION_MS: Final = 3_600_000
 """An operator's pause or limit is sent when it has lasted this long. One with a declared end is only a notice."""
@@ -56,6 +58,8 @@ class Sighting(NamedTuple):
     is_notice: bool = False
     """It is no fault, and only the daily message lists it."""
     late_runs: Sequence[RunId] = ()
+    failing_schedules: int = 0
+    """For a failure: how many of the job's schedules have one that is not settled."""
 
 
 def fault_key(kind: str, job: str = "", subject: str = "") -> str:
@@ -87,6 +91,11 @@ def _notice(item: AttentionItem, since: int) -> Sighting:
 
 def _next_run_at(schedule: Schedule) -> float:
     return inf if schedule.next_due == NEVER else schedule.next_due
+
+
+def reported_schedules(row: ReportedFault) -> int:
+    """The failing schedules in the last message about a fault. Before messages counted them, each named one."""
+    return 1 if row.failing_schedules is None else row.failing_schedules
 
 
 def unreported_failure(state: State, job: str) -> Sighting | None:
@@ -149,8 +158,7 @@ class SightingFinder:
             case AttentionKind.POOL_PAUSED:
                 return _of_restriction(item.describe(), self._state.pools.pauses)
             case AttentionKind.RUN_FAILED:
-                sighting, failed = self._of_failure(item), (each for each, _ in failed_schedules(self._state, item.job))
-                return sighting and sighting._replace(mended_at=max(map(_next_run_at, failed), default=inf))
+                return self._of_failure(item)
             case AttentionKind.SCHEDULE_SKIPPED if item.schedule is not None:
                 key = keys.get(item.schedule) or fault_key(item.kind, item.job, schedule_id_text(item.schedule))
                 mended_at = _next_run_at(self._state.schedules.by_id[item.schedule])
@@ -158,13 +166,36 @@ class SightingFinder:
         return _of_job(item)
 
     def _of_failure(self, item: AttentionItem) -> Sighting | None:
-        """If both a job's last run and its schedule have failed, the run is sent, unless a further try follows it."""
-        if (latest := self._entries.failures.latest(item.job)) is None:
-            return _of_job(item)
-        prefers_schedule = not self._is_final(latest) and any(failed_schedules(self._state, item.job))
-        if item.schedule is not None:
-            return _of_job(item) if prefers_schedule else None
-        return None if prefers_schedule else _of_job(item, self._due_at(item.job, latest))
+        """A job may have two items, for its last run and for its schedules. Only one of them gets a sighting."""
+        next_runs = [_next_run_at(each) for each, _ in failed_schedules(self._state, item.job)]
+        latest, is_of_schedules = self._entries.failures.latest(item.job), item.schedule is not None
+        if latest is not None and is_of_schedules != self._prefers_schedules(item.job, latest, len(next_runs)):
+            return None
+        if is_of_schedules:
+            sighting = _of_job(item)._replace(describe=cache(partial(self._newest_failing_schedule, item.job)))
+        elif latest is None:  # it is from the history
+            sighting = _of_job(item)
+        else:
+            sighting = _of_job(item, self._due_at(item.job, latest))
+        return sighting._replace(mended_at=max(next_runs, default=inf), failing_schedules=len(next_runs))
+
+    def _prefers_schedules(self, job: str, latest: Outcome, failing: int) -> bool:
+        """The last run is sent, unless a further try follows it or more schedules fail than were reported."""
+        row = self._state.faults.by_key.get(failure_key(job))
+        has_grown = row is not None and row.ended_at is None and failing > reported_schedules(row)
+        return has_grown or (failing > 0 and not self._is_final(latest))
+
+    def _newest_failing_schedule(self, job: str) -> AttentionEntry:
+        """The one that began to fail last. Among equals it is that of the last failure, whose details are known."""
+        state, failures = self._state, self._state.faults.failures.get(job)
+        last_run = None if failures is None else failures.last.run
+
+        def newness(failing: tuple[Schedule, Unmet]) -> tuple[int, bool]:
+            schedule, failure = failing
+            unmet = state.owed.by_id[schedule.schedule].unmet()
+            return min(each.ended_at for each in unmet if each.cause is Cause.FAILED), failure.run == last_run
+
+        return self._entries.failures.of_schedule(*max(failed_schedules(state, job), key=newness))
 
     def _is_final(self, outcome: Outcome) -> bool:
         """Whether no further try of a failed run is queued or active, for example because that try was cancelled."""

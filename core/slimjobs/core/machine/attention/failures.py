@@ -88,10 +88,10 @@ class Failures:
             or not (self._may_read(job) and self._is_public_at(job, failure.ended_at))
         ):
             return None
-        describe = partial(self._of_schedule, schedule, failure)
+        describe = partial(self.of_schedule, schedule, failure)
         return AttentionItem(AttentionKind.RUN_FAILED, True, job, failure.ended_at, describe, schedule.schedule)
 
-    def _of_schedule(self, schedule: Schedule, failure: Unmet) -> AttentionEntry:
+    def of_schedule(self, schedule: Schedule, failure: Unmet) -> AttentionEntry:
         """The entry of a schedule whose run for an instant has failed."""
         return AttentionEntry(
             AttentionKind.RUN_FAILED,

@@ -84,6 +84,8 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     logs_url: str | UnsetType = UNSET
     alias: str | UnsetType = UNSET
     """That of the schedule that `Text` is about."""
+    failing_schedules: int | UnsetType = UNSET
+    """How many of the job's schedules have a failure that is not settled, if any have."""
 
 
 class FaultsData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):

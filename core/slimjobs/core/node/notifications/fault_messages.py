@@ -101,6 +101,8 @@ class FaultMessage:
             return f"{prefix}{_count(faults.count, 'fault')}" if faults.count else "No reported fault remains"
         first = faults.listed[0]
         what = f"{first.job} {_SUBJECTS[first.kind]}" if first.job and first.kind in _SUBJECTS else _headline(first)
+        if first.failing_schedules > 1:
+            what += f" in {first.failing_schedules} schedules"
         noun = "more notice" if faults is queued.notices else "more fault"
         more = f", and {_count(faults.count - 1, noun)}" if faults.count > 1 else ""
         return f"{prefix}{what[:MAX_SUBJECT_LENGTH]}{more}"
@@ -141,6 +143,8 @@ class FaultMessage:
         if run is not None:
             yield f"Cause: {_cause(run)}" if run.job == fault.job else f"Cause, under the name {run.job}: {_cause(run)}"
             yield parameters_line(self._parameters_of(run.run))
+        if fault.failing_schedules > 1:
+            yield f"Failing schedules: {fault.failing_schedules}"
         if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
             yield fault.list_command and f"To list them: {fault.list_command}"
@@ -187,6 +191,7 @@ class FaultMessage:
             url=self._links.page(fault.page) or UNSET,
             logs_url=self._logs(fault) or UNSET,
             alias=self._alias(fault) or UNSET,
+            failing_schedules=fault.failing_schedules or UNSET,
         )
         if (run := fault.failed_run) is None:
             return entry

@@ -86,7 +86,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Dependency": "ready reason since",
     "DroppedFollowUps": "count at parent detail",
     "Histogram": "bounds counts total",
-    "JobFailures": "last unreported parameters unreported_since schedule",
+    "JobFailures": "last unreported parameters unreported_since schedule triggered",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobOutcomes": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
     "failures_in_a_row successes measured_since earlier_pauses",

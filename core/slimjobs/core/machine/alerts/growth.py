@@ -1,0 +1,59 @@
+"""Tells whether a job's failures have doubled since they were last reported.
+
+A job has one fault for all its failures. Without this rule, its first failure would mute all others for a day.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.attention import AttentionKind
+from slimjobs.core.machine.alerts.outcomes import AnyFault
+from slimjobs.core.machine.alerts.sightings import Sighting, reported_schedules
+from slimjobs.core.machine.alerts.steps import Comparison
+from slimjobs.core.machine.attention.pace import DAY_MS
+from slimjobs.eventlog.events.faults import GROWTH_LEVEL, ReportedFault
+from slimjobs.projections.state import State
+
+MIN_FAILED_RUNS: Final = 10
+
+PEAK_MS: Final = DAY_MS
+"""How long a count of failed runs outlasts lower ones.
+
+A message that closely follows another counts few failures. If the doubling began again from there, a steady share of
+bad input would cause messages all day.
+"""
+
+
+def has_doubled(state: State, fault: AnyFault) -> bool:
+    """The fault must have a row. Schedules count only while it is open: `holding` decides about those that return."""
+    if fault.kind != AttentionKind.RUN_FAILED or state.level < GROWTH_LEVEL:
+        return False
+    row = state.faults.by_key[fault.key]
+    if _failed_runs(state, fault) >= max(2 * row.peak_failures, MIN_FAILED_RUNS):
+        return True
+    return row.ended_at is None and failing_schedules(fault) >= max(2 * reported_schedules(row), 1)
+
+
+def with_counts(comparison: Comparison, fault: AnyFault, row: ReportedFault) -> ReportedFault:
+    """The row, with the counts of the message that is now written about this failure."""
+    state, now_ms = comparison.state, comparison.now_ms
+    if state.level < GROWTH_LEVEL:
+        return row
+    row = replace(row, failing_schedules=failing_schedules(fault))
+    before, count = state.faults.by_key.get(row.key, row), _failed_runs(state, fault)
+    is_peak_recent = before.peak_at is not None and now_ms < comparison.after(before.peak_at, PEAK_MS)
+    if is_peak_recent and count < before.peak_failures:
+        return replace(row, peak_failures=before.peak_failures, peak_at=before.peak_at)
+    return replace(row, peak_failures=count, peak_at=now_ms if count else None)
+
+
+def failing_schedules(fault: AnyFault) -> int:
+    return fault.failing_schedules if isinstance(fault, Sighting) else 0
+
+
+def _failed_runs(state: State, fault: AnyFault) -> int:
+    failures = state.faults.failures.get(fault.job)
+    return 0 if failures is None else failures.triggered

@@ -28,7 +28,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "alerts-returning-fault-is-sent-at-once",
-        "core/machine/alerts/known_faults.py",
+        "core/machine/alerts/holding.py",
         "HOLD_MS: Final = HOUR_MS",
         "HOLD_MS: Final = 0",
         FLAKY,

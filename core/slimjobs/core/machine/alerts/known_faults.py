@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.growth import has_doubled
+from slimjobs.core.machine.alerts.holding import hold_ms
 from slimjobs.core.machine.alerts.sightings import RESTRICTIONS, Sighting, unreported_failure
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step, beginning, ending, row_of
 from slimjobs.core.machine.attention.pace import HOUR_MS
@@ -27,8 +28,6 @@ from slimjobs.eventlog.events.faults import ReportedFault
 
 RETURN_MS: Final = 24 * HOUR_MS
 """A job's fault is held back if it returns so soon after its end."""
-
-HOLD_MS: Final = HOUR_MS
 
 RETRY_MS: Final = 60_000
 """A hung run is cancelled and then retried. A message between these commands would advise a second retry."""
@@ -83,7 +82,7 @@ def _of_ended(comparison: Comparison, row: ReportedFault, present: Mapping[str, 
     if (held := _held_back(comparison, row, due)) is None or not _goes_on(comparison, row, present):
         return held
     back = comparison.timer(f"back {row.key}")
-    held_until = comparison.after(back.since, HOLD_MS)
+    held_until = comparison.after(back.since, hold_ms(comparison.state, row, back.since, comparison.now_ms))
     if due is not None and held_until <= comparison.now_ms:
         return beginning(due)
     return held._replace(changes_at=held_until, timer=back)

@@ -18,6 +18,7 @@ import msgspec
 
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
+from slimjobs.eventlog.events.faults import FailedRun
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
@@ -76,6 +77,7 @@ class Version(msgspec.Struct):
 @added(3, "place_index", "place_due_at")
 @added(5, "scheduled_date", optional=True)
 @added(7, "first_try", "tried_ms")
+@added(8, "previous_failure")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -102,6 +104,8 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """See `Run`."""
     tried_ms: int = 0
     """See `Run`. It does not include this try's delay yet."""
+    previous_failure: FailedRun | None = None
+    """How the try before has failed. Only a try that may be replaced has it."""
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""

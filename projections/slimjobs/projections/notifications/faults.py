@@ -86,6 +86,8 @@ class ReportedFaults(msgspec.Struct, array_like=True):
         if self.webhooks:
             if level >= OUTCOMES_LEVEL and not row.unreported:
                 row.unreported_since = run.ended_at
+            elif row.unreported_since is not None:  # a failure can become final long after its end
+                row.unreported_since = min(row.unreported_since, run.ended_at)
             row.unreported += 1
             if level >= GROWTH_LEVEL and is_triggered:
                 row.triggered += 1

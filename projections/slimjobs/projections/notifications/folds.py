@@ -49,16 +49,20 @@ def notify_of_end(state: State, run: Run, schedule: ScheduleId | None) -> None:
     if run.status is RunStatus.SUCCEEDED:
         undone_folds.note_success(state, run, schedule)
     elif state.level >= FAULTS_LEVEL:
-        # Any caller can choose new names under `Default`, so only those with a schedule get their own row.
-        job = run.job if has_failed_schedule(state, run.job) else version.name
-        aliased = schedule if aliases_to_send(state, (schedule,)) else None
-        state.faults.add_failure(
-            job, _failed_run(run), values_to_send(state, run), aliased, state.level, is_triggered=schedule is None
-        )
-        undone_folds.note_failure(state, job, run, schedule)
+        count_failure(state, run, failed_run(run), schedule)
     for subscription in version.definition.notify:
         if (outcome := _outcome(run, before, state.health.of(version.name), subscription.on)) in subscription.on:
             _notify(state, subscription, run, schedule, outcome, run.reason)
+
+
+def count_failure(state: State, run: Run, failure: FailedRun, schedule: ScheduleId | None) -> None:
+    """Note a final failure for the webhooks with `Faults`. `run` is the failed run, or its next try."""
+    # Any caller can choose new names under `Default`, so only those with a schedule get their own row.
+    job = run.job if has_failed_schedule(state, run.job) else state.versions[run.definition].name
+    aliased = schedule if aliases_to_send(state, (schedule,)) else None
+    values = values_to_send(state, run)
+    state.faults.add_failure(job, failure, values, aliased, state.level, is_triggered=schedule is None)
+    undone_folds.note_failure(state, job, run, schedule)
 
 
 def notify_of_deletion(state: State, run: Run, schedule: ScheduleId | None) -> None:
@@ -127,7 +131,7 @@ def _ending(run: Run) -> tables.RunEnding:
     return tables.RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
 
 
-def _failed_run(run: Run) -> FailedRun:
+def failed_run(run: Run) -> FailedRun:
     ending, reason = _ending(run), run.reason[: tables.MAX_REASON_LENGTH]
     last_attempt = ending.attempts, ending.attempt_reason, ending.exit_code
     return FailedRun(run.job, run_id_text(run.run), run.admitted_at, run.ended_at, reason, *last_attempt, run.requeues)

@@ -12,6 +12,7 @@ from slimjobs.projections.notifications.undone import MAX_PER_FAULT, Undone, Und
 from slimjobs.projections.schedules.inputs import effective_input
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.work.folds import failed_schedules
+from slimjobs.projections.work.outcomes import STOPPED_TRY_LEVEL
 
 
 class Candidate:
@@ -90,7 +91,10 @@ def note_success(state: State, run: Run, schedule: ScheduleId | None) -> None:
 
 
 def note_failure(state: State, job: str, run: Run, schedule: ScheduleId | None) -> None:
-    """Add the work of a run that has failed for good. Call it after the failure was counted, and its time is owed."""
+    """Add the work of a final failure. Call it after the failure was counted, and its time is owed.
+
+    `run` is the failed run, or its next try that is being replaced.
+    """
     if state.level < OUTCOMES_LEVEL or not state.faults.webhooks:
         return
     if (work := _work_of(state, job, failure_key(job), is_new=not _is_open(state, job))) is None:
@@ -98,8 +102,21 @@ def note_failure(state: State, job: str, run: Run, schedule: ScheduleId | None) 
     is_owed = schedule is None or state.schedules.by_id[schedule].author is Author.EXTERNAL
     if schedule is not None and (unmet := state.owed.latest_unmet(schedule)) is not None:
         is_owed = unmet.instant >= (run.scheduled_at or 0)  # otherwise a later time has succeeded meanwhile
-    if is_owed:
-        _add_run(state, work, _of_run(state, run, schedule))
+    if not is_owed:
+        return
+    candidate, failures = _of_run(state, run, schedule), state.faults.failures[job]
+    _add_run(state, work, candidate)
+    if failures.last.run != run.run:
+        candidate.work.run, candidate.work.next_run = failures.last.run, run.run
+        work.first_at = work.first_at and min(work.first_at, failures.last.ended_at)
+
+
+def note_replacement(state: State, run: Run, newer: RunId) -> None:
+    """Link the work that a replaced run was to do to the newer run."""
+    if state.undone and state.level >= STOPPED_TRY_LEVEL:
+        for each in (each for work in _unresolved(state, run.job, run.definition) for each in work.undone):
+            if each.next_run == run.run:
+                each.next_run = newer
 
 
 def note_report(state: State, event: FaultsChanged) -> None:

@@ -20,7 +20,7 @@ from slimjobs.projections.notifications.folds import notify_of_deletion, notify_
 from slimjobs.projections.queues.holds import HOLDS_LEVEL, start_time
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.queues.slots import release_slot
-from slimjobs.projections.runs import groups, tables
+from slimjobs.projections.runs import groups, tables, tries
 from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
 from slimjobs.projections.runs.replacement import mark_active_runs
@@ -62,6 +62,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         previous = projection_state.unpack_finished(state.finished[event.retry_of])  # it has failed in this record
         queued.first_try = previous.first_try if previous.requeues else previous.run
         queued.tried_ms = previous.tried_ms + state.at - previous.admitted_at
+        queued.previous_failure = tries.failure_to_keep(state, event, previous)
     version = state.versions[event.definition]
     queue = state.queues[version.name]
     queue.counters.accepted += 1
@@ -220,6 +221,7 @@ def _succeeded(state: projection_state.State, event: runs.RunSucceeded) -> None:
 def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
     if event.reason == CANCELLED and event.run in state.queued:
         if event.replaced_by is not None:
+            _note_replaced(state, event.run, event.replaced_by)
             tables.pass_place(state, event.run, event.replaced_by)
         run = _dequeue(state, event)
     else:
@@ -228,6 +230,17 @@ def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
     counters.requeued += event.requeued_as is not None
     counters.replaced += event.replaced_by is not None and event.reason == CANCELLED
     _end(state, run, RunStatus.FAILED, event.reason, event.detail)
+
+
+def _note_replaced(state: projection_state.State, run_id: RunId, newer: RunId | None) -> None:
+    """Call it while the run is still queued. The policy `Replace` names no `newer` run."""
+    packed = state.queued[run_id]
+    queued = projection_state.unpack_queued(packed)
+    run = _unadmitted_run(state, run_id, projection_state.queued_numbers(packed), queued)
+    if queued.previous_failure is not None:
+        tries.note_replacement(state, run, queued.previous_failure)
+    if newer is not None:
+        undone_folds.note_replacement(state, run, newer)
 
 
 def _record_late_event(
@@ -277,6 +290,8 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
 
 def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     schedule = state.owed.schedule_of(event.run)
+    if event.stays_owed and schedule is not None and event.run in state.queued:
+        _note_replaced(state, event.run, None)
     work.note_stop(state, event)
     state.schedules.finished(event.run)
     if is_group := event.run in state.groups:

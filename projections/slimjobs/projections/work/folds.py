@@ -301,12 +301,19 @@ def _note_failure(state: State, run: Run, event: runs.RunFailed) -> None:
             _abandon(state, run.run, run)
         else:
             _excuse_pending(state, event.run)
+    elif event.requeued_as is None:
+        note_final_failure(state, run, run.run, state.at)
     elif (taken := state.owed.take_pending(event.run)) is not None:
+        state.owed.add_pending(taken[0], taken[1]._replace(run=event.requeued_as))
+
+
+def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) -> None:
+    """Makes the time of a pending run unmet. `failed` is that run, or the try before it."""
+    if (taken := state.owed.take_pending(run.run)) is not None:
         schedule, pending = taken
-        if event.requeued_as is not None:
-            state.owed.add_pending(schedule, pending._replace(run=event.requeued_as))
-        elif pending.claim != Claim.SETTLED:
-            _owe(state, schedule, _unmet(state, schedule, pending, Cause.FAILED, run))
+        if pending.claim != Claim.SETTLED:
+            unmet = _unmet(state, schedule, pending, Cause.FAILED, run)
+            _owe(state, schedule, unmet._replace(run=failed, ended_at=failed_at))
 
 
 def _unmet(state: State, schedule: ScheduleId, pending: Pending, cause: Cause, run: Run | None) -> Unmet:

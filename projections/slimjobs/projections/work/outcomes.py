@@ -15,6 +15,9 @@ from slimjobs.projections.work import usual_time
 WORK_LEVEL: Final = 6
 """The event level from which outcomes and owed times are kept."""
 
+STOPPED_TRY_LEVEL: Final = 8
+"""From this event level on, stopping a try decides about the failure before it (see `runs.tries`)."""
+
 DURATIONS_KEPT: Final = 5
 EARLIER_PAUSES_KEPT: Final = 3
 MEASURING_MS: Final = 7 * 86_400_000

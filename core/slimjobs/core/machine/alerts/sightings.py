@@ -175,6 +175,8 @@ class SightingFinder:
             sighting = _of_job(item)._replace(describe=cache(partial(self._newest_failing_schedule, item.job)))
         elif latest is None:  # it is from the history
             sighting = _of_job(item)
+        elif not self._is_final(latest) and (final := unreported_failure(self._state, item.job)):
+            sighting = final
         else:
             sighting = _of_job(item, self._due_at(item.job, latest))
         return sighting._replace(mended_at=max(next_runs, default=inf), failing_schedules=len(next_runs))

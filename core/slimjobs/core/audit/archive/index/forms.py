@@ -99,7 +99,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
-    "place_index place_due_at scheduled_date first_try tried_ms",
+    "place_index place_due_at scheduled_date first_try tried_ms previous_failure",
     "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at noticed",
     "Restriction": "slots since until note",
     "Restrictions": "pauses limits changed_at",

@@ -346,9 +346,11 @@ def test_undeclared_name_is_not_called_removed():
     assert ends(scene) == closed("its run has ended without success", retry(run, job="any"))
 
 
-@pytest.mark.parametrize(("seconds", "kind"), [(30, "WorkLate"), (HOUR, "RunFailed")])
-def test_cancel_and_retry_of_a_hung_try_resolves_the_earlier_try(seconds, kind):
-    scene = AlertScene([MONTHLY], {"dump": replace(JOB, requeue=Requeue(1, 600))})
+@pytest.mark.parametrize(
+    ("seconds", "kind", "level"), [(30, "WorkLate", 8), (30, "WorkLate", 7), (HOUR, "RunFailed", 7)]
+)
+def test_cancel_and_retry_of_a_hung_try_resolves_the_earlier_try(seconds, kind, level):
+    scene = AlertScene([MONTHLY], {"dump": replace(JOB, requeue=Requeue(1, 600))}, event_level=level)
     scene.succeed_once()
     scene.wait(HOUR)
     scene.fail()
@@ -360,6 +362,18 @@ def test_cancel_and_retry_of_a_hung_try_resolves_the_earlier_try(seconds, kind):
     scene.succeed(scene.trigger(retry_of=hung, scheduled_at=AT))
     [ended] = scene.wait(5 * MINUTE)
     assert [(each["Kind"], each["Outcome"]) for each in ended.data["Ended"]] == [(kind, "Resolved")]
+
+
+def test_cancellation_of_a_hung_try_closes_late_work_and_begins_no_other_fault():
+    scene = AlertScene([MONTHLY], {"dump": replace(JOB, requeue=Requeue(1, 600))})
+    scene.succeed_once()
+    scene.wait(HOUR)
+    scene.fail()
+    scene.wait(DAY + 2 * HOUR)
+    [hung] = scene.active()
+    scene.send(commands.CancelRun(hung, True))
+    assert ends(scene) == closed("its run has ended without success", retry(hung))
+    assert (scene.faults(), scene.wait(2 * DAY)) == ([], [])
 
 
 def test_message_warns_that_ends_beyond_its_list_may_be_closed():

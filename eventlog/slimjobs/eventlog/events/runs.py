@@ -369,7 +369,7 @@ class RunDeleted(msgspec.Struct, frozen=True, array_like=True, tag=28, gc=False)
 
     run: RunId
     stays_owed: bool = False
-    """The schedule still owes the run's instant, because an external caller or the policy `Replace` ended the run."""
+    """An external caller or the policy `Replace` ended the run. Its instant stays owed, and its failed tries count."""
 
 
 @event("RunGone", archive="run may_have_started")

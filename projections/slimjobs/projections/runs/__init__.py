@@ -8,6 +8,7 @@ object is gone. `states` says which event may follow in each state, `folds` appl
 and updates the indexes.
 
 A group is a run that waits for other runs. `group_table` tracks its items, and `groups` has its part of the folds.
+`tries` decides what becomes of a failure whose next try is replaced or cancelled.
 
 `desired` tells the supervisor which objects should exist, and `effective` merges a run's overrides into its definition.
 `listing`, `why`, `estimates`, `waits`, `visibility` and `selection` answer queries. `packed_table` and

@@ -204,6 +204,7 @@ def _image_given_up(state: projection_state.State, event: runs.ImageGivenUp) -> 
 
 def _stopping(state: projection_state.State, event: runs.RunStopping) -> None:
     if event.reason == CANCELLED:
+        tries.note_stop(state, event)
         work.note_stop(state, event)
     if event.run in state.groups:
         groups.stop_group(state, event.run)
@@ -219,6 +220,8 @@ def _succeeded(state: projection_state.State, event: runs.RunSucceeded) -> None:
 
 
 def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
+    if event.reason == CANCELLED:
+        tries.note_stop(state, event)
     if event.reason == CANCELLED and event.run in state.queued:
         if event.replaced_by is not None:
             _note_replaced(state, event.run, event.replaced_by)
@@ -292,6 +295,7 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     schedule = state.owed.schedule_of(event.run)
     if event.stays_owed and schedule is not None and event.run in state.queued:
         _note_replaced(state, event.run, None)
+    tries.note_stop(state, event)
     work.note_stop(state, event)
     state.schedules.finished(event.run)
     if is_group := event.run in state.groups:

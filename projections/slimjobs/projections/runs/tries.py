@@ -1,17 +1,21 @@
 """What becomes of a failure whose next try is stopped, and so never succeeds or fails.
 
-    the try is replaced while it waits    the failure is final
+    the try is replaced while it waits            the failure is final
+    a caller with a role cancels or deletes it    the failure is withdrawn, since nobody wants the work
+    anything else stops it                        the failure is a fault while it is the job's last outcome
 
 The functions named `note_*` must be called before the try changes in the state.
 """
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from slimjobs.eventlog.events.faults import FailedRun
-from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunFailed, RunId, RunStopping
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.notifications.folds import count_failure, failed_run
-from slimjobs.projections.state import Run, State
+from slimjobs.projections.state import QueuedRun, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.work import folds as work
 from slimjobs.projections.work.outcomes import STOPPED_TRY_LEVEL
 
@@ -26,8 +30,42 @@ def failure_to_keep(state: State, event: RunEnqueued, previous: Run) -> FailedRu
 
 def note_replacement(state: State, waiting: Run, failure: FailedRun) -> None:
     """Counts the failure before a waiting try as final, unless it was dismissed."""
+    failure = replace(failure, ended_at=waiting.enqueued_at)  # the same time, but a clock reset clamps only this one
     dismissed_at = state.work.of(state.versions[waiting.definition].name).dismissed_at
-    if dismissed_at is None or dismissed_at < waiting.enqueued_at:
+    if dismissed_at is None or dismissed_at < failure.ended_at:
         schedule = state.owed.schedule_of(waiting.run)
-        work.note_final_failure(state, waiting, failure.run, waiting.enqueued_at)
+        work.note_final_failure(state, waiting, failure.run, failure.ended_at)
         count_failure(state, waiting, failure, schedule)
+
+
+def note_stop(state: State, event: RunStopping | RunFailed | RunDeleted) -> None:
+    """Withdraws the failure before a try that a role cancels or deletes. For a group, those of its items."""
+    is_replaced = isinstance(event, RunFailed) and event.replaced_by is not None
+    if state.level < STOPPED_TRY_LEVEL or event.stays_owed or is_replaced:
+        return
+    if (active := state.active.get(event.run)) is not None:
+        if active.is_cancelled:  # the earlier event has told who cancelled it
+            return
+        version = state.versions[active.definition]
+    elif event.run in state.queued:
+        version = state.versions[queued_numbers(state.queued[event.run]).definition]
+    else:
+        return
+    for outcomes in filter(None, map(state.work.get, version.definition.group_of or (version.name,))):
+        for each in outcomes.recent:
+            if each.requeued_as is not None and _is_stopped_with(state, each.requeued_as, event.run):
+                outcomes.withdraw(each)
+
+
+def _is_stopped_with(state: State, next_try: RunId, stopped: RunId) -> bool:
+    """The leader itself ends the items of a stopped group, so only the group's event tells who wanted that."""
+    if next_try != stopped and stopped not in state.groups:
+        return False
+    if (run := unfinished_run(state, next_try)) is None:
+        return False
+    return stopped in (next_try, run.group) and (run.group is None or state.groups[run.group].is_open)
+
+
+def unfinished_run(state: State, run: RunId) -> Run | QueuedRun | None:
+    packed = state.queued.get(run)
+    return state.active.get(run) if packed is None else unpack_queued(packed)

@@ -23,6 +23,7 @@ from slimjobs.projections.work.outcomes import (
     DURATIONS_KEPT,
     EARLIER_PAUSES_KEPT,
     MEASURING_MS,
+    STOPPED_TRY_LEVEL,
     WORK_LEVEL,
     JobOutcomes,
     Outcome,
@@ -213,19 +214,20 @@ def note_late_warning(state: State, run: Run, warning: str) -> None:
 def _add_outcome(state: State, run: Run) -> None:
     version, has_failed = state.versions[run.definition], run.status is not RunStatus.SUCCEEDED
     work, warning = state.work.row(version.name), next(iter(attempt_warnings(each.event for each in run.events)), "")
-    work.add(
-        Outcome(
-            run=run.run,
-            job=run.job,
-            at=state.at,
-            admission=run.admission,
-            due_at=run.enqueued_at if run.scheduled_at is None else run.scheduled_at,
-            is_scheduled=run.scheduled_at is not None,
-            has_failed=has_failed,
-            warning=warning[:MAX_WARNING_LENGTH],
-            requeued_as=run.requeued_as,
-        )
+    outcome = Outcome(
+        run=run.run,
+        job=run.job,
+        at=state.at,
+        admission=run.admission,
+        due_at=run.enqueued_at if run.scheduled_at is None else run.scheduled_at,
+        is_scheduled=run.scheduled_at is not None,
+        has_failed=has_failed,
+        warning=warning[:MAX_WARNING_LENGTH],
+        requeued_as=run.requeued_as,
     )
+    if state.level >= STOPPED_TRY_LEVEL:
+        work.recent = work.recent_with(outcome, lambda each: each in state.queued or each in state.active)
+    work.add(outcome)
     if not has_failed and state.level >= usual_time.USUAL_TIME_LEVEL:
         _measure(state, work, run)
     elif not has_failed:

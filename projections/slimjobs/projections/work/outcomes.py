@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 import msgspec
@@ -19,6 +19,7 @@ STOPPED_TRY_LEVEL: Final = 8
 """From this event level on, stopping a try decides about the failure before it (see `runs.tries`)."""
 
 DURATIONS_KEPT: Final = 5
+TRIES_KEPT: Final = 8
 EARLIER_PAUSES_KEPT: Final = 3
 MEASURING_MS: Final = 7 * 86_400_000
 """How long `JobOutcomes.durations` outlast an upgrade. Five durations may lack the slowest run of a day or a week."""
@@ -54,6 +55,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @added(WORK_LEVEL)
 @added(usual_time.USUAL_TIME_LEVEL, "successes", "measured_since", "earlier_pauses")
+@added(STOPPED_TRY_LEVEL, "recent")
 class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     """What is kept of one definition, for as long as its queue exists. Times are Unix ms."""
 
@@ -81,6 +83,8 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     """When the first of the `successes` ended."""
     earlier_pauses: tuple[Interval, ...] = ()
     """The last few before `last_pause`."""
+    recent: tuple[Outcome, ...] = ()
+    """The outcomes that may count as last if failed tries are withdrawn, oldest first. Empty without such tries."""
 
     @property
     def is_measured(self) -> bool:
@@ -94,11 +98,12 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     @property
     def is_known(self) -> bool:
         """Whether the job has had an outcome or a dismissal at level 6. If not, its failures come from the history."""
-        return self.ended_last is not None or self.dismissed_at is not None
+        return self.ended_last is not None or self.dismissed_at is not None or self.failures_in_a_row > 0
 
     @property
     def outcomes(self) -> list[Outcome]:
-        return [each for each in (self.ended_last, self.started_last, self.due_last) if each is not None]
+        """The three last ones, and then the `recent` ones."""
+        return [each for each in (self.ended_last, self.started_last, self.due_last, *self.recent) if each is not None]
 
     @property
     def failure(self) -> Outcome | None:
@@ -110,6 +115,33 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
             return None
         counted = 3 if self.ended_last.is_scheduled and self.due_last.is_scheduled else 2
         return next((each for each in self.outcomes[:counted] if each.has_failed), None)
+
+    def recent_with(self, outcome: Outcome, is_unfinished: Callable[[RunId], bool]) -> tuple[Outcome, ...]:
+        """What `recent` becomes when this outcome is added. It takes the place of the try before it."""
+        if not self.recent and outcome.requeued_as is None:
+            return ()
+        earlier = [each for each in self.recent or self.last_ones() if each.requeued_as != outcome.run]
+        tries = [each for each in earlier if each.requeued_as is not None and is_unfinished(each.requeued_as)]
+        if outcome.requeued_as is not None:
+            tries.append(outcome)
+        candidates = [*earlier, outcome]
+        last = _row_of(candidates).last_ones()
+        if not any(each in tries for each in last):
+            return ()
+        last_final = _row_of(each for each in candidates if each not in tries).last_ones()
+        kept = {each.run for each in (*last, *last_final, *tries[-TRIES_KEPT:])}
+        return tuple(each for each in candidates if each.run in kept)
+
+    def withdraw(self, outcome: Outcome) -> None:
+        """Forget one of the `recent` outcomes. Those that it has displaced count again."""
+        self.recent = tuple(each for each in self.recent if each.run != outcome.run)
+        rest = _row_of(self.recent)
+        self.ended_last, self.started_last, self.due_last = rest.ended_last, rest.started_last, rest.due_last
+
+    def last_ones(self) -> list[Outcome]:
+        """The three last outcomes without repetitions, in an order in which adding them gives the same three."""
+        newest_first = filter(None, (self.ended_last, self.due_last, self.started_last))
+        return list(reversed(dict.fromkeys(newest_first)))
 
     def add(self, outcome: Outcome) -> None:
         """Note that a run has ended. If several runs were due at the same time, `due_last` prefers a success."""
@@ -147,7 +179,15 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
 
     def _change(self, change: Callable[[Outcome], Outcome]) -> None:
         if outcomes := self.outcomes:
-            self.ended_last, self.started_last, self.due_last = map(change, outcomes)
+            self.ended_last, self.started_last, self.due_last, *recent = map(change, outcomes)
+            self.recent = tuple(recent)
+
+
+def _row_of(outcomes: Iterable[Outcome]) -> JobOutcomes:
+    row = JobOutcomes()
+    for each in outcomes:
+        row.add(each)
+    return row
 
 
 class OutcomeTable(dict[str, JobOutcomes]):

@@ -18,7 +18,9 @@ from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunI
 from slimjobs.projections.runs.follow_ups import next_try_id
 from slimjobs.projections.runs.listing import tombstone_of
 from slimjobs.projections.runs.selection import Selection
+from slimjobs.projections.runs.tries import unfinished_run
 from slimjobs.projections.state import State
+from slimjobs.projections.work.outcomes import STOPPED_TRY_LEVEL
 
 
 def run_to_stop(state: State, command: CancelRun | DeleteRun) -> RunId:
@@ -39,16 +41,23 @@ def run_to_stop(state: State, command: CancelRun | DeleteRun) -> RunId:
 def keeping_owed(state: State, events: Iterable[Event]) -> tuple[Event, ...]:
     """Mark these cancellations or deletions with `stays_owed`, so that the instants of their runs remain owed.
 
-    This applies when an external caller or the policy `Replace` ends a scheduled run.
+    This applies when an external caller or the policy `Replace` ends a scheduled run. A try or a group gets the mark
+    too, so that the failures of earlier tries are not withdrawn.
     """
 
     def is_scheduled(run: RunId) -> bool:
         ended = state.active_or_finished(run) if state.owed.by_id else None
         return state.owed.schedule_of(run) is not None or (ended is not None and ended.scheduled_at is not None)
 
+    def may_follow_failure(run: RunId) -> bool:
+        if state.level < STOPPED_TRY_LEVEL or (unfinished := unfinished_run(state, run)) is None:
+            return False
+        return unfinished.requeues > 0 or run in state.groups
+
     return tuple(
         replace(each, stays_owed=True)
-        if isinstance(each, RunStopping | RunFailed | RunDeleted) and is_scheduled(each.run)
+        if isinstance(each, RunStopping | RunFailed | RunDeleted)
+        and (is_scheduled(each.run) or may_follow_failure(each.run))
         else each
         for each in events
     )

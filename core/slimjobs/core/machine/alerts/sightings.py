@@ -214,6 +214,6 @@ class SightingFinder:
             return 0
         late = self._state.faults.by_key.get(fault_key(AttentionKind.WORK_LATE, job))
         if outcome.requeued_as is not None and late is not None and late.ended_at is None:
-            return None  # its next try hung and was cancelled, and that fault is still open
+            return None  # its next try hung and was stopped, and that fault is still open
         has_own_name = outcome.job != job and any(failed_schedules(self._state, outcome.job))
         return 0 if self._is_final(outcome) and not has_own_name else None

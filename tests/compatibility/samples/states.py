@@ -403,6 +403,19 @@ SMALL_LOGS = {
             )
         ],
     ],
+    "stopped-tries": [
+        *FOUNDING,
+        [LevelRaised(8), FaultsChanged(("ops",))],
+        *started(1),
+        [RunFailed(run(1), "Error")],
+        *started(2),
+        [
+            RunFailed(run(2), "Error", requeued_as=run(3)),
+            RunEnqueued(
+                run(3), "fib", 2, Overrides(concurrency_key="a"), retry_of=run(2), requeues=1, debounce_until=AT
+            ),
+        ],
+    ],
     "usual-times": [
         *FOUNDING,
         [LevelRaised(7), ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],

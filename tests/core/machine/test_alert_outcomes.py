@@ -66,8 +66,9 @@ def test_success_of_one_customer_does_not_resolve_the_failures_of_others():
     assert ended.message.subject == "Closed: dump failed"
     assert ended.message.text.splitlines() == [
         "Closed: dump: a run failed at 2023-11-15T00:02:00+00:00; another run has succeeded, and its work was not done",
+        "Cause: exit code 1",
         f"If you need this work: {retry(*runs[:2])}",
-        "https://jobs.test/#/dump",
+        f"https://jobs.test/#/dump/{run_id_text(runs[1])}",
     ]
 
 
@@ -79,6 +80,17 @@ def test_failure_stays_open_while_its_input_runs_again():
     assert (ends(scene, 2 * HOUR), scene.faults()) == ([], [])
     scene.succeed(again)
     assert ends(scene) == RESOLVED
+
+
+def test_reminder_names_the_input_whose_retry_has_not_ended():
+    scene = AlertScene()
+    scene.fail_once("dump", "a")
+    scene.wait(HOUR)
+    other = scene.fail_once("dump", "b")
+    scene.succeed_once("dump", "a")
+    scene.trigger("b")
+    [reminder] = scene.wait(DAY - MINUTE)
+    assert reminder.data["Ongoing"][0]["Id"] == run_id_text(other)
 
 
 def test_many_failures_get_one_command():

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome
-from slimjobs.eventlog.events.faults import FaultMessageQueued
+from slimjobs.eventlog.events.faults import Fault, FaultMessageQueued
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.notifications.tables import RunParameters, SentAlias, SentValue
 from slimjobs.projections.runs.parameters import shown_values
@@ -56,10 +56,16 @@ def parameters_of_faults(state: State, message: FaultMessageQueued) -> RunParame
     """The values of the failed runs in a message. A reminder leaves out those that are no longer `Shown`."""
     found = []
     for fault in (*message.began.listed, *message.ended.listed, *message.ongoing.listed):
-        failures, present = state.faults.failures.get(fault.job), state.definition_for(fault.job)
-        if failures is None or present is None or failures.last != fault.failed_run:
+        if fault.failed_run is None or (present := state.definition_for(fault.job)) is None:
             continue
         names = {each.name for each in present.definition.parameters if each.shown}
-        if values := tuple(each for each in failures.parameters if each.name in names):
-            found.append((failures.last.run, values))
+        if values := tuple(each for each in _values_of(state, fault) if each.name in names):
+            found.append((fault.failed_run.run, values))
     return tuple(found)
+
+
+def _values_of(state: State, fault: Fault) -> tuple[SentValue, ...]:
+    if (failures := state.faults.failures.get(fault.job)) is not None and failures.last == fault.failed_run:
+        return failures.parameters
+    undone = state.undone.last_failure(fault.job, fault.key)
+    return undone.parameters if undone is not None and undone.run == fault.failed_run else ()

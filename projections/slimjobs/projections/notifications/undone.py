@@ -7,21 +7,31 @@ dismissal or the removal of a schedule settles too. `undone_folds` keeps this ta
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL
+from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, FailedRun
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.notifications.tables import SentValue
 
 MAX_PER_FAULT: Final = 50
 MAX_ROWS: Final = 600
-"""The limit for faults and their `Undone` entries together. A row takes about 300 bytes."""
+"""The limit for faults and their `Undone` entries together. A row takes 300 to 700 bytes."""
+
+DETAILS_LEVEL: Final = 8
+
+
+class UndoneFailure(NamedTuple):
+    run: FailedRun
+    parameters: tuple[SentValue, ...]
+    schedule: ScheduleId | None
 
 
 @added(OUTCOMES_LEVEL)
+@added(DETAILS_LEVEL, "packed_failure")
 class Undone(msgspec.Struct, array_like=True, gc=False):
     """The work of one run, or of one scheduled time. With neither, any success of the job does it."""
 
@@ -36,6 +46,8 @@ class Undone(msgspec.Struct, array_like=True, gc=False):
     """The last run that was enqueued to do this work."""
     is_outdated: bool = False
     """The schedule's input has been edited, so a retry would repeat the old input."""
+    packed_failure: bytes = b""
+    """The encoded `FailedRun` and shown values of `run`; empty if they are unknown."""
 
 
 @added(OUTCOMES_LEVEL)
@@ -57,6 +69,14 @@ class UndoneTable(dict[str, dict[str, UndoneList]]):
 
     def of(self, job: str, key: str) -> UndoneList | None:
         return self.get(job, {}).get(key)
+
+    def last_failure(self, job: str, key: str) -> UndoneFailure | None:
+        """The fault's latest failure whose work is still missing."""
+        work = self.of(job, key)
+        if work is None or not (known := [each for each in work.undone if each.packed_failure]):
+            return None
+        run, values = msgspec.msgpack.decode(known[-1].packed_failure, type=tuple[FailedRun, tuple[SentValue, ...]])
+        return UndoneFailure(run, values, known[-1].schedule)
 
     def every(self) -> Iterator[UndoneList]:
         return (work for by_key in self.values() for work in by_key.values())

@@ -8,7 +8,7 @@ from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, AffectedWork, Faults
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
-from slimjobs.projections.notifications.undone import MAX_PER_FAULT, Undone, UndoneList
+from slimjobs.projections.notifications.undone import DETAILS_LEVEL, MAX_PER_FAULT, Undone, UndoneList
 from slimjobs.projections.schedules.inputs import effective_input
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.work.folds import failed_schedules
@@ -106,6 +106,8 @@ def note_failure(state: State, job: str, run: Run, schedule: ScheduleId | None) 
         return
     candidate, failures = _of_run(state, run, schedule), state.faults.failures[job]
     _add_run(state, work, candidate)
+    if state.level >= DETAILS_LEVEL:
+        candidate.work.packed_failure = encode((failures.last, failures.parameters))
     if failures.last.run != run.run:
         candidate.work.run, candidate.work.next_run = failures.last.run, run.run
         work.first_at = work.first_at and min(work.first_at, failures.last.ended_at)

@@ -16,7 +16,7 @@ from slimjobs.core.machine.alerts.changes import Changes, Part
 from slimjobs.core.machine.alerts.growth import failing_schedules
 from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, alert_subject
-from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
+from slimjobs.core.machine.alerts.sightings import Sighting, earlier_failure_text, fault_key
 from slimjobs.core.machine.alerts.steps import Move
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.settings import MachineSettings
@@ -80,12 +80,14 @@ class MessageWriter:
         entry = self._entry(fault)
         if (closure := self._outcomes.closure(fault)) is None:
             return replace(entry, outcome=FaultOutcome.RESOLVED, remedy="")
+        entry = self._about_undone(entry)
         text = f"{entry.text}; {closure.reason}"
         return replace(entry, outcome=FaultOutcome.CLOSED, text=text, remedy=closure.remedy)
 
     def _open(self, fault: AnyFault) -> Fault:
         entry = self._entry(fault)
         if isinstance(fault, ReportedFault):  # `GET /attention` does not list it now
+            entry = self._about_undone(entry)
             remedy = self._outcomes.remedy(fault)
             if remedy or not self._outcomes.goes_on(fault, ()):
                 return replace(entry, remedy=remedy)
@@ -97,6 +99,14 @@ class MessageWriter:
         if entry.failed_run is not None and self._state.undone.of(fault.job, fault.key) is None:
             retry = f"slimjobs retry {entry.page}"
         return replace(entry, retry_command="" if retry == entry.remedy else retry)
+
+    def _about_undone(self, entry: Fault) -> Fault:
+        """Names a run whose work is missing. The one that began the fault, or failed last, may have been retried."""
+        if (failure := self._state.undone.last_failure(entry.job, entry.key)) is None:
+            return entry
+        run, schedule = failure.run, self._with_alias(failure.schedule)
+        text, page = earlier_failure_text(run), f"{run.job}/{run.id}"
+        return replace(entry, text=text, page=page, failed_run=run, schedule=schedule)
 
     def _entry(self, fault: AnyFault) -> Fault:
         state = self._state

@@ -17,7 +17,7 @@ from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.schedules import possibly_missed
 from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import Holdups
-from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, ReportedFault, failure_key
+from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, FailedRun, ReportedFault, failure_key
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
@@ -105,7 +105,11 @@ def unreported_failure(state: State, job: str) -> Sighting | None:
         return None
     run = failures.last
     entry = failure_entry(job, run.id, run.ended_at)
-    return sighting_of(replace(entry, text=f"a run failed at {utc_offset_seconds(run.ended_at)}"))
+    return sighting_of(replace(entry, text=earlier_failure_text(run)))
+
+
+def earlier_failure_text(run: FailedRun) -> str:
+    return f"a run failed at {utc_offset_seconds(run.ended_at)}"
 
 
 class SightingFinder:

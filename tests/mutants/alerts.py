@@ -1,4 +1,4 @@
-"""Mutants of the rules for alerts, which the months of mishaps must find."""
+"""Mutants of the rules for alerts. The months of mishaps must find most of them."""
 
 from __future__ import annotations
 
@@ -10,6 +10,9 @@ from tests.mutants.mutant import Mutant
 MONTHS: Final = ("simulation/months/test_months.py::test_faults_and_remedies_agree_with_the_judge[0]",)
 FLAKY: Final = ("simulation/months/test_months.py::test_flaky_job_causes_at_most_four_messages_a_day[0]",)
 HEALTHY: Final = ("simulation/months/test_months.py::test_healthy_months_send_nothing[0]",)
+URGENCY: Final = "simulation/months/test_months.py::test_growing_failures_are_sent_soon_and_steady_ones_rarely"
+GROWING: Final = "core/machine/test_growing_failure_alerts.py"
+RETURNING: Final = "core/machine/test_returning_failure_alerts.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
@@ -46,5 +49,61 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "GRACE_INSTANTS: Final = 3",
         "GRACE_INSTANTS: Final = 2",
         MONTHS,
+    ),
+    Mutant(
+        "alerts-doubled-failures-wait-an-hour",
+        "core/machine/alerts/changes.py",
+        "= HOUR_MS // 2",
+        "= HOUR_MS",
+        (f"{GROWING}::test_early_messages_are_half_an_hour_apart",),
+    ),
+    Mutant(
+        "alerts-schedules-must-triple",
+        "core/machine/alerts/growth.py",
+        "2 * reported_schedules",
+        "3 * reported_schedules",
+        (f"{URGENCY}[second_schedule_fails-0]",),
+    ),
+    Mutant(
+        "alerts-thirty-requests-must-fail",
+        "core/machine/alerts/growth.py",
+        "RUNS: Final = 10",
+        "RUNS: Final = 30",
+        (f"{URGENCY}[every_second_request_fails-0]",),
+    ),
+    Mutant(
+        "alerts-count-is-forgotten-at-once",
+        "core/machine/alerts/growth.py",
+        "PEAK_MS: Final = DAY_MS",
+        "PEAK_MS: Final = 0",
+        (f"{GROWING}::test_count_is_kept_for_a_day_whatever_other_jobs_cause",),
+    ),
+    Mutant(
+        "alerts-count-is-kept-for-two-days",
+        "core/machine/alerts/growth.py",
+        "PEAK_MS: Final = DAY_MS",
+        "PEAK_MS: Final = 2 * DAY_MS",
+        (f"{GROWING}::test_count_is_kept_for_a_day_whatever_other_jobs_cause",),
+    ),
+    Mutant(
+        "alerts-returning-failure-waits-three-hours",
+        "core/machine/alerts/holding.py",
+        "= 2 * HOUR_MS",
+        "= 3 * HOUR_MS",
+        (f"{RETURNING}::test_it_waits_for_two_hours_at_most",),
+    ),
+    Mutant(
+        "alerts-returning-failure-waits-for-no-run",
+        "core/machine/alerts/holding.py",
+        "= 2 * HOUR_MS",
+        "= HOUR_MS",
+        (f"{URGENCY}[hourly_job_fails_three_times_a_day-0]",),
+    ),
+    Mutant(
+        "alerts-schedule-in-two-hours-is-due-soon",
+        "core/machine/alerts/holding.py",
+        "now_ms + HOLD_MS",
+        "now_ms + 2 * HOLD_MS",
+        (f"{RETURNING}::test_it_is_sent_at_once_if_a_schedule_is_not_due_within_the_hour",),
     ),
 )

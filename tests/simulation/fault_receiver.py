@@ -12,6 +12,8 @@ MINUTE, HOUR, DAY = 60, 3600, 86_400
 HELD_BACK = 2 * DAY
 """A job's fault is held back if it returns within a day of its end, and then for at most a day."""
 MAX_LISTED = 10
+MIN_DOUBLED = 10
+"""So many failed triggered runs can bring the daily message forward."""
 LISTS = ("Began", "Ended", "Ongoing", "Notices")
 
 
@@ -32,9 +34,11 @@ class FaultReceiver:
     """`was_clock_ahead` tells whether a timestamp may come from a clock that was set ahead.
 
     A message has the time of the leader's clock, so the one after such a message may have an earlier time.
+    `may_return_at_once(entry, time)` tells whether a failure may be of a schedule that is not due within the hour.
     """
 
-    def __init__(self, was_clock_ahead=lambda _: False):
+    def __init__(self, was_clock_ahead=lambda _: False, may_return_at_once=lambda *_: False):
+        self._may_return_at_once = may_return_at_once
         self._was_clock_ahead = was_clock_ahead
         self.payloads = []
         self.open = {}
@@ -116,7 +120,8 @@ class FaultReceiver:
     def _may_be_daily(self, data, at):
         """Whether this may be the daily message, which holds nothing back."""
         follows_by_a_day = any(0 <= at - time_of(each) - DAY < HOUR for each in self.payloads)
-        return bool(data["Ongoing"] or data["Notices"]) or follows_by_a_day
+        may_have_doubled = any(each["Failures"] >= MIN_DOUBLED for each in data["Began"])
+        return bool(data["Ongoing"] or data["Notices"]) or follows_by_a_day or may_have_doubled
 
     def _begin(self, data, at):
         for entry in data["Began"]:
@@ -126,7 +131,8 @@ class FaultReceiver:
             self.returned.discard(key)
             if at - self.ended_at.get(key, -inf) < HOUR:
                 self.returned.add(key)
-                if entry["Job"] and not self._may_be_daily(data, at):
+                is_urgent = entry["Kind"] == "RunFailed" and self._may_return_at_once(entry, at)
+                if entry["Job"] and not (is_urgent or self._may_be_daily(data, at)):
                     yield f"{key} begins {at - self.ended_at[key]} s after its end"
             self.open[key] = entry
             self.doubtful.discard(key)

@@ -7,8 +7,8 @@ minutes, and it is a violation only if it outlasts the promised delay.
 from collections import Counter, defaultdict
 from math import inf
 
-from tests.simulation.fault_receiver import MAX_LISTED, FaultReceiver, described, time_of
-from tests.simulation.months.facts import DAY, HOUR, MINUTE, text
+from tests.simulation.fault_receiver import MAX_LISTED, MIN_DOUBLED, FaultReceiver, described, time_of
+from tests.simulation.months.facts import DAY, HOUR, MINUTE, next_time, text
 from tests.simulation.months.judge import Judge
 from tests.simulation.months.ledger import runs_of
 from tests.simulation.months.outcomes import wrong_outcome
@@ -23,12 +23,17 @@ PAUSES = ("QueuePaused", "PoolPaused")
 LISTS = ("Began", "Ended", "Ongoing", "Notices")
 
 
+def is_rarely_due(job, at):
+    """Whether one of the job's schedules is not due within an hour of this time."""
+    return any(next_time(each.expression, at) > at + HOUR for each in job.schedules)
+
+
 class Recipient:
     """`violation(job, rule, detail)` reports a broken rule."""
 
     def __init__(self, world, violation):
         self.world, self._violation = world, violation
-        self.receiver = FaultReceiver()
+        self.receiver = FaultReceiver(may_return_at_once=lambda entry, at: is_rarely_due(self._job_of(entry), at))
         self.counts = Counter()
         """How often each check had something to check."""
         self._jobs = {}
@@ -73,6 +78,8 @@ class Recipient:
             self._violation(None, "wrong message", f"{rule}: {described(payload)}")
         if not any(data[name] for name in LISTS):
             self._violation(None, "empty message", described(payload))
+        elif any(self._has_doubled(each, runs, at) for each in data["Ongoing"]):
+            self.counts["doubled"] += 1
         elif self._only_repeats(data, at):
             self._violation(None, "early reminder", described(payload))
         checks = {"Began": self._check_beginning, "Ended": self._check_end, "Notices": self._check_notice}
@@ -102,6 +109,18 @@ class Recipient:
             return False
         recent = (each["data"] for each in self.receiver.payloads[:-1] if at - time_of(each) < DAY - SLACK)
         return any(_repeated_keys(data) <= _repeated_keys(each) for each in recent)
+
+    def _has_doubled(self, entry, runs, at):
+        """Whether an entry counts twice the failures of the last one with its key, and the attempts bear that out."""
+        job = self._job_of(entry)
+        if job is None or entry["Kind"] != "RunFailed":
+            return False
+        last = next((each for _, _, each in reversed(self._entries[job]) if each["Key"] == entry["Key"]), {})
+        if job.triggers and entry["Failures"] >= max(2 * last.get("Failures", 0), MIN_DOUBLED):
+            return True
+        found = Judge(self.world.facts, job, runs, at).findings["RunFailed"]
+        failing = {each.piece.work for each in found if each.piece and each.piece.time}
+        return len(failing) >= entry.get("FailingSchedules", 0) >= max(2 * last.get("FailingSchedules", 0), 1)
 
     def _last_end(self, job, key=None):
         """The last time at which a message has ended, or may have ended, this fault or any fault of the job."""
@@ -184,6 +203,8 @@ class Recipient:
         pauses = [each for each in (*job.pauses, *job.pool_pauses) if judge.now in each]
         if not (known or receiver.unnamed):
             hold = HOUR if judge.now - self._last_end(job) < DAY + HOUR + DELAY else 0
+            if hold and "RunFailed" in listed and job.schedules and (judge.running or judge.has_queue):
+                hold = 2 * HOUR
             if judge.verdict_on_work().fault is Fault.REQUIRED:
                 found["a required fault is not sent"] = hold
             if listed - ({"RunFailed"} if "Requeue" in job.keys else set()):  # the list has tries that are not final

@@ -10,6 +10,8 @@ and runs the printed remedies, which must do the missing work. The `recipient` r
 - Work that succeeds within its usual time plus the grace is in no message (`lateness`).
 - A job's first failure is sent at once, and each further one is counted once, within a day.
 - A five-minute job that fails one run in twenty causes at most four messages in any 24 hours. It plays alone.
+- Failures that grow are sent within hours, and steady ones cause at most four messages a day over a week (`urgency`).
+  `--urgency` plays these cases instead of the stories.
 
 A list in a message names at most ten entries, so checks that depend on a further one are skipped. A violation comes
 with the diary of its job. `--stories falls_behind outages` plays only these stories, with the same draws.
@@ -22,6 +24,7 @@ import sys
 from tests.simulation.months.facts import DAY
 from tests.simulation.months.inspector import Inspector
 from tests.simulation.months.stories import all_stories, start_of, stories_of
+from tests.simulation.months.urgency import CASES, played
 from tests.simulation.months.verdicts import Fault
 from tests.simulation.months.world import World
 
@@ -59,13 +62,28 @@ def _summary(seed, inspector):
     return f"seed {seed}: {counts}, {verdicts} verdicts on a fault: {shares}"
 
 
+def _play_urgency(seed):
+    """Returns whether a case has failed."""
+    has_failed = False
+    for case in CASES:
+        messages, violations = played(case, seed)
+        sys.stdout.write("\n".join([f"seed {seed}: {case.__name__}: {len(messages)} messages", *violations, ""]))
+        sys.stdout.flush()
+        has_failed |= bool(violations)
+    return has_failed
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--first", type=int, default=0)
     parser.add_argument("--seeds", type=int, default=1)
     parser.add_argument("--stories", nargs="+", choices=[each.__name__ for each in all_stories()], metavar="NAME")
+    parser.add_argument("--urgency", action="store_true")
     options, has_failed = parser.parse_args(), False
     for seed in range(options.first, options.first + options.seeds):
+        if options.urgency:
+            has_failed |= _play_urgency(seed)
+            continue
         for only in [tuple(options.stories)] if options.stories else [None, FLAKY]:
             inspector = inspected_flaky_job(seed) if only == FLAKY else inspected(seed, only)
             sys.stdout.write("\n".join([_summary(seed, inspector), *inspector.violations.values(), ""]))

@@ -320,6 +320,17 @@ def operator_cancels(author, world):
 
 
 @healthy
+def operator_cancels_try(author, world):
+    job = author.job(Requeue={"Times": 8, "DelaySeconds": 10 * HOUR})
+    world.behave(job, 1, 1)
+    first = world.trigger(job)
+    yield author.hours(0.1, 15)
+    world.cancel(job, first.id)
+    world.facts.cancelled_runs |= {run.id for run in world.judge(job).runs}
+    yield 2 * DAY
+
+
+@healthy
 def strangers_schedule(author, world):
     job = author.job(author.schedule(NIGHTLY), Visibility="Public", NumberParallelJob=2)
     yield author.days(1, 2)
@@ -437,6 +448,16 @@ def one_schedule_fails(author, world):
     if author.choose(True, False):
         world.edit(job, job.schedules[0], author.expression(NIGHTLY))
         yield author.hours(1, 20)
+    yield from author.recover(job)
+
+
+@mishap
+def more_schedules_fail(author, world):
+    job = author.job(*(author.schedule(NIGHTLY, name=f"customer-{number}") for number in range(4)))
+    world.behave(job, SHORT, 1, work="customer-0")
+    yield author.days(1, 2)
+    world.behave(job, SHORT, 1)
+    yield author.days(1, 2)
     yield from author.recover(job)
 
 

@@ -9,9 +9,11 @@ from itertools import product
 
 import pytest
 
+from tests.simulation.fault_receiver import described
 from tests.simulation.months.facts import MINUTE, Job
 from tests.simulation.months.run import inspected, inspected_flaky_job, share
 from tests.simulation.months.stories import HEALTHY, MISHAPS, job_name, start_of, stories_of
+from tests.simulation.months.urgency import CASES, played
 from tests.simulation.months.verdicts import Fault
 from tests.simulation.months.world import World
 
@@ -58,7 +60,7 @@ def test_seeds_have_every_kind_of_message():
         *product(["Closed"], ("RunFailed", "WorkLate")),
         *product(["Notices"], ("WorkLate", "SchedulePaused")),
         *product(["named"], ("pause", "planned pause", "hang", "first hang", "blocked", "undone")),
-        *("caught up", "first failures", "further failures"),
+        *("caught up", "first failures", "further failures", "doubled"),
     ]
     assert [each for each in expected if not counts[each]] == []
     assert counts["Began", "QueuePaused"] + counts["Began", "PoolPaused"] == len(SEEDS)
@@ -74,6 +76,14 @@ def test_flaky_job_causes_at_most_four_messages_a_day(seed):
     inspector = inspected_flaky_job(seed)
     assert list(inspector.violations.values()) == []
     assert inspector.recipient.counts["further failures"] > 10
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", ONE_OF_TEN[:3])
+@pytest.mark.parametrize("case", CASES)
+def test_growing_failures_are_sent_soon_and_steady_ones_rarely(case, seed):
+    messages, violations = played(case, seed)
+    assert violations == [], "\n".join(map(described, messages))
 
 
 @pytest.mark.slow

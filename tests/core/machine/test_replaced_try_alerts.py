@@ -84,3 +84,15 @@ def test_policy_replace_makes_a_failure_final_too(level, expected):
     assert ([fault for each in received for fault in each.summary["Began"]], scene.faults()) == (expected, expected)
     scene.succeed()
     assert outcomes(scene.wait(MINUTE)) == ["Resolved"] * len(expected)
+
+
+def test_replaced_group_makes_the_failure_of_its_item_final():
+    schedules = {"all": [plan("0 * * * *", concurrency=ConcurrencyPolicy.REPLACE)]}
+    scene = AlertScene(schedules, {**JOBS, "all": replace(JOB, group_of=("dump",))})
+    scene.wait(HOUR)
+    scene.fail()
+    scene.succeed_once("dump", "another customer")
+    received = scene.wait(HOUR)
+    assert (summaries(received), failures(received)) == ([{"Began": [FAILED]}], [1])
+    scene.succeed()
+    assert outcomes(scene.wait(MINUTE)) == ["Resolved"]

@@ -293,8 +293,9 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
 
 def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
     schedule = state.owed.schedule_of(event.run)
-    if event.stays_owed and schedule is not None and event.run in state.queued:
-        _note_replaced(state, event.run, None)
+    if event.stays_owed and schedule is not None:
+        for each in tries.waiting_runs(state, event.run):
+            _note_replaced(state, each, None)
     tries.note_stop(state, event)
     work.note_stop(state, event)
     state.schedules.finished(event.run)

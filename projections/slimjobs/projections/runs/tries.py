@@ -23,9 +23,16 @@ from slimjobs.projections.work.outcomes import STOPPED_TRY_LEVEL
 def failure_to_keep(state: State, event: RunEnqueued, previous: Run) -> FailedRun | None:
     """The previous try's failure, if this try may be replaced. By then the previous one may have expired."""
     may_be_replaced = event.debounce_until is not None
-    if (schedule := state.owed.schedule_of(event.run)) is not None:
+    if (schedule := state.owed.schedule_of(event.group or event.run)) is not None:
         may_be_replaced |= state.schedules.by_id[schedule].plan.concurrency is ConcurrencyPolicy.REPLACE
     return failed_run(previous) if may_be_replaced and state.level >= STOPPED_TRY_LEVEL else None
+
+
+def waiting_runs(state: State, run: RunId) -> list[RunId]:
+    """The queued runs that are replaced with this run: itself, or its items."""
+    if (group := state.groups.get(run)) is not None:
+        return list(group.queued_items(state.queued))
+    return [run] if run in state.queued else []
 
 
 def note_replacement(state: State, waiting: Run, failure: FailedRun) -> None:

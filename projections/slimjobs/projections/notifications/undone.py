@@ -7,7 +7,7 @@ dismissal or the removal of a schedule settles too. `undone_folds` keeps this ta
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Final, NamedTuple
+from typing import Final
 
 import msgspec
 
@@ -24,7 +24,7 @@ MAX_ROWS: Final = 600
 DETAILS_LEVEL: Final = 8
 
 
-class UndoneFailure(NamedTuple):
+class UndoneFailure(msgspec.Struct, frozen=True):
     run: FailedRun
     parameters: tuple[SentValue, ...]
     schedule: ScheduleId | None

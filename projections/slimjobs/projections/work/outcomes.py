@@ -19,8 +19,10 @@ STOPPED_TRY_LEVEL: Final = 8
 """From this event level on, stopping a try decides about the failure before it (see `runs.tries`)."""
 
 DURATIONS_KEPT: Final = 5
-TRIES_KEPT: Final = 8
 EARLIER_PAUSES_KEPT: Final = 3
+TRIES_KEPT: Final = 8
+"""The latest failed tries in `JobOutcomes.recent`. An older one is not missed for long: its next try ends too."""
+
 MEASURING_MS: Final = 7 * 86_400_000
 """How long `JobOutcomes.durations` outlast an upgrade. Five durations may lack the slowest run of a day or a week."""
 

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from math import inf
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from slimjobs.core.machine.alerts.growth import has_doubled
 from slimjobs.core.machine.alerts.known_faults import forgotten_at, next_step, released
@@ -24,14 +26,14 @@ EARLY_REMINDER_MS: Final = HOUR_MS // 2
 """A new notice or doubled failures bring the daily message forward, but no closer to the last one than this."""
 
 
-class Part(NamedTuple):
+class Part(msgspec.Struct, frozen=True):
     """One list of a message, before it is shortened."""
 
     named: Sequence[AnyFault] = ()
     others: int = 0
 
 
-class Changes(NamedTuple):
+class Changes(msgspec.Struct, frozen=True):
     """The difference between the present faults and the reported ones."""
 
     survey: Survey
@@ -131,4 +133,4 @@ def _as_daily(comparison: Comparison, changes: Changes) -> Changes:
     present = changes.present
     steps = [each for each in changes.steps if each.move is not Move.IS_HELD_BACK]
     steps += (released(comparison, each, present) for each in changes.steps if each.move is Move.IS_HELD_BACK)
-    return changes._replace(steps=steps, is_daily=True)
+    return msgspec.structs.replace(changes, steps=steps, is_daily=True)

@@ -6,7 +6,9 @@ Times are Unix ms.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.attention.grace import is_exempt
@@ -21,7 +23,7 @@ HOLD_MS: Final = HOUR_MS
 LONGEST_HOLD_MS: Final = 2 * HOUR_MS
 
 
-class NextRun(NamedTuple):
+class NextRun(msgspec.Struct, frozen=True):
     """The run that may end one scheduled failure."""
 
     is_under_way: bool

@@ -8,7 +8,8 @@ an end can cancel out, so the reminder comes every hour while one of these fault
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple
+
+import msgspec
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.sightings import Sighting, unreported_failure
@@ -17,7 +18,7 @@ from slimjobs.core.machine.alerts.survey import REMEMBERED, Shortlist, Survey
 from slimjobs.eventlog.events.faults import ReportedFault, failure_key
 
 
-class Tally(NamedTuple):
+class Tally(msgspec.Struct, frozen=True):
     """What becomes of some faults of one kind, if a message is sent now."""
 
     kind: str

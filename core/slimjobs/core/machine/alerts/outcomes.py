@@ -62,11 +62,11 @@ class Outcomes:
         has_room = not self._is_full if work is None else work.is_complete
         if self._state.level < OUTCOMES_LEVEL or not (_is_of_work(fault) and has_room):
             return []
-        first, noted = self._affected(fault), work.undone if work else ()
-        if work is not None and fault.kind == AttentionKind.RUN_FAILED:  # the fold notes every final failure
-            failures = self._state.faults.failures.get(fault.job)
-            if noted or (failures is not None and failures.last.id == first.id):
-                return []
+        noted, failures = work.undone if work else (), self._state.faults.failures.get(fault.job)
+        is_noted_by_fold = work is not None and fault.kind == AttentionKind.RUN_FAILED  # it notes every final failure
+        if is_noted_by_fold and (noted or (failures is not None and failures.last.id == fault.describe().subject)):
+            return []
+        first = self._affected(fault)
         further = (AffectedWork(fault.key, fault.job, run_id_text(run)) for run in fault.late_runs[:MAX_LATE_RUNS])
         affected = dict.fromkeys((first, *(further if first.id else ())))
         unnoted = [each for each in affected if not any(_includes(undone, each) for undone in noted)]

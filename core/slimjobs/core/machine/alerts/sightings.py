@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from itertools import chain
 from math import inf
 from typing import Final, NamedTuple
@@ -93,6 +93,12 @@ def _next_run_at(schedule: Schedule) -> float:
     return inf if schedule.next_due == NEVER else schedule.next_due
 
 
+def _failing(state: State, job: str) -> tuple[int, float]:
+    """How many of the job's schedules have failed, and when the last of them is next due."""
+    next_runs = [_next_run_at(each) for each, _ in failed_schedules(state, job)]
+    return len(next_runs), max(next_runs, default=inf)
+
+
 def reported_schedules(row: ReportedFault) -> int:
     """The failing schedules in the last message about a fault. Before messages counted them, each named one."""
     return 1 if row.failing_schedules is None else row.failing_schedules
@@ -123,6 +129,7 @@ class SightingFinder:
         self._now_ms = now_ms
         self._kept_since = kept_since
         self._entries = StateEntries(state, ADMINISTRATOR, now_ms, kept_since)
+        self._failing = lru_cache(partial(_failing, state))
 
     def conditions(self) -> Iterator[AttentionEntry]:
         """The faults that often pass within a minute: images that cannot be pulled. `find` leaves them out."""
@@ -171,9 +178,9 @@ class SightingFinder:
 
     def _of_failure(self, item: AttentionItem) -> Sighting | None:
         """A job may have two items, for its last run and for its schedules. Only one of them gets a sighting."""
-        next_runs = [_next_run_at(each) for each, _ in failed_schedules(self._state, item.job)]
+        failing, mended_at = self._failing(item.job)
         latest, is_of_schedules = self._entries.failures.latest(item.job), item.schedule is not None
-        if latest is not None and is_of_schedules != self._prefers_schedules(item.job, latest, len(next_runs)):
+        if latest is not None and is_of_schedules != self._prefers_schedules(item.job, latest, failing):
             return None
         if is_of_schedules:
             sighting = _of_job(item)._replace(describe=cache(partial(self._newest_failing_schedule, item.job)))
@@ -183,7 +190,7 @@ class SightingFinder:
             sighting = final
         else:
             sighting = _of_job(item, self._due_at(item.job, latest))
-        return sighting._replace(mended_at=max(next_runs, default=inf), failing_schedules=len(next_runs))
+        return sighting._replace(mended_at=mended_at, failing_schedules=failing)
 
     def _prefers_schedules(self, job: str, latest: Outcome, failing: int) -> bool:
         """The last run is sent, unless a further try follows it or more schedules fail than were reported."""

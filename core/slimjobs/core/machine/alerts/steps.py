@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import Final, NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
@@ -24,7 +25,7 @@ class Timer(NamedTuple):
     since: int
 
 
-class Comparison(NamedTuple):
+class Comparison(msgspec.Struct, frozen=True):
     """What a comparison reads, beside the sightings."""
 
     state: State

@@ -8,6 +8,8 @@ from heapq import heappush, heappushpop
 from math import inf
 from typing import Final, NamedTuple
 
+import msgspec
+
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.sightings import Sighting
 from slimjobs.core.machine.alerts.steps import Comparison
@@ -24,7 +26,7 @@ class Shortlist(NamedTuple):
     total: int = 0
 
 
-class Survey(NamedTuple):
+class Survey(msgspec.Struct, frozen=True):
     """The sightings, by what a comparison does with them."""
 
     with_row: Mapping[str, Sighting]

@@ -9,6 +9,8 @@ from collections.abc import Collection, Iterable
 from functools import partial
 from typing import NamedTuple
 
+import msgspec
+
 from slimjobs.core.machine.attention.pace import HOUR_MS, Pace
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.eventlog.events.runs import RunId
@@ -33,7 +35,7 @@ class Late(NamedTuple):
     """Whether it is a notice only because the run may be a permanent worker."""
 
 
-class Moment(NamedTuple):
+class Moment(msgspec.Struct, frozen=True):
     """One state at one time, which is all that the rules of late work read."""
 
     state: State

@@ -16,10 +16,12 @@ class AttentionJudge:
     def faults(self):
         return [each for each in self._simulation.client.attention() if each.is_fault]
 
-    def check(self, jobs, attempts, stopped):
-        """`stopped`: the ids of the runs that were cancelled, deleted or replaced."""
-        named = {each.job for each in self.faults()}
-        latest = {each.job: each for each in attempts}
+    def check(self, jobs, attempts, stopped, withdrawn):
+        """`stopped`: the ids of the runs that were cancelled, deleted or replaced. For `withdrawn`, see `Judge`."""
+        faults = self.faults()
+        assert not [each for each in faults if each.subject in withdrawn], "a stopped try has left a fault"
+        named = {each.job for each in faults}
+        latest = {each.job: each for each in attempts if each.run_id not in withdrawn}
         for attempt in (latest[job] for job in jobs if job in latest):
             if attempt.finished_at and attempt.exit_code != 0 and attempt.run_id not in stopped:
                 assert attempt.job in named, f"nothing says that the latest work has failed: {attempt}"

@@ -16,10 +16,14 @@ class Judge:
         self.paused = set()
         self._barred = {}
         self._stopped_groups = set()
+        self.withdrawn = set()
+        """The ids of the failed tries whose next try a caller has stopped."""
 
     def stop(self, run):
         """The run was cancelled or deleted."""
         self.bar(run.id, "it was stopped")
+        unfinished = {each.id for each in self.family(run.id) if not each.has_ended}
+        self.withdrawn |= {each.id for each in self.runs.values() if each.requeued_as in unfinished}
         if run.progress and not run.has_ended:
             self._stopped_groups.add(run.id)
 

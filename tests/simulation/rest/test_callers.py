@@ -84,7 +84,10 @@ class Callers(RuleBasedStateMachine):
         self.judge.check()
         self.set_exit_codes([0, 1])
         self.repair_one("admin", 0)
-        self.clients["admin"].cancel(self.clients["admin"].trigger("work", [next(self.numbers)]))
+        cancelled = self.clients["admin"].trigger("work", [next(self.numbers)])
+        self.judge.check()
+        self.clients["admin"].cancel(cancelled)
+        self.judge.stop(self.judge.runs[cancelled.id])
         self.trigger_group("admin", 3)
         self.trigger_exports()
         self.advance(55)
@@ -96,7 +99,7 @@ class Callers(RuleBasedStateMachine):
     @invariant()
     def attempts_obey_the_rules(self):
         self.judge.check()
-        self.attention.check(self.programs, self.judge.attempts, self.judge.barred())
+        self.attention.check(self.programs, self.judge.attempts, self.judge.barred(), self.judge.withdrawn)
 
     @property
     def programs(self):

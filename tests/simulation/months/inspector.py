@@ -119,9 +119,10 @@ class Inspector:
         if (result := world.command(job, line)).returncode and not (verb == "show" and result.stdout):
             return f"it exits with {result.returncode}"
         if verb == "show":
-            if not admin.get(target).has_ended:
+            current = admin.get(target).requeued_as or target  # a retry is refused while the next try is unfinished
+            if not admin.get(current).has_ended:
                 self._cancel_hung_runs(job)
-                return None if (yield from self._until_ended(target)) else "its run does not end"
+                return None if (yield from self._until_ended(current)) else "its run does not end"
             if (result := world.command(job, f"slimjobs retry {target}")).returncode:
                 return f"the retry exits with {result.returncode}"
         if verb == "cancel":

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from slimjobs.core.decide import commands
 from tests.core.machine.support.alert_scene import AlertScene, summaries
 from tests.core.machine.support.work_scene import HOUR, JOB, MINUTE, plan
 
@@ -80,3 +81,37 @@ def test_follow_up_or_item_goes_by_the_schedule_that_starts_it(starter):
     hourly = returned("0 * * * *", starter=starter)
     assert "dump" not in begun(hourly.wait(2 * HOUR))
     assert "dump" in begun(hourly.wait(LOOK))
+
+
+@pytest.mark.parametrize("slots", [1, 12])
+def test_follow_up_waits_for_other_customers_runs_of_the_same_night(slots):
+    plans = [plan("0 1 * * *", str(number)) for number in range(12)]
+    scene = AlertScene({"starter": plans}, {"starter": replace(STARTERS[0], number_parallel_job=slots), "dump": JOB})
+    received = scene.wait(HOUR)
+    for end in [scene.fail, scene.succeed] * 6:
+        scene.succeed(job="starter")
+        end()
+        received += scene.wait(3 * MINUTE)
+    assert begun(received) == ["dump"]
+
+
+def test_item_does_not_wait_for_the_rest_of_its_group():
+    jobs = {"all": replace(JOB, group_of=("dump", "slow")), "dump": JOB, "slow": JOB}
+    scene = AlertScene({"all": [plan("0 1 * * *")]}, jobs)
+    scene.fail_once()
+    scene.succeed_once()
+    scene.wait(HOUR)
+    scene.fail()
+    assert summaries(scene.wait(LOOK)) == BEGAN
+
+
+@pytest.mark.parametrize("job", ["dump", "starter"])
+def test_flaky_schedule_of_an_external_caller_does_not_go_by_a_nightly_one(job):
+    scene, received = AlertScene({job: [plan("0 20 * * *")]}, {"starter": STARTERS[0], "dump": JOB}), []
+    scene.send(commands.AddSchedule(scene.new_id(), job, plan("*/5 * * * *"), False))
+    for end in [scene.fail, scene.succeed] * 6:
+        received += scene.wait(5 * MINUTE)
+        if job == "starter":
+            scene.succeed(job=job)
+        end()
+    assert begun(received) == ["dump"]

@@ -11,7 +11,6 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.attention import AttentionKind
-from slimjobs.core.machine.attention.grace import is_exempt
 from slimjobs.core.machine.attention.late_times import skip_is_under_way
 from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.eventlog.events.faults import ReportedFault
@@ -29,7 +28,7 @@ class NextRun(msgspec.Struct, frozen=True):
     is_under_way: bool
     """Whether it is unfinished, and was due within the fault's first hour."""
     is_due_soon: bool
-    """Whether its schedule is due within an hour from now."""
+    """Whether its schedule is due within an hour from now, or a run for another schedule may end the failure."""
 
 
 def hold_ms(state: State, row: ReportedFault, back_since: int, now_ms: int) -> int:
@@ -62,10 +61,19 @@ def _of_starters(state: State, job: str, due_by: int, now_ms: int) -> Iterator[N
     if failure is None or not failure.is_scheduled:
         return
     jobs = _with_starters(state, job)
-    if schedules := [each for name in jobs for each in state.schedules.of(name) if not is_exempt(each)]:
+    if schedules := [each for name in jobs for each in state.schedules.of(name) if not each.is_paused]:
         times = (run.scheduled_at or 0 for run in state.active.values() if run.job in jobs)
         is_under_way = any(failure.due_at < each <= due_by for each in times)
-        yield NextRun(is_under_way, any(_is_due_soon(each, now_ms) for each in schedules))
+        is_due_soon = any(_is_due_soon(each, now_ms) for each in schedules)
+        yield NextRun(is_under_way, is_due_soon or _has_further_runs(state, jobs, failure.due_at))
+
+
+def _has_further_runs(state: State, jobs: set[str], due_at: int) -> bool:
+    """Many schedules can share a time, and the success of any of their follow-ups ends the fault."""
+    if any(queue.name in jobs for queue in state.waiting_queues()):
+        return True
+    running = (run for run in state.active.values() if run.job in jobs and run.run not in state.groups)
+    return any(run.scheduled_at == due_at for run in running)
 
 
 def _with_starters(state: State, job: str) -> set[str]:

@@ -1,5 +1,7 @@
 """One failure does not mute the others: the daily message comes early when a job's failures have doubled."""
 
+from itertools import permutations
+
 import pytest
 from msgspec.structs import replace
 
@@ -143,3 +145,16 @@ def test_rise_of_the_event_level_sends_only_schedules_that_were_muted(end, expec
     scene.world.settings = replace(scene.world.settings, event_level=8)
     scene.outage(5)
     assert (failing(scene.wait(HOUR)), scene.state.level) == (expected, 8)
+
+
+def test_two_jobs_with_a_flaky_schedule_do_not_restart_each_others_doubling():
+    jobs = many_jobs(2)
+    scene, received = AlertScene({job: [plan("1 0 15 * *", "broken"), plan("0 * * * *")] for job in jobs}, jobs), []
+    for job in jobs:
+        scene.fail(job=job)
+    scene.wait(HOUR)
+    for failing_job, other in [*permutations(jobs)] * 15:
+        scene.fail(job=failing_job)
+        scene.succeed(job=other)
+        received += scene.wait(HOUR)
+    assert [each.second // HOUR for each in received] == [1, 2, 26, 27]

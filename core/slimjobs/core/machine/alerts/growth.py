@@ -42,12 +42,25 @@ def with_counts(comparison: Comparison, fault: AnyFault, row: ReportedFault) -> 
     state, now_ms = comparison.state, comparison.now_ms
     if state.level < GROWTH_LEVEL:
         return row
-    row = replace(row, failing_schedules=failing_schedules(fault))
+    row = replace(row, failing_schedules=_schedules_to_record(comparison, fault))
     before, count = state.faults.by_key.get(row.key, row), _failed_runs(state, fault)
     is_peak_recent = before.peak_at is not None and now_ms < comparison.after(before.peak_at, PEAK_MS)
     if is_peak_recent and count < before.peak_failures:
         return replace(row, peak_failures=before.peak_failures, peak_at=before.peak_at)
     return replace(row, peak_failures=count, peak_at=now_ms if count else None)
+
+
+def _schedules_to_record(comparison: Comparison, fault: AnyFault) -> int:
+    """Only the first daily message of a day (UTC) lowers the count of an open fault.
+
+    Otherwise two jobs with a flaky schedule would take turns: the early message of each lets the other double again.
+    """
+    reported, count = comparison.state.faults, failing_schedules(fault)
+    row = reported.by_key.get(fault.key)
+    is_first_of_day = reported.reminded_at // DAY_MS != comparison.now_ms // DAY_MS
+    if is_first_of_day or row is None or row.ended_at is not None:
+        return count
+    return max(count, row.failing_schedules or 0)
 
 
 def failing_schedules(fault: AnyFault) -> int:

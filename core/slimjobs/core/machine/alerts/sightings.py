@@ -100,7 +100,7 @@ def _failing(state: State, job: str) -> tuple[int, float]:
 
 
 def reported_schedules(row: ReportedFault) -> int:
-    """The failing schedules in the last message about a fault. Before messages counted them, each named one."""
+    """The failing schedules in the latest messages about a fault. Before messages counted them, each named one."""
     return 1 if row.failing_schedules is None else row.failing_schedules
 
 

@@ -787,7 +787,7 @@ class _WithoutOutputs(_OtherServer):
 def test_run_logs_survives_proxy_and_output_errors(other_server: str) -> None:
     result = slimjobs("run", "echo", "--logs", "--url", other_server)
     assert (result.returncode, result.stdout) == (0, "")
-    assert "(it answered 502); check --url; retrying" in result.stderr
+    assert "the service is unavailable (it answered 502); retrying" in result.stderr
     assert "the output of attempt 1 is not available: its machine is lost (HTTP 503)" in result.stderr
 
 

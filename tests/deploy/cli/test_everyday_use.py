@@ -130,7 +130,7 @@ def test_status_names_the_next_try_on_a_terminal(served, command, monkeypatch):
     command("start", next_try)
     assert line()[0].endswith(", and the next is queued")
     command("cancel", next_try)
-    assert line()[0].startswith("last run failed at ")
+    assert re.findall(r"(?m)^again: (.*)", command("status", code=1).out) == ["paused"]
 
 
 def test_failure_list_drops_colours_and_overwritten_text(command):

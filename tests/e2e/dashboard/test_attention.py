@@ -73,8 +73,8 @@ def test_next_try_is_named_until_it_is_cancelled(page, served):
     expect(fact(page, "Retry of")).to_have_text(failed)
     served.client.cancel(next_try)
     visit(page, served.url)
-    cause = "try 1 of 2 failed: Error with exit code 1"
-    expect(line).to_have_text(re.compile(rf"^again failed [^.]*\. {cause}Open failureDismiss$"))
+    expect(card(page, "Needs attention").get_by_text("2 more")).to_be_visible()
+    expect(line).to_have_count(0)
 
 
 def test_notice_comes_last_with_its_remedy_and_ends_by_itself(page, served):

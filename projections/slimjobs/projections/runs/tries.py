@@ -51,7 +51,7 @@ def note_stop(state: State, event: RunStopping | RunFailed | RunDeleted) -> None
     if state.level < STOPPED_TRY_LEVEL or event.stays_owed or is_replaced:
         return
     if (active := state.active.get(event.run)) is not None:
-        if active.is_cancelled:  # the earlier event has told who cancelled it
+        if active.is_cancelled:  # the earlier event records who cancelled it
             return
         version = state.versions[active.definition]
     elif event.run in state.queued:

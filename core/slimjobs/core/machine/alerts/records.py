@@ -16,9 +16,9 @@ from slimjobs.eventlog.events.faults import FaultsChanged, ReportedFault
 
 def event_with_message(comparison: Comparison, changes: Changes, webhooks: tuple[str, ...]) -> FaultsChanged:
     """The event that makes the state agree with the messages."""
-    reported, told = comparison.state.faults, _told_failures(changes)
+    reported, failures = comparison.state.faults, _counted_failures(changes)
     forgotten = {*changes.expired, *(key for each in changes.tallies for key in each.evicted)}
-    counted = {*changes.survey.failing, *(each.fault.job for each in told)}
+    counted = {*changes.survey.failing, *(each.fault.job for each in failures)}
     event = replace(
         _event(comparison, changes, _noted_rows(changes) | _sent_rows(comparison, changes)),
         webhooks=webhooks,
@@ -38,16 +38,16 @@ def event_without_message(comparison: Comparison, changes: Changes) -> FaultsCha
     return event if event.changed or event.affected else None
 
 
-def _told_failures(changes: Changes) -> list[Step]:
+def _counted_failures(changes: Changes) -> list[Step]:
     """The steps whose failures the message counts."""
-    told = (each for each in changes.steps if changes.is_daily or each.move in (Move.BEGINS, Move.ENDS))
-    return [each for each in told if each.fault.kind == AttentionKind.RUN_FAILED]
+    in_message = (each for each in changes.steps if changes.is_daily or each.move in (Move.BEGINS, Move.ENDS))
+    return [each for each in in_message if each.fault.kind == AttentionKind.RUN_FAILED]
 
 
 def _sent_rows(comparison: Comparison, changes: Changes) -> dict[str, ReportedFault]:
     sent = {each.fault.key: each.sent_row for each in changes.steps if each.sent_row is not None}
     open_rows = {key: row for key, row in comparison.state.faults.by_key.items() if row.ended_at is None}
-    for step in _told_failures(changes):
+    for step in _counted_failures(changes):
         row = step.sent_row or open_rows.get(step.fault.key)
         if row is not None and (counted := with_counts(comparison, step.fault, row)) != row:
             sent[row.key] = counted

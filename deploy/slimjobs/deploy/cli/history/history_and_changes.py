@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import codecs
-import json
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, Unpack
@@ -30,6 +29,7 @@ from slimjobs.deploy.cli.printing.run_text import (
     status_text,
 )
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, print_table, truncate
+from slimjobs.deploy.cli.reports.changes import change_lines
 from slimjobs.deploy.cli.reports.failures import duration_between, failure_blocks, with_outputs
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
@@ -140,7 +140,7 @@ def changes(
         if as_json:
             print_array(rows)
         else:
-            _print_blocks(map(_change, rows), "no changes found")
+            _print_blocks(map(change_lines, rows), "no changes found")
 
     where = HistoryFilter(job, since, until, caller, kind=kind).checked()
     _print_listing(url, directory, "changes", where, limit, print_changes, as_csv=as_csv, as_json=as_json)
@@ -246,26 +246,3 @@ def _run_columns(run: Row) -> tuple[str, ...]:
         truncate(input_text(run), 60),
         ", ".join(run_notes(run)),
     )
-
-
-def _change(change: Row) -> list[str]:
-    name = f"{change['Job']}/{change['Name']}" if change["Kind"] == "Schedule" else change["Name"]
-    by = f" by {actor}" if (actor := actor_text(change)) else ""
-    changed = " ".join(filter(None, (change["Kind"].lower(), name)))
-    lines = [f"{local_time(change['At'], dated=True)}  {changed}: {change['Action']}{by}"]
-    for field in change["Fields"]:
-        before, after = (_value_text(change, field["Field"], field[key]) for key in ("From", "To"))
-        if change["Action"] == "Removed":
-            values = before
-        elif field["From"] is None and change["Action"] != "Changed":
-            values = after
-        else:
-            values = f"{'(unknown)' if change['Partial'] else before} -> {after}"
-        lines.append(f"  {field['Field']}: {values}")
-    return lines
-
-
-def _value_text(change: Row, field: str, value: object) -> str:
-    if change["Kind"] in ("Queue", "Pool") and field == "Until" and isinstance(value, int) and value >= 0:
-        return local_time(value, dated=True)
-    return truncate(json.dumps(value, ensure_ascii=False))

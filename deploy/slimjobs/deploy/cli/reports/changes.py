@@ -1,0 +1,32 @@
+"""The text of one entry of `slimjobs changes`."""
+
+from __future__ import annotations
+
+import json
+
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.printing.run_text import actor_text
+from slimjobs.deploy.cli.printing.tables import local_time, truncate
+
+
+def change_lines(change: Row) -> list[str]:
+    name = f"{change['Job']}/{change['Name']}" if change["Kind"] == "Schedule" else change["Name"]
+    by = f" by {actor}" if (actor := actor_text(change)) else ""
+    changed = " ".join(filter(None, (change["Kind"].lower(), name)))
+    lines = [f"{local_time(change['At'], dated=True)}  {changed}: {change['Action']}{by}"]
+    for field in change["Fields"]:
+        before, after = (_value_text(change, field["Field"], field[key]) for key in ("From", "To"))
+        if change["Action"] == "Removed":
+            values = before
+        elif field["From"] is None and change["Action"] != "Changed":
+            values = after
+        else:
+            values = f"{'(unknown)' if change['Partial'] else before} -> {after}"
+        lines.append(f"  {field['Field']}: {values}")
+    return lines
+
+
+def _value_text(change: Row, field: str, value: object) -> str:
+    if change["Kind"] in ("Queue", "Pool") and field == "Until" and isinstance(value, int) and value >= 0:
+        return local_time(value, dated=True)
+    return truncate(json.dumps(value, ensure_ascii=False))

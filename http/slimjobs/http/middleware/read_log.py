@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+from collections.abc import Container
 from typing import Final
 
 import structlog
@@ -29,12 +30,16 @@ class LoggedRead(enum.StrEnum):
     RECORDS = "records"
     OUTPUT_DELETION = "stored output"
 
-    def is_in(self, response: HttpResponse | StreamingResponse) -> bool:
-        """Whether this response counts as such a read.
+    def is_in(self, response: HttpResponse | StreamingResponse, query: Container[str]) -> bool:
+        """Whether this response counts as such a read. `query` has the names of the request's parameters.
 
-        An export is always a stream, so a single page from the same route does not count.
+        An export is a stream, or the first page of a list with `format`. Other pages of the same route do not count,
+        since the dashboard polls them.
         """
-        return isinstance(response, StreamingResponse) or (response.status == 200 and self is not LoggedRead.EXPORT)
+        if isinstance(response, StreamingResponse):
+            return True
+        begins_export = "format" in query and "continue" not in query
+        return response.status == 200 and (self is not LoggedRead.EXPORT or begins_export)
 
 
 class ReadLog:

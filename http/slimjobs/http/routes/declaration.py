@@ -129,7 +129,7 @@ class Route(msgspec.Struct, frozen=True):
             response = await self._respond(api, context, request)
         by_parameters = [each.logged_as for each in self.parameters if each.logged_as and each.texts_in(request)]
         for read in (self.logged_as, *by_parameters):
-            if read is not None and read.is_in(response):
+            if read is not None and read.is_in(response, request.query):
                 api.read_log.write(read, caller, context.path, context.trace.request)
         return with_reason(response, caller.reason) if caller.token_refused and caller.reason else response
 

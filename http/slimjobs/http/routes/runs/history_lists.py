@@ -36,7 +36,12 @@ MAX_CONCURRENT_EXPORTS: Final = 4
 CSV_TYPE: Final = "text/csv"
 _FORMATS: Final = {JSON_TYPE: "json", CSV_TYPE: "csv", NDJSON_TYPE: "ndjson"}
 
-FORMAT: Final = one_of("format", list(_FORMATS.values()), "csv", "Overrides `Accept`, for links in a web page.")
+FORMAT: Final = one_of(
+    "format",
+    list(_FORMATS.values()),
+    "csv",
+    "Overrides `Accept`, for links in a web page. The node logs it as an export.",
+)
 LIMIT: Final = integer(
     "limit",
     1,

@@ -51,6 +51,9 @@ class VerifiedArchive(msgspec.Struct, frozen=True, rename="pascal"):
     gaps: list[tuple[int, int]]
     checkpoint: str
     gap_times: list[tuple[int, int]]
+    first_at: int | None
+    """The time of the first record; None if the archive has none."""
+    last_at: int | None
 
 
 class LogComparison:
@@ -107,20 +110,22 @@ class LogComparison:
         )
 
 
-class _GapTimes:
-    """Collects the times of the records around each gap. `add` must be called with every part, in order."""
+class _Times:
+    """Collects the times of the first and last record, and of those around each gap. `add` takes the parts in order."""
 
     def __init__(self) -> None:
         self.periods: list[tuple[int, int]] = []
-        self._last_at = self._ended = 0
+        self.first_at: int | None = None
+        self.last_at: int | None = None
+        self._ended = 0
 
     def add(self, part: ArchivePart) -> None:
         if isinstance(own := own_line(part.lines[0]), ArchiveGap):
-            self.periods.append((self._last_at, own.at))
+            self.periods.append((self.last_at or 0, own.at))
         elif own is None:
             first, last = time_of(part.lines[0]), time_of(part.lines[-1])
             self.periods[self._ended :] = [(from_ms, first) for from_ms, _ in self.periods[self._ended :]]
-            self._last_at, self._ended = last, len(self.periods)
+            self.first_at, self.last_at, self._ended = self.first_at or first, last, len(self.periods)
 
 
 def verify_archive(
@@ -138,7 +143,7 @@ def verify_archive(
     header: ArchiveCreated | None = None
     part: ArchivePart | None = None
     gaps: list[tuple[int, int]] = []
-    times, signer = _GapTimes(), ""
+    times, signer = _Times(), ""
     for part in parts:
         header, manifest = header or header_of(part), part.manifest
         if since is not None and since.origin != header.origin:
@@ -177,7 +182,16 @@ def verify_archive(
         log.finish()
     checkpoint = part.checkpoint.decode()
     return VerifiedArchive(
-        header.archive, header.cluster, last.part + 1, last.size, last.index, gaps, checkpoint, times.periods
+        header.archive,
+        header.cluster,
+        last.part + 1,
+        last.size,
+        last.index,
+        gaps,
+        checkpoint,
+        times.periods,
+        times.first_at,
+        times.last_at,
     )
 
 

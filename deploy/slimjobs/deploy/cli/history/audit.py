@@ -107,6 +107,7 @@ def verify(
         indexed = comparison and msgspec.to_builtins(comparison.result)
         compared = log and {"Records": log.records, "FirstIndex": log.first, "LastIndex": log.last}
         click.echo(json.dumps(msgspec.to_builtins(result) | {"Compared": compared, "Index": indexed}))
+        _print_period(result)
         return
     click.echo(
         f"intact: {result.lines} lines in {result.parts} parts, up to index {result.last_index} "
@@ -120,6 +121,15 @@ def verify(
         click.echo(f"the log in {directory} matches: {log.records} records, from index {log.first} to {log.last}")
     if comparison is not None:
         _print_index(comparison.result)
+    _print_period(result)
+
+
+def _print_period(result: VerifiedArchive) -> None:
+    if result.first_at is None or result.last_at is None:
+        warn("the archive has no events")
+    else:
+        gaps = ", except for its gaps" if result.gaps else ""
+        warn(f"the archive covers {describe_period(result.first_at, result.last_at)}{gaps}")
 
 
 def _warn_of_gaps(result: VerifiedArchive, snapshots: list[int]) -> None:

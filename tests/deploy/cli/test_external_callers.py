@@ -70,9 +70,12 @@ def test_empty_result_names_the_limit_of_a_role(command, monkeypatch):
         assert note in command(f"explain {UNKNOWN_ID}", 1).err
 
 
-def test_result_with_rows_has_no_note_on_public_jobs(command):
+def test_result_with_rows_has_the_note_only_for_a_period_or_an_export(command):
     assert command("changes").err == command("list").err == ""
-    assert command("changes --csv").err == "slimjobs: the callers are hidden; only administrators see them\n"
+    assert NOTE in command("changes --since 1d").err
+    exported = command("changes --csv").err
+    assert (NOTE in exported, "the callers are hidden" in exported) == (True, True)
+    assert exported.endswith("caller sees: only public jobs\n")
 
 
 def test_pools_are_refused_instead_of_empty(command):

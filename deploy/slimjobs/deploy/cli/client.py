@@ -104,13 +104,24 @@ def read_json(service: client.Client, path: str) -> Iterator[JsonReader]:
 def warn_if_restricted(service: client.Client) -> None:
     """After a search that found nothing, say if it could not see all jobs or all runs."""
     with suppress(client.ClientError):  # 0.1.0 lacks the route, and a proxy may forbid it
-        caller = service.request("GET", "/whoami").body
-        if not caller["Internal"]:
-            print_warning(f"only public jobs were searched; for the others, {sign_in_advice()}")
-        elif caller.get("Role") == "trigger":
-            print_warning("the role trigger sees only its own runs")
-        elif patterns := caller.get("Jobs"):
-            print_warning(f"only the jobs of this caller's role were searched: {' '.join(patterns)}")
+        if restriction := restriction_of(service.request("GET", "/whoami").body):
+            print_warning(restriction)
+
+
+def restriction_of(caller: Row) -> str:
+    """The warning for a caller that does not see all runs, or else an empty text. `caller` is from `/whoami`."""
+    if not caller["Internal"]:
+        return f"only public jobs were searched; for the others, {sign_in_advice()}"
+    if caller.get("Role") == "trigger":
+        return "the role trigger sees only its own runs"
+    if patterns := caller.get("Jobs"):
+        return f"only the jobs of this caller's role were searched: {' '.join(patterns)}"
+    return ""
+
+
+def is_admin(caller: Row) -> bool:
+    """Whether a response of `/whoami` is that for an administrator. A server without roles names none."""
+    return bool(caller["Internal"]) and caller.get("Role") in (None, "admin")
 
 
 def print_warnings(response: JsonObject) -> None:

@@ -17,6 +17,7 @@ from tests.core.audit.archive.support.archives import KEY, run_id
 from tests.core.audit.archive.support.days import DAY_MS, MIDNIGHT
 from tests.core.audit.archive.support.indexes import IndexedArchive
 from tests.deploy.cli.support.commands import slimjobs_in_process
+from tests.deploy.cli.support.exports import split_summary
 
 pytestmark = pytest.mark.slow
 
@@ -146,8 +147,9 @@ def test_role_gets_shown_values_and_is_told_that_an_export_hides_callers():
             printed = command("viewer", line).stdout
             assert ("WHO=acme" in printed, "secret" in printed) == (True, False)
         for line in ("history --csv", "history --json", "changes --csv", "changes --json"):
-            assert command("viewer", line).stderr == "slimjobs: the callers are hidden; only administrators see them\n"
-            assert command("admin", line).stderr == ""
+            notes, _ = split_summary(command("viewer", line).stderr)
+            assert notes[-1] == "the callers are hidden; only administrators see them"
+            assert split_summary(command("admin", line).stderr)[0] == []
 
 
 def test_search_works_behind_a_proxy_that_forbids_whoami(monkeypatch):

@@ -1,6 +1,7 @@
 """`history --failed` against a real node: the same text with and without a request for each run."""
 
 import json
+import time
 
 import pytest
 
@@ -59,6 +60,7 @@ def command(served, monkeypatch, capfd):
 
 @pytest.mark.parametrize("options", ["", "--tail 0", "--tail 2000", "--tail 3 --json", "--tail 0 --json"])
 def test_text_is_the_same_as_from_a_node_without_the_parameter(command, monkeypatch, options):
+    options += f" --until {time.time_ns() // 1_000_000}"  # or the summary would name the present time
     printed = command(f"history --failed {options}")
     with_query = remote_history.with_query
 

@@ -79,7 +79,8 @@ def names(result):
 @pytest.mark.slow
 def test_failed_shows_reason_caller_and_output(command, past):
     result = command("history", "--failed", "--since", "12h", TZ="Asia/Tokyo")
-    assert (result.returncode, result.stderr) == (0, "")
+    assert result.returncode == 0
+    assert re.fullmatch("slimjobs: the data directory ends at .* JST\n" * ("--directory" in result.args), result.stderr)
     _, oldest = result.stdout.split("\n\n")
     title, reason, caller, *rest = oldest.splitlines()
     assert re.fullmatch(rf"{past.failed} failed at \d+-\d\d-\d\d \d\d:\d\d:\d\d JST, after [\d.]+s", title)
@@ -158,7 +159,9 @@ def test_service_and_directory_print_the_same(past):
         ["explain", past.failed, "--json"],
     ):
         online = slimjobs(*arguments, "--url", past.node.url)
-        assert (online.returncode, online.stderr) == (0, "")
+        is_export = arguments[0] in ("history", "changes") and len(arguments) > 1
+        assert online.returncode == 0
+        assert re.fullmatch("slimjobs: exported .*\n" * is_export, online.stderr)
         assert online.stdout == slimjobs(*arguments, "--directory", str(past.node.directory)).stdout != ""
 
 

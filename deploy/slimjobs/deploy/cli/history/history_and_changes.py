@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import codecs
 import sys
+import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, Unpack
 
@@ -18,8 +18,8 @@ from slimjobs.deploy.cli.arguments.filters import (
     run_options,
 )
 from slimjobs.deploy.cli.arguments.options import LogLocation, combine_options, history_options
-from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.printing.job_output import write_output
+from slimjobs.deploy.cli.client import Row, print_warning
+from slimjobs.deploy.cli.printing.csv_stream import print_csv
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.printing.run_text import (
     actor_text,
@@ -30,18 +30,22 @@ from slimjobs.deploy.cli.printing.run_text import (
 )
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.cli.reports.changes import change_lines
+from slimjobs.deploy.cli.reports.coverage import ListRequest, coverage_of
 from slimjobs.deploy.cli.reports.failures import duration_between, failure_blocks, with_outputs
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import print_stderr, printable, progress
+from slimjobs.deploy.streams import print_stderr, progress
 
 DEFAULT_ROWS: Final = 50
 """The limit for text output without --since."""
 
 DEFAULT_TAIL_LINES: Final = 10
 CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Pool", "Member", "Cluster")
-EPILOG: Final = f"{TIMES} Exits with 1 if the history lacks a part of the period."
+EPILOG: Final = (
+    f"{TIMES} Exits with 1 if the history lacks a part of the period. With --csv or --json, the last line on stderr "
+    "says what the list covers.\n\n--caller does not find cancellations and deletions; 'slimjobs events --caller' does."
+)
 
 
 _listing_options: Final = combine_options(
@@ -158,70 +162,45 @@ def _print_listing(
     as_json: bool,
     all_columns: bool = False,
 ) -> None:
-    """Print what the history has. Then raise `CommandError` with 1 if it lacks the period or the searched values."""
-    since, until, active_at = where.since, where.until, where.active_at
+    """Print what the history has, and then what it lacks. Raises `CommandError` with 1 if the list is incomplete."""
     if as_csv and as_json:
         raise click.UsageError("Give only one of --csv and --json.")
-    capped = limit is None and since is None and not as_csv and not as_json
-    has_more = has_rows = False
+    request = ListRequest(listing, where, limit, as_csv or as_json, time.time_ns() // 1_000_000)
+    capped = limit is None and where.since is None and not request.is_export
+    has_more, count, csv_rows = False, 0, 0
 
     def counted(rows: Iterable[Row]) -> Iterator[Row]:
-        nonlocal has_more, has_rows
-        for count, row in enumerate(rows, 1):
-            has_rows = True
-            if has_more := capped and count > DEFAULT_ROWS:
+        nonlocal has_more, count
+        for row in rows:
+            if has_more := capped and count == DEFAULT_ROWS:
                 return
+            count += 1
             if not (as_json and sys.stdout.isatty()):  # it would overwrite the unfinished line
                 report(count, None)
             yield row
 
-    with open_source(url, directory) as source, progress("bytes" if as_csv else listing) as report:
-        if as_csv:
-            has_rows = _print_csv(source.csv(listing, where, limit, all_columns=all_columns), report)
-        else:
-            print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
-    if not has_rows:
-        source.warn_if_restricted()
-    elif as_csv or as_json:
-        source.warn_if_callers_are_hidden()
-    source.check_search(where)
-    begins = f"the history {source.describe_extent()}"
-    if source.partial:
-        begins += " (it is partial: runs triggered before then may be missing or lack details)"
-    if _touches_gap(source, since, until, active_at):
-        raise CommandError(ExitCode.FAILED, f"incomplete: {begins}, so it does not cover the requested period")
+    with open_source(url, directory) as source:
+        with progress("bytes" if as_csv else listing) as report:
+            if as_csv:
+                printed = print_csv(source.csv(listing, where, limit, all_columns=all_columns), report)
+                count, csv_rows = printed.items, printed.rows
+            elif as_json:
+                print_rows(source, counted(source.exported_rows(listing, where, limit)))
+            else:
+                print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
+        coverage = coverage_of(source, request, count, is_capped=has_more)
+    errors = [*source.check_search(where), *coverage.errors]
     if has_more:
-        print_stderr(f"slimjobs: these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
-    if source.partial or source.gaps or (source.begins_at and since is None and active_at is None and not has_more):
-        print_stderr(f"slimjobs: {begins}")
-    if source.ends_at and max(since or 0, active_at or 0) > source.ends_at:
-        print_stderr(f"slimjobs: the log ends at {local_time(source.ends_at, dated=True)}, before the requested period")
-
-
-def _touches_gap(source: HistorySource, since: int | None, until: int | None, active_at: int | None) -> bool:
-    """Whether the history lacks a part of the requested period.
-
-    Without `since`, only `active_at` and the last moment before `until` are checked.
-    """
-    moments = [at for at in (active_at, until and until - 1) if at is not None]
-    return any(
-        any(first <= at < last for at in moments)
-        or (since is not None and since < last and (until is None or first < until))
-        for first, last in source.missing_periods()
-    )
-
-
-def _print_csv(blocks: Iterable[bytes], report: Callable[[int, int | None], None]) -> bool:
-    """Write CSV unchanged to a file or pipe, and with control characters escaped to a terminal. False without rows."""
-    decoder, size, lines = codecs.getincrementaldecoder("utf-8")("replace"), 0, 0
-    for block in blocks:
-        lines += block.count(b"\n")
-        if sys.stdout.isatty():
-            click.echo("\n".join(map(printable, decoder.decode(block).replace("\r", "").split("\n"))), nl=False)
-        else:
-            write_output([block])
-            report(size := size + len(block), None)
-    return lines > 1
+        print_warning(f"these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
+    for line in (*coverage.notes, *(f"incomplete: {error}" for error in errors)):
+        print_warning(line)
+    if request.is_export:
+        noun = listing.removesuffix("s") if count == 1 else listing
+        in_rows = f" in {csv_rows} rows" if csv_rows > count else ""
+        verdict = " (incomplete)" if errors else ""
+        print_warning(f"exported {count} {noun}{in_rows}{verdict}; {coverage.summary}")
+    if errors:
+        raise CommandError(ExitCode.FAILED)
 
 
 def _print_blocks(blocks: Iterable[list[str]], nothing: str) -> None:

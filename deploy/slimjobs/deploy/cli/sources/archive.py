@@ -53,22 +53,44 @@ def open_archive(archive: ArchiveLocation) -> Iterator[ArchiveView]:
 
 
 class _ArchivedHistory(OfflineHistory):
+    kind = "archive"
     _queries: ArchiveQueries
+
+    def __init__(self, queries: ArchiveQueries, archive: ArchiveLocation) -> None:
+        super().__init__(queries, archive.location)
+        self._view = queries.seeded.view
+        self.signatures = "not checked, for lack of --public-key" if archive.public_key is None else "checked"
+
+    def foundings_and_restores(self, since: int) -> tuple[list[int], list[int]]:
+        """This reads only the parts with these events. A list of changes would read all that have any change."""
+        return self._times_of("ClusterFounded"), self._times_of("BackupRestored")
+
+    def _times_of(self, event_type: str) -> list[int]:
+        records = self._view.records(self._view.with_types([event_type]), lambda line: line.type == event_type)
+        return [record.at for _, record in records]
+
+    def _last_state(self) -> State | None:
+        try:
+            return replay.state_at_index(self._view, self._view.last_index)
+        except replay.NoState:
+            warn("without a snapshot after the gap, it is unknown whether a schedule was due after the archive's end")
+            return None
 
     def run_without_waits(self, run_id: str) -> Row | None:
         detail = self._find(self._queries.run_without_waits, run_id)
         return None if detail is None else plain_json(detail)
 
-    def check_search(self, where: HistoryFilter) -> None:
+    def check_search(self, where: HistoryFilter) -> list[str]:
         unsearched = self._queries.unsearched
         fields = [f"the parameter {name}" for name in sorted(unsearched.parameters | unsearched.filtered_parameters)]
         if unsearched.concurrency_key:
             fields.append("the concurrency key")
         message = f"could not search {', '.join(fields)}: the archive has only digests of the values"
         if unsearched.concurrency_key or unsearched.filtered_parameters or unsearched.is_named_by(where.text or ""):
-            raise CommandError(ExitCode.FAILED, f"incomplete: {message}")
+            return [message]
         if fields:
             warn(message)
+        return []
 
 
 @contextmanager
@@ -78,7 +100,7 @@ def open_archived_history(archive: ArchiveLocation) -> Iterator[OfflineHistory]:
         for seed in queries.seeded.seeds:
             warn(f"{describe_gap(view, seed.gap)}; {_consequence(seed)}")
         try:
-            yield _ArchivedHistory(queries, archive.location)
+            yield _ArchivedHistory(queries, archive)
         except HistoryError as error:
             raise CommandError(ExitCode.FAILED, str(error)) from None
 

@@ -63,6 +63,22 @@ def state_at(directory: Path, target: int) -> State:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
 
 
+def last_state_without_runs(directory: Path) -> State:
+    """The state at the end of the log, folded from the newest snapshot. Raises `CommandError` and `LOG_ERRORS`."""
+
+    def fold() -> State:
+        reader = open_reader(directory)
+        newest = max(_usable_snapshots(reader.stat()), default=None)
+        state = State() if newest is None else _load_snapshot(DirectoryOnDisk(directory), newest, with_runs=False)
+        if state is None:
+            raise LogCompacted
+        for entry, record in read_records(reader, state.index + 1):
+            apply_without_runs(state, entry.index, record)
+        return state
+
+    return retry_if_compacted(fold)
+
+
 def records_after(directory: Path, target: int | None) -> tuple[State, Iterator[tuple[int, Record]]]:
     """The state at `target` (see `state_at`; None for the oldest), and all later records with their indices."""
     state = open_replayer(directory).state if target is None else state_at(directory, target)

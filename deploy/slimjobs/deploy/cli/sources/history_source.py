@@ -26,6 +26,12 @@ class OutputNotFound(CommandError):
 class HistorySource(ABC):
     """All methods raise `CommandError` or `ClientError`. The attributes describe what was read last."""
 
+    kind: str
+    """One of "service", "data directory" or "archive", for messages."""
+
+    signatures: str = "none"
+    """Whether the source's signatures are checked, for messages."""
+
     location: str
     """The URL or directory, for messages."""
 
@@ -64,14 +70,35 @@ class HistorySource(ABC):
         """The output of an attempt, by default of the last one that has any. Raises `OutputNotFound`."""
 
     @abstractmethod
-    def check_search(self, where: HistoryFilter) -> None:
-        """Warn about the fields that a search for runs could not look at. An archive may raise an error instead."""
+    def check_search(self, where: HistoryFilter) -> list[str]:
+        """Warn about the fields that a search for runs could not look at. Returns errors for those that it needed."""
+
+    @abstractmethod
+    def viewer(self) -> Row | None:
+        """The caller as `GET /whoami` shows it; None if that is unknown."""
+
+    @abstractmethod
+    def first_due(self, from_ms: int, to_ms: int, now_ms: int) -> int | None:
+        """The first past time in this period at which a schedule was due, but which the source has not reached."""
+
+    def exported_rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
+        """Like `rows`, but a service logs who has read them."""
+        return self.rows(listing, where, limit)
+
+    def foundings_and_restores(self, since: int) -> tuple[list[int], list[int]]:
+        """When the cluster was founded, and when it was restored, oldest first. Only administrators see the former."""
+        changes = list(self._visible_changes(HistoryFilter(kind="Cluster", since=since or None), None))[::-1]
+        foundings = [each["At"] for each in changes if each["Action"] == "Founded"]
+        return foundings, [each["At"] for each in changes if each["Action"] == "Restored"]
+
+    def has_change_before(self, at: int) -> bool:
+        return any(self._visible_changes(HistoryFilter(until=at), 1))
+
+    def _visible_changes(self, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
+        return self.rows("changes", where, limit)
 
     def warn_if_restricted(self) -> None:  # noqa: B027
         """After a search that found nothing, say if it could not see all runs. A directory hides none."""
-
-    def warn_if_callers_are_hidden(self) -> None:  # noqa: B027
-        """After an export, say if its callers are empty because the user may not see them. A directory hides none."""
 
     def run_without_waits(self, run_id: str) -> Row | None:
         """Like `run`, but `Waits` is not valid. This saves an archive from reading the whole period of each wait."""

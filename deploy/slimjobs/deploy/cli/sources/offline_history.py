@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import signal
 import sys
+from abc import abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.history.api import HistoryError, HistoryLookups, HistoryQueries, HistoryRefused
 from slimjobs.core.node.history.csv_export import change_csv, run_csv
 from slimjobs.core.node.history.offline import open_history
@@ -21,7 +23,7 @@ from slimjobs.core.node.history.rendering import (
 )
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.sources.event_log import LOG_ERRORS
+from slimjobs.deploy.cli.sources.event_log import LOG_ERRORS, last_state_without_runs
 from slimjobs.deploy.cli.sources.history_source import PAGE_ROWS, HistorySource, Listing, OutputNotFound
 from slimjobs.deploy.cli.sources.offline import parse_job_name, plain_json
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -32,6 +34,8 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
 from slimjobs.projections.history import views
 from slimjobs.projections.history.gaps import gaps_of
+from slimjobs.projections.schedules.tables import LATE_MS, NEVER
+from slimjobs.projections.state import State
 
 _T = TypeVar("_T")
 
@@ -81,8 +85,25 @@ class OfflineHistory(HistorySource):
         self.truncated, self.kept_attempt = kept.truncated, kept.attempt
         yield last_lines(kept.output, tail)
 
-    def check_search(self, where: HistoryFilter) -> None:
+    def check_search(self, where: HistoryFilter) -> list[str]:
         """Nothing to warn about: a data directory has all values, so every field can be searched."""
+        return []
+
+    def viewer(self) -> Row:
+        return {"Internal": True, "Role": "admin"}
+
+    def first_due(self, from_ms: int, to_ms: int, now_ms: int) -> int | None:
+        to_ms = min(to_ms, now_ms - LATE_MS)
+        if from_ms > to_ms or (state := self._last_state()) is None:
+            return None
+        calendar = TimetableCache(lambda: state.level)
+        active = (each for each in state.schedules.by_id.values() if not each.is_paused and each.next_due != NEVER)
+        instants = (calendar(each.plan).next_after(max(from_ms, each.next_due) - 1) for each in active)
+        return min((at for at in instants if at is not None and at <= to_ms), default=None)
+
+    @abstractmethod
+    def _last_state(self) -> State | None:
+        """The state at the end of the log, for its schedules. If there is none, this warns and returns None."""
 
     def _find(self, query: Callable[[RunId], views.HistoryResult[_T | None]], run_id: str) -> _T | None:
         parsed = parse_run_id(run_id)
@@ -149,7 +170,11 @@ def _run_filter(where: HistoryFilter) -> views.RunFilter:
 
 
 class _DirectoryHistory(OfflineHistory):
+    kind = "data directory"
     _queries: HistoryQueries
+
+    def _last_state(self) -> State:
+        return last_state_without_runs(Path(self.location))
 
     def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
         where = views.RunFilter(ids=tuple(filter(None, map(parse_run_id, run_ids))))

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from email.message import Message
+from functools import cached_property
 
 from slimjobs.client import Client, ClientError, RequestRefused
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
-from slimjobs.deploy.cli.client import Row, warn_if_restricted
+from slimjobs.deploy.cli.client import Row, is_admin, print_warning, warn_if_restricted
 from slimjobs.deploy.cli.sources.history_source import PAGE_ROWS, HistorySource, Listing, OutputNotFound
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -19,12 +20,20 @@ from slimjobs.deploy.streams import print_stderr
 class RemoteHistory(HistorySource):
     """The `HistorySource` of a running service."""
 
+    kind = "service"
+
     def __init__(self, client: Client) -> None:
         self.client, self.location = client, client.transport.url
         self._has_checked_caller = False
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
-        path = with_query(f"/{listing}", {**where.parameters(), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+        return self._rows(listing, where.parameters(), limit)
+
+    def exported_rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
+        return self._rows(listing, {**where.parameters(), "format": "json"}, limit)
+
+    def _rows(self, listing: Listing, query: dict[str, object], limit: int | None) -> Iterator[Row]:
+        path = with_query(f"/{listing}", {**query, "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
         with self._route():
             for count, row in enumerate(self.client.transport.pages(path, self._read_headers), 1):
                 yield row
@@ -79,29 +88,47 @@ class RemoteHistory(HistorySource):
         except RequestRefused as refused:
             raise OutputNotFound(refused.problem.get("detail", str(refused))) from None
 
-    def check_search(self, where: HistoryFilter) -> None:
+    def check_search(self, where: HistoryFilter) -> list[str]:
         if where.text is None:
-            return
-        try:
-            caller = self.client.request("GET", "/whoami").body
-        except RequestRefused as refused:  # a proxy may forbid this route, and still allow the search
-            if refused.status != 404:  # a server without this route has no parameters either
+            return []
+        caller = self._whoami
+        if isinstance(caller, ClientError):
+            is_too_old = isinstance(caller, RequestRefused) and caller.status == 404  # it has no parameters either
+            if not is_too_old:
                 print_stderr("slimjobs: hidden parameters were searched only if you are an administrator")
-            return
-        if not _is_admin(caller):
+        elif not is_admin(caller):
             parameters = "parameters without Shown" if caller["Internal"] else "parameters"
             fields = f"{parameters}, or arguments from pod templates"
             print_stderr(f"slimjobs: could not search {fields}: only administrators see their values")
+        return []
 
     def warn_if_restricted(self) -> None:
         if not self._has_checked_caller:  # a command may look for one run in several places
             self._has_checked_caller = True
             warn_if_restricted(self.client)
 
-    def warn_if_callers_are_hidden(self) -> None:
-        with suppress(ClientError):  # a proxy may forbid this route
-            if not _is_admin(self.client.request("GET", "/whoami").body):
-                print_stderr("slimjobs: the callers are hidden; only administrators see them")
+    def viewer(self) -> Row | None:
+        return None if isinstance(self._whoami, ClientError) else self._whoami
+
+    @cached_property
+    def _whoami(self) -> Row | ClientError:
+        try:
+            caller: Row = self.client.request("GET", "/whoami").body
+        except ClientError as error:  # a proxy may forbid this route, and still allow the history
+            return error
+        return caller
+
+    def first_due(self, from_ms: int, to_ms: int, now_ms: int) -> int | None:
+        """None, since a node that is behind catches up before it responds, or refuses."""
+        return None
+
+    def _visible_changes(self, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
+        if (viewer := self.viewer()) is not None and viewer.get("Role") == "trigger":
+            return  # the node would log a refused request
+        try:
+            yield from self.rows("changes", where, limit)
+        except ClientError as error:  # a proxy may forbid this route too
+            print_warning(f"could not check whether the service was restored or replaced in this period: {error}")
 
     def _read_headers(self, headers: Message) -> None:
         # The next page may come from another node, or after retention has dropped more.
@@ -126,11 +153,6 @@ class RemoteHistory(HistorySource):
                 message = f"the server at {self.location} is too old to have a history; {advice}"
                 raise CommandError(ExitCode.FAILED, message) from None
             raise
-
-
-def _is_admin(caller: Row) -> bool:
-    """Whether a response of `/whoami` is that for an administrator. A server without roles names none."""
-    return bool(caller["Internal"]) and caller.get("Role") in (None, "admin")
 
 
 def _lacks_route(refused: RequestRefused) -> bool:

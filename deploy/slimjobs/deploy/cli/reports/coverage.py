@@ -1,0 +1,241 @@
+"""What a list from the history covers, and every way in which it may be incomplete.
+
+A list can lack the time before the history's start, its gaps, the time after the end of an archive or a directory, what
+a restore has lost, the rows beyond a limit, and the rows that the caller may not see.
+"""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from slimjobs.deploy.cli.arguments.filters import HistoryFilter
+from slimjobs.deploy.cli.client import Row, is_admin, restriction_of
+from slimjobs.deploy.cli.printing.tables import local_time
+from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
+from slimjobs.eventlog.utc import utc_millis
+
+_NO_END: Final = sys.maxsize
+
+
+class ListRequest(NamedTuple):
+    listing: Listing
+    where: HistoryFilter
+    limit: int | None
+    is_export: bool
+    at_ms: int
+    """When the command began, before it opened its source."""
+
+
+class Coverage(NamedTuple):
+    notes: list[str]
+    errors: list[str]
+    """Why the list certainly lacks a part of the requested period."""
+    summary: str = ""
+    """The last line of an export, without its count."""
+
+
+class _Restarts(NamedTuple):
+    """The times at which the cluster began without all of its past."""
+
+    founded_at: int | None = 0
+    """0 if it was before the period or the history; None if the caller cannot tell."""
+    restored_at: Sequence[int] = ()
+
+
+def coverage_of(source: HistorySource, request: ListRequest, count: int, *, is_capped: bool) -> Coverage:
+    """The coverage of the list that was just read. `is_capped`: a table has stopped at its default length."""
+    where, missing, ends_at = request.where, source.missing_periods(), source.ends_at
+    first, last = _period(where)
+    notes, errors = list[str](), list[str]()
+    if _touches_gap(missing, where):
+        errors.append(f"{_describe_start(source)}, so it does not cover the requested period")
+    elif source.partial or source.gaps or (source.begins_at and not first and not is_capped):
+        notes.append(_describe_start(source))
+    if ends_at is not None and ends_at + 1 < last:
+        due = _first_missing_instant(source, request, ends_at)
+        (notes if due is None else errors).append(_describe_end(source, ends_at, first, due))
+
+    is_look_at_newest = count and not request.is_export and (first, last) == (0, _NO_END)
+    if is_look_at_newest:
+        return Coverage(notes, errors)
+    restarts = _restarts(source, missing, first)
+    notes += _restart_notes(restarts, has_fixed_period=first > 0 and last != _NO_END)
+    if count == request.limit:
+        notes.append(f"the list stops at --limit {count}, so older {request.listing} may be missing")
+    notes += _role_notes(source.viewer(), request, count)
+
+    periods = _without(missing, max(first, restarts.founded_at or 0), last if ends_at is None else min(last, ends_at))
+    covered = _describe_periods(periods, restarts, request.at_ms if ends_at is None else _NO_END)
+    if periods and count == request.limit:
+        covered = f"only the newest {count} {covered}"
+    return Coverage(notes, errors, _summary(source, request, covered))
+
+
+def _summary(source: HistorySource, request: ListRequest, covered: str) -> str:
+    facts = {
+        "filters": shlex.join(_filter_words(request)) or "none",
+        "covers": covered,
+        "source": f"{source.kind} {source.location}",
+        "signatures": source.signatures,
+        "caller sees": _describe_view(source.viewer(), request.listing),
+    }
+    return "; ".join(f"{name}: {text}" for name, text in facts.items())
+
+
+def _period(where: HistoryFilter) -> tuple[int, int]:
+    """The start of the requested period, and its exclusive end."""
+    if where.active_at is not None:
+        return where.active_at, where.active_at + 1
+    return where.since or 0, where.until or _NO_END
+
+
+def _touches_gap(missing: Sequence[tuple[int, int]], where: HistoryFilter) -> bool:
+    """Whether the history lacks a part of the requested period.
+
+    Without `since`, only `active_at` and the last moment before `until` are checked.
+    """
+    since, until = where.since, where.until
+    moments = [at for at in (where.active_at, until and until - 1) if at is not None]
+    return any(
+        any(first <= at < last for at in moments)
+        or (since is not None and since < last and (until is None or first < until))
+        for first, last in missing
+    )
+
+
+def _describe_start(source: HistorySource) -> str:
+    text = f"the history {source.describe_extent()}"
+    if source.partial:
+        text += " (it is partial: runs triggered before then may be missing or lack details)"
+    return text
+
+
+def _first_missing_instant(source: HistorySource, request: ListRequest, ends_at: int) -> int | None:
+    """The first time in the period, and after the source's end, at which a schedule was due.
+
+    A quiet service writes nothing, so only such a time shows that events are missing. As in `schedule audit`, a period
+    without an end lasts as long as the source. Otherwise an archiver that is a minute behind would fail it.
+    """
+    first, last = _period(request.where)
+    if last == _NO_END and first <= ends_at:
+        return None
+    # With --active-at alone, a run that was due earlier may still have been running.
+    return source.first_due(max(request.where.since or 0, ends_at + 1), last - 1, request.at_ms)
+
+
+def _describe_end(source: HistorySource, ends_at: int, first: int, due: int | None) -> str:
+    if not ends_at:
+        text = f"the {source.kind} has no events"
+    elif first > ends_at:
+        text = f"the log ends at {_local(ends_at)}, before the requested period"
+    else:
+        text = f"the {source.kind} ends at {_local(ends_at)}"
+    return text if due is None else f"{text}, but a schedule was due at {_local(due)}"
+
+
+def _restarts(source: HistorySource, missing: Sequence[tuple[int, int]], first: int) -> _Restarts:
+    """The restarts after the time `first`. A recovery founds the cluster again."""
+    begins_at = max((last for start, last in missing if not start), default=0)
+    foundings, restores = source.foundings_and_restores(begins_at)
+    founded_at: int | None = 0
+    if not begins_at and foundings:
+        oldest, *foundings = foundings
+        founded_at = oldest if oldest > first else 0
+    elif not begins_at and first and not source.has_change_before(first + 1):
+        founded_at = None
+    return _Restarts(founded_at, sorted({at for at in (*foundings, *restores) if at > first}))
+
+
+def _restart_notes(restarts: _Restarts, *, has_fixed_period: bool) -> Iterator[str]:
+    if has_fixed_period and restarts.founded_at is None:
+        yield "the service may have first started after the period began; only administrators see when"
+    elif has_fixed_period and restarts.founded_at:
+        yield f"the service first started at {_local(restarts.founded_at)}, and has no earlier history"
+    for at in restarts.restored_at:
+        yield f"the service was restored at {_local(at)}; what its backup or surviving node lacked is missing"
+
+
+def _role_notes(viewer: Row | None, request: ListRequest, count: int) -> Iterator[str]:
+    if viewer is None or is_admin(viewer):
+        return
+    where = request.where
+    # A request that names a job outside the caller's role is refused.
+    sees_named_job = where.job is not None and viewer.get("Role") in ("read", "operate")
+    if (restriction := restriction_of(viewer)) and not (count and sees_named_job):
+        yield restriction
+    if request.listing == "changes" and where.job is None and where.kind in (None, "Pool", "Member", "Cluster"):
+        yield "only administrators see the changes of pools, nodes and the cluster"
+    if count and request.is_export:
+        yield "the callers are hidden; only administrators see them"
+
+
+def _describe_view(viewer: Row | None, listing: Listing) -> str:
+    if viewer is None:
+        return "unknown, since GET /whoami failed"
+    if is_admin(viewer):
+        return "all jobs"
+    if not viewer["Internal"] or viewer["Role"] == "backup":  # with that role, an address counts as external here
+        return "only public jobs"
+    if viewer["Role"] == "trigger":
+        return "only its own runs" if listing == "runs" else "only public jobs"
+    return f"only the jobs {' '.join(viewer['Jobs'])}" if viewer["Jobs"] else "all jobs"
+
+
+def _without(missing: Sequence[tuple[int, int]], first: int, last: int) -> list[tuple[int, int]]:
+    """The parts of a period that are in none of the missing ones."""
+    parts = []
+    for gap_first, gap_last in sorted(missing):
+        parts.append((first, min(last, gap_first)))
+        first = max(first, gap_last)
+    return [(start, end) for start, end in (*parts, (first, last)) if start < end]
+
+
+def _describe_periods(periods: Sequence[tuple[int, int]], restarts: _Restarts, now_ms: int) -> str:
+    texts = []
+    for first, last in periods:
+        start = _utc(first) if first else "the service's first start"
+        end = f"now ({_utc(now_ms)})" if last > now_ms else _utc(last)
+        texts.append(f"from {start} to {end}")
+    if not texts:
+        return "no part of the period"
+    text = " and ".join(texts)
+    if restarts.founded_at is None:
+        text += ", unless the service first started later"
+    if restarts.restored_at:
+        text += f", except what was lost before the restore at {' and '.join(map(_utc, restarts.restored_at))}"
+    return text
+
+
+def _filter_words(request: ListRequest) -> Iterator[str]:
+    """The arguments that select the same rows. Relative times are resolved."""
+    where = request.where
+    times = {"since": where.since, "until": where.until, "active-at": where.active_at}
+    options: list[tuple[str, object]] = [
+        *(("status", status) for status in where.statuses),
+        *((name, _utc(at)) for name, at in times.items() if at is not None),
+        ("caller", where.caller),
+        ("kind", where.kind),
+        ("reason", where.reason),
+        ("schedule", where.schedule),
+        ("group", where.group),
+        ("search", where.text),
+        ("concurrency-key", where.concurrency_key),
+        *(("param", f"{name}={value}") for name, value in (where.parameter_values or {}).items()),
+        ("limit", request.limit),
+    ]
+    if where.job is not None:
+        yield where.job
+    for name, value in options:
+        if value is not None:
+            yield from (f"--{name}", str(value))
+
+
+def _local(at_ms: int) -> str:
+    return local_time(at_ms, dated=True)
+
+
+def _utc(at_ms: int) -> str:
+    return utc_millis(at_ms).replace(".000Z", "Z")

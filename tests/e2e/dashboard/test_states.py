@@ -237,6 +237,16 @@ def test_long_number_keeps_its_digits(page, served):
     expect(page.locator("ins").first).to_have_text(str(node_id))
 
 
+def test_edit_at_the_end_of_a_long_value_is_shown(page, served):
+    [change] = served.get("/changes?kind=Member")
+    before, after = ("x" * 1000 + end for end in "ab")
+    change["Fields"] = [{"Field": "Args", "From": [before], "To": [after]}]
+    page.route("**/changes?*", lambda route: route.fulfill(json=[change]))
+    visit(page, f"{served.url}/#changes?kind=Member")
+    page.locator(".differences summary").click()
+    expect(page.locator("del:visible, ins:visible")).to_have_text([before, after])
+
+
 def test_gap_in_the_history_is_named_where_a_view_reaches_into_it(page, served):
     start = (int(datetime.now(UTC).timestamp()) * 1000 // HOUR - 5) * HOUR
     end = start + HOUR

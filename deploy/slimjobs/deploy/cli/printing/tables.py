@@ -6,6 +6,7 @@ all rows first, and about 5 KiB for each; it is imported only to measure text th
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -72,6 +73,11 @@ def duration_text(milliseconds: int) -> str:
 def truncate(text: str, characters: int = 500) -> str:
     """The beginning of a long text. `--json` shows all of it."""
     return text if len(text) <= characters else f"{text[: characters - 4]} ..."
+
+
+def compared_value(value: object) -> str:
+    """One side of a difference. It is never cut, since the difference may be at the end of a long script."""
+    return json.dumps(value, ensure_ascii=False)
 
 
 def print_table(

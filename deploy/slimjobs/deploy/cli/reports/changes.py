@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
-
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing.run_text import actor_text
-from slimjobs.deploy.cli.printing.tables import local_time, truncate
+from slimjobs.deploy.cli.printing.tables import compared_value, local_time, truncate
 
 
 def change_lines(change: Row) -> list[str]:
@@ -17,9 +15,9 @@ def change_lines(change: Row) -> list[str]:
     for field in change["Fields"]:
         before, after = (_value_text(change, field["Field"], field[key]) for key in ("From", "To"))
         if change["Action"] == "Removed":
-            values = before
+            values = truncate(before)
         elif field["From"] is None and change["Action"] != "Changed":
-            values = after
+            values = truncate(after)
         else:
             values = f"{'(unknown)' if change['Partial'] else before} -> {after}"
         lines.append(f"  {field['Field']}: {values}")
@@ -29,4 +27,4 @@ def change_lines(change: Row) -> list[str]:
 def _value_text(change: Row, field: str, value: object) -> str:
     if change["Kind"] in ("Queue", "Pool") and field == "Until" and isinstance(value, int) and value >= 0:
         return local_time(value, dated=True)
-    return truncate(json.dumps(value, ensure_ascii=False))
+    return compared_value(value)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing.run_text import cpu_text, memory_text
-from slimjobs.deploy.cli.printing.tables import duration_text, local_time, truncate
+from slimjobs.deploy.cli.printing.tables import compared_value, duration_text, local_time
 
 _AMOUNTS: Final = (
     ("RunMilliseconds", "run time", duration_text),
@@ -38,7 +37,7 @@ def comparison_lines(comparison: Row) -> Iterator[str]:
 
 
 def _difference_line(difference: Row) -> str:
-    before, after = (truncate(json.dumps(difference[key], ensure_ascii=False)) for key in ("From", "To"))
+    before, after = (compared_value(difference[key]) for key in ("From", "To"))
     at = difference["ChangedTimestamp"]
     when = "" if at is None else f"  (changed at {local_time(at, dated=True)})"
     return f"  {difference['Field']}: {before} -> {after}{when}"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -17,7 +16,7 @@ from slimjobs.deploy.cli.arguments.configuration import load_argument
 from slimjobs.deploy.cli.arguments.options import FileName, json_option, load_settings, url_option
 from slimjobs.deploy.cli.client import command_error, connect
 from slimjobs.deploy.cli.operations.diff.service_diff import ServiceDiff
-from slimjobs.deploy.cli.printing.tables import print_line
+from slimjobs.deploy.cli.printing.tables import compared_value, print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output
 
@@ -94,5 +93,4 @@ def _lines(differences: list[Difference], not_compared: list[str]) -> Iterator[s
 
 
 def _value_text(value: object) -> str:
-    """The whole value, since the difference may be at the end of a long script."""
-    return HIDDEN if value == HIDDEN else json.dumps(value, ensure_ascii=False)
+    return HIDDEN if value == HIDDEN else compared_value(value)

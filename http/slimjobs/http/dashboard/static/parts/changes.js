@@ -1,13 +1,14 @@
 // A table of changes, as `GET /changes` has them.
 
 import { h } from "../lib/dom.js";
-import { count, fullTime, shorten } from "../lib/format.js";
+import { count, fullTime } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
 import { may } from "../lib/service.js";
 import { absence } from "./absence.js";
 import { callerName, jobLink, joined, quiet, table, time } from "./widgets.js";
 
 const MAX_OPEN_FIELDS = 3;
+const MAX_OPEN_CHARACTERS = 400;
 const VARIABLE_VALUE = /(^Environments|\.env)\..*\.value$/s;
 const TIME_FIELDS = ["Until", "NoSuccessSince", "OverdueSince"];
 const SUMMARIES = { Overdue: "Job overdue", Recovered: "Job recovered", Dismissed: "Faults dismissed" };
@@ -19,9 +20,12 @@ function valueText(field, value) {
 }
 
 export function fieldChange({ Field: field, From: before, To: after }) {
-  const shown = (name, value) => value != null && h(name, null, shorten(valueText(field, value), 400));
+  const shown = (name, value) => value != null && h(name, null, valueText(field, value));
   const values = joined([shown("del", before), shown("ins", after)], " → ");
-  if (VARIABLE_VALUE.test(field)) return h("li", null, h("details", null, h("summary", null, field), values));
+  // A long value is folded, not cut: the difference may be at its end.
+  const isLong = (value) => value != null && valueText(field, value).length > MAX_OPEN_CHARACTERS;
+  const isFolded = VARIABLE_VALUE.test(field) || isLong(before) || isLong(after);
+  if (isFolded) return h("li", null, h("details", null, h("summary", null, field), values));
   return h("li", null, quiet(field), " ", values);
 }
 

@@ -379,11 +379,13 @@ class AsyncOperations(AsyncClientBase):
         since: Instant | None = None,
         until: Instant | None = None,
         on_gap: Callable[[int], None] | None = None,
+        caller: str | None = None,
     ) -> AsyncGenerator[LogEvent, None]:
         """The events of the log, each once and in order, also if the connection is lost in between.
 
         They begin after the event whose `cursor` is `after`, or at the index `start`. Without either, they begin with
         the oldest event, or with the next new one if `follow` is set. With `follow`, the iterator never ends.
+        Only administrators may filter by `caller`.
 
         If older events are missing, `on_gap` gets the first index from which the events are complete. By default that
         is logged.
@@ -391,6 +393,7 @@ class AsyncOperations(AsyncClientBase):
         query = {
             "from": arguments.one_value("start", start),
             "job": arguments.one_value("job", job),
+            "caller": arguments.one_value("caller", caller),
             "type": arguments.comma_separated("types", types),
             "run": None if run is None else arguments.split_run(run)[1],
             "since": arguments.past_time("since", since, self._clock),

@@ -76,6 +76,8 @@ class EventQuery(NamedTuple):
     run: RunId | None = None
     since: int | None = None
     until: int | None = None
+    caller: str | None = None
+    """See `is_caused_by`. The route allows it only for administrators."""
 
     def covers(self, at: int) -> bool:
         """Whether the events of a record with this time are wanted."""

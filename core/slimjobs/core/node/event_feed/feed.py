@@ -23,7 +23,7 @@ from slimjobs.core.json.memory_cost import cost, shape_of_msgpack
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.memory_gauge import REMEDY
 from slimjobs.core.node.event_feed.cursor import END, OLDEST, Cursor, EventPage, EventQuery, RenderedEvent
-from slimjobs.core.node.event_feed.filter import EventFilter, StateResolver, known_from
+from slimjobs.core.node.event_feed.filter import EventFilter, StateResolver, is_caused_by, known_from
 from slimjobs.core.node.event_feed.records import RecordPage, StoredRecord
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.core.node.memory.reservations import Share, current_reservation
@@ -249,6 +249,8 @@ def _page(cursor: Cursor, found: _Records, event_filter: EventFilter, query: Eve
             continue
         for position, event in enumerate(encoded):
             if (index, position) < cursor.key or (visible := event_filter.select(decode_event(event))) is None:
+                continue
+            if query.caller is not None and not is_caused_by(query.caller, record, position, visible.event):
                 continue
             at = Cursor(index, position, cursor.near)
             fields = render_event(at, record, visible.event, visible.job, viewer=query.viewer)

@@ -18,8 +18,9 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemov
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.faults import FaultEvent
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
-from slimjobs.eventlog.events.record import Event, type_name
+from slimjobs.eventlog.events.record import Event, Record, type_name
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.history.rows import kind_of_cause
 from slimjobs.projections.runs.listing import oldest_tombstone, tombstone_of
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.visibility import is_private_run
@@ -101,6 +102,16 @@ class EventFilter:
         if self._query.viewer.has_role:
             return self._query.viewer.covers(job.name)
         return self._resolver.is_public(job.name) and not job.private
+
+
+def is_caused_by(caller: str, record: Record, position: int, event: Event) -> bool:
+    """Whether the actor of the event at this position has this name. Names match as in the history's `RunFilter`."""
+    if type(event) is run_events.RunAdmitted:  # it shares a request's record, but nobody requested it
+        return False
+    if (actor := record.actor_at(position)) is None:
+        return caller.casefold() == (kind_of_cause(record.cause) or "").casefold()
+    names = actor.kind, actor.address, actor.pod, actor.service_account, actor.user, actor.name
+    return caller.casefold() in map(str.casefold, names)
 
 
 def _job_of_event(event: Event) -> EventJob | None:

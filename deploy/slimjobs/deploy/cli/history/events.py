@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from contextlib import closing, suppress
+
 import click
 
+from slimjobs.client import Client, ClientError
 from slimjobs.core.node.event_feed.text import format_event
+from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.arguments.options import TimeParameter, client_options
 from slimjobs.deploy.cli.client import connect, warn_if_restricted
 from slimjobs.deploy.cli.printing.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
+from slimjobs.eventlog.utc import utc_offset_millis
 
 
 @click.command("events")
@@ -17,6 +22,7 @@ from slimjobs.deploy.streams import print_stderr
 @click.option("--job", help="Only events of this job.")
 @click.option("--type", "types", multiple=True, help="Only events of this type, such as RunFailed. May be repeated.")
 @click.option("--run", metavar="ID", help="Only events of this run, given as ID or JOB/ID.")
+@click.option("--caller", help="Only events caused by this user, pod, service account, address or kind of caller.")
 @click.option("--since", type=TimeParameter(), help="Only events from this time on.")
 @click.option("--until", type=TimeParameter(), help="Only events before this time.")
 @click.option(
@@ -30,6 +36,7 @@ def print_events(
     job: str | None,
     types: tuple[str, ...],
     run: str | None,
+    caller: str | None,
     since: int | None,
     until: int | None,
     follow: bool,
@@ -38,9 +45,14 @@ def print_events(
     """Print the events of the service, one per line.
 
     `slimjobs log cat` does the same for a data directory.
+
+    --caller is for administrators. Reads, refused requests and deletions of output are not events: only the nodes' log
+    messages have them. Events of level 1, as 0.1.0 wrote them, name only the kind of their caller.
     """
     if follow and until is not None:
         raise click.UsageError("--until cannot be used with --follow")
+    HistoryFilter(caller=caller).checked()
+    client = connect(url)
     has_gap, is_empty = False, True
 
     def on_gap(index: int) -> None:
@@ -49,14 +61,32 @@ def print_events(
         print_stderr(
             f"slimjobs: incomplete: events before index {index} are missing; 'slimjobs log cat' may have older ones"
         )
+        if caller is not None:
+            _print_beginning(client, index)
 
-    client = connect(url)
     for event in client.events(
-        follow=follow, start=first, job=job, types=types or None, run=run, since=since, until=until, on_gap=on_gap
+        follow=follow,
+        start=first,
+        job=job,
+        types=types or None,
+        run=run,
+        caller=caller,
+        since=since,
+        until=until,
+        on_gap=on_gap,
     ):
         print_line(format_event(event.raw, as_json=as_json))
         is_empty = False
-    if is_empty:
+    if is_empty and caller is not None:
+        print_stderr("no events of this caller found")
+    elif is_empty:
         warn_if_restricted(client)
     if has_gap and (since is not None or (until is not None and is_empty)):
         raise CommandError(ExitCode.FAILED, "the events of this node do not cover the requested period")
+
+
+def _print_beginning(client: Client, index: int) -> None:
+    """Name the time of this index. One caller's few events do not show how far back the search went."""
+    with suppress(ClientError), closing(client.events(start=index)) as events:  # retention may have just dropped it
+        if (oldest := next(events, None)) is not None:
+            print_stderr(f"slimjobs: the search began at {utc_offset_millis(oldest.raw['At'])}")

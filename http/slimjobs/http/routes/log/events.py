@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.core.decide.errors import EventsGone, Unavailable
+from slimjobs.core.decide.errors import EventsGone, Forbidden, Unavailable
 from slimjobs.core.json.tree import printable
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.event_feed import cursor as event_feed_cursor
@@ -30,6 +30,7 @@ from slimjobs.http.problems import plain_problem, refusal_response
 from slimjobs.http.responses import EVENT_STREAM, NDJSON, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.declaration import NDJSON_TYPE, READ, ResponseSpec, RouteGroup
+from slimjobs.http.routes.runs.history import CALLER
 from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.views import RunPage
 
@@ -208,8 +209,9 @@ class EventStreamer:
         (event_feed_cursor.COMPLETE_FROM,),
     ),
     refusals=(*READ, EventsGone, 503),
-    parameters=(FROM, JOB_FILTER, TYPE_FILTER, RUN_FILTER, SINCE, UNTIL, LIMIT, LAST_EVENT, parameters.STALE),
-    description="External callers see only events of public jobs, without values of variables and without actors.",
+    parameters=(FROM, JOB_FILTER, TYPE_FILTER, RUN_FILTER, CALLER, SINCE, UNTIL, LIMIT, LAST_EVENT, parameters.STALE),
+    description="External callers see only events of public jobs, without values of variables and without actors. "
+    "The filter `caller` applies to an event's `Actor`.",
     logged_as=LoggedRead.EVENTS,
 )
 async def read_events(
@@ -226,8 +228,10 @@ async def read_events(
     if live and until is not None:
         raise parameters.bad_request("the parameter 'until' cannot be used with a live stream, which has no end")
     query = event_feed_cursor.EventQuery(
-        job, context.rights, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until
+        job, context.rights, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until, arguments[CALLER]
     )
+    if query.caller is not None and not context.rights.is_admin:
+        return refusal_response(Forbidden("Only administrators may filter by caller."), context.path)
     if job is not None and context.rights.grant and (refusal := await api.forbidden(job, context)) is not None:
         return refusal
     reply = await _read_index(api, query, stale or live)

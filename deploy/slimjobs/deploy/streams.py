@@ -1,7 +1,7 @@
 """The standard streams: makes sure that all three exist, and writes to them even if nobody reads.
 
-Data goes to stdout; if its reader leaves, the command ends early. Messages go to stderr, and never end or block
-anything.
+Data goes to stdout; if its reader leaves, the command ends early. Messages go to stderr, and never end
+anything. They block only within `waiting_for_stderr`.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ PROGRESS_SECONDS: Final = 0.5
 """The delay before progress is first shown, and between updates."""
 
 _progress_shown = False
+_wait_until = 0.0
 
 
 # The next file that is opened would get the number of a missing stream. If that is a socket or a segment of the log,
@@ -60,7 +61,18 @@ def _write(text: str) -> None:
 def _is_writable() -> bool:
     poll = select.poll()
     poll.register(STDERR, select.POLLOUT)
-    return bool(poll.poll(0))
+    return bool(poll.poll(max(0.0, _wait_until - time.monotonic()) * 1000))
+
+
+@contextlib.contextmanager
+def waiting_for_stderr(seconds: float) -> Iterator[None]:
+    """In this block, wait for a slow reader instead of dropping messages, but at most so long in total."""
+    global _wait_until
+    _wait_until = time.monotonic() + seconds
+    try:
+        yield
+    finally:
+        _wait_until = 0.0
 
 
 @contextlib.contextmanager

@@ -28,7 +28,7 @@ from slimjobs.core.machine.requests.reads import ReadContext
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.history import live
 from slimjobs.core.node.history.problems import Losses, StoreFacts
-from slimjobs.core.node.notifications.hook_secrets import secret_problems
+from slimjobs.core.node.notifications.hook_secrets import check_secrets
 from slimjobs.core.node.notifications.sender import WebhookSender
 from slimjobs.core.ports.orchestrator import NOTE_SUFFIX
 from slimjobs.eventlog.events import cluster, definitions, schedules
@@ -215,7 +215,7 @@ def webhooks():
         log.state.notifications.queues[name] = SimpleNamespace(**idle | fields)
     read = read_configuration(json.dumps({"Webhooks": {"24-7": {"UrlFile": "/missing", "Format": "Slack"}}}))
     problems = trio.run(WebhookSender(None, None, int).reload, read.configuration.webhooks)
-    problems += secret_problems(dict.fromkeys(NAMES, definitions.Hook(definitions.HookSignature.STANDARD, "/missing")))
+    problems += check_secrets(dict.fromkeys(NAMES, definitions.Hook(definitions.HookSignature.STANDARD, "/missing")))[1]
     jobs = {"public": "send", "paused": "page", "unusable": "missing"}
     yield found_in(log, inputs.WebhooksLoaded(frozenset(jobs), problems, jobs=jobs, faults={"early": 0}))
 

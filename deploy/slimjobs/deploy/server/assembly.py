@@ -36,6 +36,7 @@ from slimjobs.core.ports import Authenticator
 from slimjobs.core.ports.runner_storage import RunnerStorage
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import write_local_token
+from slimjobs.deploy.server.access_messages import log_access
 from slimjobs.deploy.server.backend import open_backend
 from slimjobs.deploy.server.directory import prepare_directory
 from slimjobs.deploy.server.heap import memory_budget
@@ -118,6 +119,7 @@ async def run_node(
         open_backend(settings, opened, declaration, access, stop) as backend,
         trio.open_nursery() as nursery,
     ):
+        log_access(settings, tokens, in_pod=in_pod)
         memory = memory_budget(settings)
         node = Node(opened.machine, opened.start_disk, backend.orchestrator, SystemClock(), backend.discovery, memory)
         node.history = history = LiveHistory(

@@ -187,3 +187,35 @@ async def test_changed_roles_are_logged(file, mock_clock, nursery):
         ("group", "ops", "read", "operate a-*"),
         ("user", "bob", "read", "operate a-*"),
     ]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        (f"ci:{FIRST}", f"# note\nci:{FIRST}", []),
+        ("", f"ci:{FIRST}", [("role changed", "token", "ci", "none", "admin", 1)]),
+        (f"ci:{FIRST}", f"ci:{SECOND}", [("tokens changed", "token", "ci", 1, 1, 1)]),
+        (f"ci:{FIRST}", f"ci:{FIRST}\nci:{SECOND}", [("tokens changed", "token", "ci", 1, 0, 2)]),
+        (f"proxy {FIRST}", "", [("tokens changed", "proxy", "", 0, 1, 0)]),
+        ("user a read\nuser a admin", "user a admin\nuser a read", [("role changed", "user", "a", "read", "admin")]),
+        ("user a admin", "user a raed\nuser a admin", [("role changed", "user", "a", "admin", "none")]),
+        ("user a read", "user a read\ngroup b admin", [("role changed", "group", "b", "none", "admin")]),
+        (
+            "user a read\ngroup b admin",
+            "group b admin\nuser a read",
+            [("order changed", "group", "b", None), ("order changed", "user", "a", "group b")],
+        ),
+    ],
+)
+async def test_reload_logs_each_change_of_access(file, mock_clock, nursery, before, after, expected):
+    file.write_text(before)
+    send, reports = trio.open_memory_channel(9)
+    nursery.start_soon(AccessTokens(file).reload_forever, send.send_nowait)
+    await trio.testing.wait_all_tasks_blocked()
+    file.write_text(after)
+    with capture_logs() as messages:
+        mock_clock.jump(POLL_SECONDS)
+        await reports.receive()
+    keys = ("event", "kind", "name", "before", "after", "added", "removed", "tokens", "follows")
+    assert [tuple(each[key] for key in keys if key in each) for each in messages[1:]] == expected
+    assert messages[0]["changes"] == len(expected)

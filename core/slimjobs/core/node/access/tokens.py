@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,6 +12,7 @@ from typing import Final, NamedTuple, NoReturn
 import structlog
 import trio
 
+from slimjobs.core.node.access.messages import NO_ROLE, MessageFields, change_messages, role_messages
 from slimjobs.core.node.access.token_file import LineKind, RoleLine, TokenFile, proxy_name
 from slimjobs.core.text_files import TextFileError, read_text_file
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, USER_OWNER, Grant, Rights, Role
@@ -22,7 +22,6 @@ POLL_SECONDS: Final = 1.0
 MAX_FILE_BYTES: Final = 64 * 1024
 MAX_PROBLEMS: Final = 10
 MAX_REMEMBERED_USERS: Final = 1000
-NO_ROLE: Final = "none"
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.configuration")
 
@@ -61,6 +60,14 @@ class AccessTokens:
     @property
     def has_proxy_lines(self) -> bool:
         return bool(self._lines.proxy_tokens or self._lines.users_and_groups)
+
+    @property
+    def proxy_token_count(self) -> int:
+        return len(self._lines.proxy_tokens)
+
+    def describe_roles(self) -> list[MessageFields]:
+        """The fields of a log message for each name and role."""
+        return list(role_messages(self._lines))
 
     def find(self, token: bytes) -> Credential | None:
         """The credential for a named token.
@@ -104,14 +111,18 @@ class AccessTokens:
             before = self._lines
             if not self._update(await trio.to_thread.run_sync(self._read, abandon_on_cancel=True)):
                 continue
-            _log.info("read the changed access tokens", tokens=len(self._lines.tokens), problems=len(self.problems))
+            self._log_changes(before)
             report(self.problems)
-            old, new = _roles_by_name(before), _roles_by_name(self._lines)
-            for key in old | new:
-                _log_if_changed(*key, old.get(key, NO_ROLE), new.get(key, NO_ROLE))
             for scope, credential in self._in_use.items():
                 if self.is_revoked(credential):
                     scope.cancel()
+
+    def _log_changes(self, before: TokenFile) -> None:
+        """The first message counts the others, so that a reader notices if stderr has dropped some."""
+        changes, tokens = list(change_messages(before, self._lines)), len(self._lines.tokens)
+        _log.info("read the changed access tokens", tokens=tokens, problems=len(self.problems), changes=len(changes))
+        for text, fields in changes:
+            _log.info(text, **fields)
 
     def _holder(self, digest: bytes) -> Credential | None:
         line = self._lines.tokens.get(digest)
@@ -133,7 +144,8 @@ class AccessTokens:
         A reload cannot log every such change, since joining a group changes the role without changing the file.
         """
         role = _role_text(user.rights)
-        _log_if_changed(LineKind.USER, user.name, self._user_roles.pop(user.name, role), role)
+        if (before := self._user_roles.pop(user.name, role)) != role:
+            _log.info("role changed", kind=LineKind.USER.value, name=user.name, before=before, after=role)
         self._user_roles[user.name] = role
         if len(self._user_roles) > MAX_REMEMBERED_USERS:
             del self._user_roles[next(iter(self._user_roles))]
@@ -178,17 +190,3 @@ def _rights(line: RoleLine, owner: str) -> Rights:
 
 def _role_text(rights: Rights) -> str:
     return " ".join((rights.role or NO_ROLE, *(rights.grant.jobs if rights.grant else ())))
-
-
-def _roles_by_name(lines: TokenFile) -> dict[tuple[LineKind, str], str]:
-    """The roles that the valid lines of each name give."""
-    roles = defaultdict(set)
-    for line in (*lines.tokens.values(), *lines.users_and_groups):
-        if line.role is not None:
-            roles[line.kind, line.name].add(_role_text(_rights(line, line.name)))
-    return {key: "; ".join(sorted(texts)) for key, texts in roles.items()}
-
-
-def _log_if_changed(kind: LineKind, name: str, before: str, after: str) -> None:
-    if before != after:
-        _log.info("role changed", kind=kind.value, name=name, before=before, after=after)

@@ -9,5 +9,6 @@ Read `sender` first, then `endpoints` (URLs and secrets), `messages` (texts and 
 also imports `mailer` (recipients and retries), `mail_content` and `smtp`.
 
 Every node imports `links` and `task`, which gives it the configured webhooks and reloads their secrets. The secrets of
-incoming hooks are stored in the same way, so the task also checks those, with `hook_secrets`.
+incoming hooks are stored in the same way, so the task also checks those, with `hook_secrets`. `setup_log` logs
+what has changed in either.
 """

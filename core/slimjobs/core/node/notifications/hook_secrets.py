@@ -1,4 +1,4 @@
-"""Reads the secrets of signed hooks. `load_keys` and `secret_problems` block on the disk: call them in a thread."""
+"""Reads the secrets of signed hooks. `load_keys` and `check_secrets` block on the disk: call them in a thread."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from slimjobs.core.configuration.fields.webhooks import MAX_SECRETS, Credential,
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.core.node.notifications.endpoints import WebhookError, load_credential
+from slimjobs.core.node.notifications.setup_log import SetupParts
 from slimjobs.eventlog.events.definitions import Hook, HookSignature
 
 
@@ -40,13 +41,15 @@ def _parse_lines(text: str) -> tuple[bytes, ...]:
     return tuple(line.encode() for line in lines)
 
 
-def secret_problems(hooks: Mapping[str, Hook]) -> tuple[Problem, ...]:
-    """A problem for each of these signed hooks, given by job, whose secret this node lacks."""
+def check_secrets(hooks: Mapping[str, Hook]) -> tuple[dict[str, SetupParts], tuple[Problem, ...]]:
+    """The setup of each of these signed hooks, given by job, and a problem for each whose secret this node lacks."""
+    setups: dict[str, SetupParts] = {}
     problems = []
     for job, hook in hooks.items():
+        setups[job] = {"signature": str(hook.signature), "usable": False}
         try:
-            load_keys(hook)
+            setups[job].update(secret=load_keys(hook), usable=True)
         except WebhookError as error:
             text = f"The hook of job '{job}' refuses all requests at this node: {error}"
             problems.append(Problem(text, ProblemKind.HOOK_SECRET, name=job))
-    return tuple(problems)
+    return setups, tuple(problems)

@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING, Final
 import h11
 import trio
 
-from slimjobs.core.configuration.fields.webhooks import Webhook, Webhooks, http_webhooks, keys_unused_by_mail
+from slimjobs.core.configuration.fields.webhooks import (
+    JobWebhook,
+    Webhook,
+    Webhooks,
+    http_webhooks,
+    keys_unused_by_mail,
+)
 from slimjobs.core.machine.inputs import DeliveryEnded
 from slimjobs.core.machine.outputs import StartDelivery
 from slimjobs.core.machine.problems.kinds import ProblemKind
@@ -22,6 +28,7 @@ from slimjobs.core.node.notifications.endpoints import DeliveryResult, Endpoint,
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message, message_headers, render
 from slimjobs.core.node.notifications.retry_after import retry_after_seconds
+from slimjobs.core.node.notifications.setup_log import SetupParts
 from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunId
@@ -79,6 +86,21 @@ class WebhookSender:
             for name in with_url
             for text in self._problems(name, with_url[name])
         )
+
+    def setup_of(self, name: str, webhook: Webhook | JobWebhook) -> SetupParts:
+        """What a webhook of the last `reload` gets, and where that goes. The values include secrets."""
+        if isinstance(webhook, JobWebhook):
+            return {"usable": True, "job": webhook.job}
+        to = self._endpoints[name]
+        parts: SetupParts = {"faults": webhook.faults, "format": webhook.format, "output_lines": webhook.output_lines}
+        parts["usable"] = not isinstance(to, str)
+        if isinstance(to, Endpoint):
+            parts.update(server=(to.is_tls, to.host, to.port), login=to.authorization, path=to.target, secret=to.keys)
+        elif not isinstance(to, str):
+            url = to.url
+            parts.update(server=(url.is_implicit_tls, url.is_plain, url.host, url.port), login=(url.user, url.password))
+            parts.update(sender=url.sender, recipients=set(url.recipients))
+        return parts
 
     def _mailer(self, name: str, url: MailUrl) -> Mailer:
         from slimjobs.core.node.notifications.mailer import Mailer  # most nodes never need it

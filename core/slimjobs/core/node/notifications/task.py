@@ -25,6 +25,7 @@ from slimjobs.core.node.attention import last_failures
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.core.node.notifications.links import NotificationLinks
+from slimjobs.core.node.notifications.setup_log import SetupLog, SetupParts
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.definitions import Hook
 from slimjobs.eventlog.events.faults import FAULTS_LEVEL
@@ -48,6 +49,7 @@ class WebhookTask:
         self._reported: WebhooksLoaded | None = None
         self._earlier_failures: tuple[AttentionEntry, ...] | None = None
         self._lock = trio.Lock()
+        self._webhook_log, self._hook_log = SetupLog("webhook"), SetupLog("hook")
 
     @property
     def _configured(self) -> Webhooks:
@@ -98,12 +100,18 @@ class WebhookTask:
                 from slimjobs.core.node.notifications.sender import WebhookSender  # most nodes never need it
 
                 self._sender = WebhookSender(self._node.history, self._links, lambda: self._node.wall_ms)
-            problems = () if self._sender is None else await self._sender.reload(webhooks)
+            problems: tuple[Problem, ...] = ()
+            if self._sender is not None:
+                problems = await self._sender.reload(webhooks)
+                self._webhook_log.update((name, self._sender.setup_of(name, each)) for name, each in webhooks.items())
             self._loaded = webhooks
+            hook_setups: dict[str, SetupParts] = {}
             if hooks := self._signed_hooks:
-                from slimjobs.core.node.notifications.hook_secrets import secret_problems  # most nodes never need it
+                from slimjobs.core.node.notifications.hook_secrets import check_secrets  # most nodes never need it
 
-                problems += await trio.to_thread.run_sync(secret_problems, hooks)
+                hook_setups, hook_problems = await trio.to_thread.run_sync(check_secrets, hooks)
+                problems += hook_problems
+            self._hook_log.update(hook_setups.items())
             if (loaded := webhooks_loaded(webhooks, problems, self._earlier_failures)) != self._reported:
                 self._reported = loaded
                 self._node.report_webhooks(loaded)

@@ -349,6 +349,7 @@ REQUESTS = {
     "ShowAttention/holdups": ShowAttention((), (), internal=True, holdups=HOLDUPS),
     "ShowCluster": ShowCluster(),
     "DismissJob": DismissJob("fib", internal=True, repeated=True),
+    "DismissJob/note": DismissJob("fib", internal=True, note="OPS-142"),
 }
 
 RESULTS = {

@@ -8,6 +8,7 @@ import pytest
 import trio
 
 from slimjobs.eventlog.events.definitions import Definition, Visibility
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS
 from slimjobs.eventlog.events.runs import parse_run_id
 from tests.http.support.client import TRUSTING, Client, running
 from tests.http.support.live_node import node_with_history
@@ -115,11 +116,25 @@ async def test_dismissal_is_among_the_changes(client, outsider):
     ]
     for target in ("/changes", "/events"):
         assert b"hidden" not in (await outsider.get(target)).body
-    assert (await client.post("/queues/open/dismiss", {"Reason": NOTE})).status == 400
+    assert (await client.post("/queues/open/dismiss", {"Until": 1})).status == 400
     misspelt = await client.post("/queues/opne/dismiss")
     assert (misspelt.status, "did you mean 'open'?" in misspelt.json["detail"]) == (404, True)
     for job in ("open", "hidden", "absent"):
         assert (await outsider.post(f"/queues/{job}/dismiss")).status == 403
+
+
+async def test_external_caller_sees_the_dismissal_without_its_reason(client, outsider):
+    assert (await client.post("/queues/open/dismiss", {"Reason": NOTE})).status == 204
+    for target in ("/changes", "/events"):
+        assert NOTE.encode() in (await client.get(target)).body
+        body = (await outsider.get(target)).body
+        assert (b"Dismissed" in body, NOTE.encode() in body) == (True, False), target
+
+
+async def test_invalid_reason_dismisses_nothing(client):
+    for reason in ("two\nlines", "\x1b[2J", "x" * (MAX_NOTE_CHARACTERS + 1), ["a"]):
+        assert (await client.post("/queues/open/dismiss", {"Reason": reason})).status == 400
+    assert (await client.get("/changes?kind=Queue")).json == []
 
 
 async def test_dismissal_has_a_body_only_if_the_caller_prefers_one(client):

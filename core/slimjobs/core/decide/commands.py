@@ -348,6 +348,7 @@ class PausePool(Privileged, Command, frozen=True, tag="PausePool"):
 
 
 @added(6, name="dismissing a job's faults")
+@added(8, "note", name="the reason for a dismissal")
 class DismissJob(CarriesRights, Command, frozen=True, tag="DismissJob"):
     """Settle the failures of a job, and the times that its schedules owe."""
 
@@ -355,6 +356,7 @@ class DismissJob(CarriesRights, Command, frozen=True, tag="DismissJob"):
     internal: bool
     repeated: bool = False
     grant: Grant | None = None
+    note: str = ""
 
 
 @added(2, name="reporting the progress of an archive")

@@ -12,7 +12,9 @@ from slimjobs.core.decide.commands import Dismissed, DismissJob
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Forbidden, OutcomeUnknown, Refusal, UnknownQueue
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
+from slimjobs.core.decide.validation import validate_text
 from slimjobs.eventlog.events.names import is_job_name
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.schedules import JobDismissed
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
@@ -25,7 +27,9 @@ FindNotices = Callable[[DismissJob, int], tuple[AttentionEntry, ...]]
 
 def validate_dismissal(command: DismissJob) -> str:
     """What is wrong with the form of a command that another node has sent; empty if nothing is."""
-    return "" if is_job_name(command.job) else "a request with an invalid job name"
+    if not is_job_name(command.job):
+        return "a request with an invalid job name"
+    return validate_text(command.note, "reason", MAX_NOTE_CHARACTERS)
 
 
 def decide_dismissal(state: State, command: DismissJob, find_notices: FindNotices, wall_ms: int) -> Decision | Refusal:
@@ -48,7 +52,7 @@ def decide_dismissal(state: State, command: DismissJob, find_notices: FindNotice
     if command.repeated and dismissed_at is not None and dismissed_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
     kinds = tuple(sorted({str(each.kind) for each in notices}))
-    return Decision(Dismissed(notices), (JobDismissed(job, kinds),))
+    return Decision(Dismissed(notices), (JobDismissed(job, kinds, command.note),))
 
 
 def _is_known(state: State, job: str) -> bool:

@@ -355,16 +355,19 @@ class AsyncOperations(AsyncClientBase):
         with self._route("the list of what needs attention"):
             return [AttentionItem(each) for each in (await self.request("GET", "/attention")).body]
 
-    async def dismiss(self, job: str) -> list[AttentionItem]:
+    async def dismiss(self, job: str, *, reason: str | None = None) -> list[AttentionItem]:
         """Settle a job's failures, and the times that its schedules owe, so that `attention` no longer lists them.
 
         No run is stopped or changed. A run that hangs, and `JobOverdue`, stay listed.
 
         The job's day-old notices are marked as intended, so alerts no longer send them. Returns those notices.
+
+        A `reason` needs event level 8. An older service refuses it, and dismisses nothing.
         """
+        body = None if reason is None else {"Reason": values.to_json("reason", reason)}
         with self._route("dismiss a job's faults"):
             path = f"/queues/{_job_segment(job)}/dismiss"
-            response = await self.request("POST", path, headers={"Prefer": "return=representation"})
+            response = await self.request("POST", path, body, headers={"Prefer": "return=representation"})
         return [] if response.status == 204 else [AttentionItem(each) for each in response.body["Intended"]]
 
     def events(

@@ -209,15 +209,17 @@ class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=Fa
     job: str
 
 
-@event("JobDismissed", archive="job intended")
+@event("JobDismissed", archive="job intended reason")
 @added(6, name="dismissing a job's faults")
 @added(7, "intended")
+@added(8, "note", name="the reason for a dismissal", show_in_text=True)
 class JobDismissed(msgspec.Struct, frozen=True, array_like=True, tag=124, gc=False):
     """An operator has settled the failures of a job, and the times that its schedules owe. No run is changed."""
 
     job: str
     intended: tuple[str, ...] = ()
     """The kinds of the job's day-old notices that are now marked as intended, such as `SchedulePaused`."""
+    note: str = ""
 
 
 @event("BackupExpected", archive="node backup_at backup_index")

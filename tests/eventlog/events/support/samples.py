@@ -330,5 +330,6 @@ EVENTS: tuple[Event, ...] = (
         ended=faults.FaultList(),
         ongoing=faults.FaultList(1, (faults.Fault("key", "RunFailed", "fib", "", failing_schedules=2),)),
     ),
+    schedules.JobDismissed("fib", note="OPS-142"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

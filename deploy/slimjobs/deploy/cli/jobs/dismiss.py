@@ -15,8 +15,9 @@ from slimjobs.deploy.streams import print_stderr, printable
 
 @click.command()
 @click.argument("job")
+@click.option("--reason", help="Why, such as a ticket's number; shown in `changes` and by `show`.")
 @options.client_options
-def dismiss(job: str, url: str, as_json: bool) -> None:
+def dismiss(job: str, reason: str | None, url: str, as_json: bool) -> None:
     """Dismiss a job's failures, missed times and day-old notices.
 
     `slimjobs status` stops listing the failures of JOB so far, and the times that its schedules owe. Later ones are
@@ -27,7 +28,7 @@ def dismiss(job: str, url: str, as_json: bool) -> None:
 
     No run is stopped or changed. A run that hangs stays listed until it ends, and an overdue job until it succeeds.
     """
-    intended = connect(url).dismiss(job)
+    intended = connect(url).dismiss(job, reason=reason)
     if as_json:
         click.echo(json.dumps({"Name": job.lower()}))
     else:

@@ -67,6 +67,9 @@ LIMIT_BODY: Final = Body(
     inherited=PAUSE_BODY.fields,
     example={"Limit": 1},
 )
+DISMISSAL_BODY: Final = Body(
+    "DismissalRequest", "A reason for other operators. It needs event level 8.", REASON, example={"Reason": "OPS-142"}
+)
 
 
 @schema_name("Queue")
@@ -180,13 +183,13 @@ dismissal_group: Final = RouteGroup(
     json_spec(200, "The same, with `Prefer: return=representation`.", DismissalJson("fibonacci", [])),
     refusals=REFUSALS,
     parameters=(JOB, PREFERS_BODY),
+    body=DISMISSAL_BODY,
     description="No run is stopped or changed. A run that hangs, and `JobOverdue`, stay in `GET /attention`. "
     "So do the notices, but alerts no longer send them.",
 )
 async def dismiss_job(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    if problems := problems_of_unexpected_body(arguments.request.body):
-        raise BadBody(problems)
-    reply = await api.command(DismissJob(arguments[JOB], **context.rights.as_fields()), context)
+    note = DISMISSAL_BODY.read(arguments.request.body)[REASON] or ""
+    reply = await api.command(DismissJob(arguments[JOB], note=note, **context.rights.as_fields()), context)
     if isinstance(reply.value, Dismissed):
         if arguments[PREFERS_BODY]:
             intended = [attention_json(each) for each in reply.value.intended]

@@ -8,10 +8,11 @@ import click
 
 from slimjobs.client import Client, ClientError, JobRun
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, json_option
-from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.client import Row, connect, print_warning
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal, status_text
 from slimjobs.deploy.cli.printing.tables import print_line
 from slimjobs.deploy.cli.reports.failures import last_lines
+from slimjobs.deploy.cli.reports.overrides import override_lines
 from slimjobs.deploy.cli.reports.run_detail import print_run
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource
@@ -38,10 +39,22 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
             service = connect(url)
             found = service.get(run)
             progress = _progress(service, found) if is_for_people else ""
-        print_run(found.raw, as_json, progress)
+        recorded = {} if as_json else _from_history(source, found)
+        print_run(found.raw, as_json, progress, override_lines(recorded))
         if is_for_people and status_text(found.raw) == "Failed":
-            for line in (*_output(source, found), *(_next_steps(source, found) if directory is None else ())):
+            for line in (*_output(source, found), *(_next_steps(found, recorded) if directory is None else ())):
                 print_line(line)
+
+
+def _from_history(source: HistorySource, run: JobRun) -> Row:
+    """The run with the fields that only the history has. Empty, with a warning, if that cannot be read."""
+    if "LogEvents" in run.raw:
+        return run.raw
+    try:
+        return source.find_run(run.id)
+    except (ClientError, CommandError) as error:
+        print_warning(f"the overrides of this run, and what followed it, are not known: {error}")
+        return {}
 
 
 def _output(source: HistorySource, run: JobRun) -> list[str]:
@@ -51,13 +64,12 @@ def _output(source: HistorySource, run: JobRun) -> list[str]:
         return [f"  output: not available. {error}"]
 
 
-def _next_steps(source: HistorySource, run: JobRun) -> list[str]:
+def _next_steps(run: JobRun, recorded: Row) -> list[str]:
     """The commands for a failed run. If another run has taken over its work, a retry could do that work twice."""
     if run.requeued_as:
         return [f"to see its next try: slimjobs show {run.job}/{run.requeued_as}"]
-    with suppress(ClientError, CommandError):  # only the history knows the retries, and it may be unavailable
-        if retries := (source.run(run.id) or run.raw).get("Retries"):
-            return [f"to see its retry: slimjobs show {run.job}/{retries[-1]}"]
+    if retries := recorded.get("Retries"):
+        return [f"to see its retry: slimjobs show {run.job}/{retries[-1]}"]
     return [f"to run it again: slimjobs retry {run.ref}", f"if you do not need the work: slimjobs dismiss {run.job}"]
 
 

@@ -28,8 +28,8 @@ _EVENT_WORDS: Final = {
 """Other events are named by the words of their type."""
 
 
-def print_run(detail: Row, as_json: bool, progress: str = "") -> None:
-    """Print a run, as the lists or the history have it."""
+def print_run(detail: Row, as_json: bool, progress: str = "", notes: Iterable[str] = ()) -> None:
+    """Print a run, as the lists or the history have it. `notes` are further lines before its events."""
     run_text.warn_if_partial(detail)
     if as_json:
         click.echo(json.dumps(detail))
@@ -47,7 +47,7 @@ def print_run(detail: Row, as_json: bool, progress: str = "") -> None:
         print_line(f"  scheduled for {local_time(detail['ScheduledTimestamp'], dated=True)}")
     if in_words and (usage := run_text.usage_text(detail)):
         print_line(f"  {usage}{' (includes the page cache)' if 'PeakMemoryBytes' in detail else ''}")
-    for line in _details(run):
+    for line in (*_details(run), *notes):
         print_line(f"  {line}")
     for why in run.why:
         line = f"waiting: {_wait_words(why)}" if in_words else f"waiting ({why.kind}): {why.detail}"

@@ -103,7 +103,8 @@ CHANGED_IF_ACTIVE = {
     "StoredRun": dict.fromkeys(("status", "reason", "ended_at", "events", "holds_slot"), _FAILS),
     "RetrySource": dict.fromkeys(("status", "reason"), _FAILS),
     "HistoryRunDetailJson": dict.fromkeys(
-        ("status", "reason", "finish_timestamp", "events", "log_events", "follow_ups"), _FAILS
+        ("status", "reason", "finish_timestamp", "events", "log_events", "follow_ups", "succeeded_retry", "dismissal"),
+        _FAILS,
     ),
 }
 
@@ -113,7 +114,11 @@ CHANGED_BY_RESTORE = {
     "RunJson": {"why": _PAUSES, "progress": _FAILS_ITEMS},
     "StoredRun": {"overtaken": "in a queued run it is the queue's count of admissions, which begins again"},
     "RetrySource": {"group_state": _FAILS_ITEMS},
-    "HistoryRunDetailJson": {"waits": _PAUSES, "progress": _FAILS_ITEMS},
+    "HistoryRunDetailJson": {
+        "waits": _PAUSES,
+        "progress": _FAILS_ITEMS,
+        "not_checked": "what followed a failure may have been lost",
+    },
 }
 
 _NO_CALLER = "a snapshot has no callers and causes"

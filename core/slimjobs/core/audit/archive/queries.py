@@ -18,6 +18,7 @@ from slimjobs.core.audit.archive.search import UnsearchedFields, is_real_match
 from slimjobs.core.audit.archive.seeds import GapSeed, SeededView
 from slimjobs.core.audit.archive.selection import RunSelection, enqueuing_only, has_waited, in_batches
 from slimjobs.core.audit.archive.view import ArchiveView
+from slimjobs.core.node.history.queries.after_failure import after_failures
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS
 from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.core.node.history.rendering import ChangeJson, HistoryRunDetailJson, HistoryRunJson
@@ -70,16 +71,32 @@ class ArchiveQueries:
             row = history.row(run).value
             declared = None if row is None else history.tables.definition(row.definition)
             if row is None or declared is None or not has_waited(self._view, row):
-                return history.run(run)
+                return self._detail(history, run)
             trigger = next(iter(history.tables.at(StoredTrigger, "triggers", [row.seq])), NO_TRIGGER)
         selection.add_wait(row, effective(declared.definition, trigger.overrides))
         with self._selected_history(selection) as history:
-            return history.run(run)
+            return self._detail(history, run)
 
     def run_without_waits(self, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
         """Like `run`, but faster, since it does not explain the run's waits. The result's `waits` are not valid."""
         with self._history_of(run) as history:
-            return history.run(run)
+            return self._detail(history, run)
+
+    def _detail(self, history: HistoryReader, run: RunId) -> views.HistoryResult[HistoryRunDetailJson | None]:
+        """A run of this store. Dismissals name no run, so they are in no selection, and have a store of their own."""
+        result, row = history.run(run), history.row(run).value
+        if result.value is None or row is None or row.status is not views.HistoryStatus.FAILED:
+            return result
+        found = after_failures(self._dismissals_and_recoveries.tables, ALL_ROWS, [row], result.start)[row.seq]
+        detail = replace(result.value, dismissal=found["dismissal"], not_checked=found["not_checked"])
+        return replace(result, value=detail)
+
+    @cached_property
+    def _dismissals_and_recoveries(self) -> HistoryReader:
+        types = ("JobDismissed", "ClusterFounded")
+        records = self._view.records(self._view.with_types(types), lambda line: line.type in types)
+        without_runs = ((index, enqueuing_only(each, ())) for index, each in records)
+        return self._stack.enter_context(self._history(without_runs, []))
 
     def row(self, run: RunId) -> views.HistoryResult[StoredRun | None]:
         """The stored row of a run. Its counts of other runs are not valid, since the store has only a selection."""

@@ -76,8 +76,10 @@ class RunSelection:
         self._versions: set[int] = set()
         originals, later, earlier = self._add(runs, origins)
         while originals := originals - self._runs:  # a try has the caller and the schedule of the first one
-            originals, _, _ = self._add(originals, seeded.enqueuing(originals))
-        self._add(later.keys() - self._runs, set(later.values()))
+            originals, retries, _ = self._add(originals, seeded.enqueuing(originals))
+            later |= retries
+        while missing := later.keys() - self._runs:  # any retry of a retry may be the one that succeeded
+            _, later, _ = self._add(missing, {later[run] for run in missing})
         earlier -= self._runs
         self._add(earlier, seeded.enqueuing(earlier))
 

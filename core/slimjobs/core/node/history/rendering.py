@@ -22,7 +22,7 @@ from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.record import Record, type_name
 from slimjobs.eventlog.events.roles import Rights, Role
-from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.events.schedules import JobDismissed, schedule_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.utc import utc_millis
 from slimjobs.projections.history import views
@@ -61,6 +61,21 @@ class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
     schedule: str | None = None
     instant: int | None = None
     role: Role | None = None
+
+
+class SucceededRetryJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The first retry or try that succeeded after a failure. It may repeat another failed run of the same work."""
+
+    id: str
+    finish_timestamp: int
+
+
+class RunDismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The first dismissal of a job after a failure. `Reason` needs a role, and `Caller` is for administrators."""
+
+    at: int
+    reason: str
+    caller: CallerJson | None
 
 
 class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -106,7 +121,8 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     `ScheduledTimestamp` is the instant that it is for, if any. A group has `Progress`, and its items have `Group`.
     `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
     `ImageDigest` is that of the last attempt that has one. `CpuSeconds` is the sum over its attempts, and
-    `PeakMemoryBytes` their maximum. With `results`, it has `Retries` and any `Result`, as in `HistoryRunDetail`.
+    `PeakMemoryBytes` their maximum. With `results`, it has `Retries`, any `Result`, and what followed a failure, as in
+    `HistoryRunDetail`.
     With `tail`, a failed run has `Failure`, the `Detail` of its event `RunFailed`, and for administrators any `Parent`.
     If the output of its last attempt is kept, `Output` has its last lines with their control codes, at most 4 KiB.
     `OutputTruncated` is true if those lines may be incomplete: their beginning was cut off, or the run was stopped and
@@ -121,6 +137,9 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     parent: str | msgspec.UnsetType = msgspec.UNSET
     output: str | msgspec.UnsetType = msgspec.UNSET
     output_truncated: bool | msgspec.UnsetType = msgspec.UNSET
+    succeeded_retry: SucceededRetryJson | msgspec.UnsetType | None = msgspec.UNSET
+    dismissal: RunDismissalJson | msgspec.UnsetType | None = msgspec.UNSET
+    not_checked: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -155,6 +174,8 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     in the queue, -1 while it is still there. `LogEvents` are its events with all their fields, as in `/events`.
     `Retries` are the last 100 runs that repeat it, oldest first. `Result` is what a job with `KeepResult` returned.
     With `ResultMasked`, `***` in it stands for a secret. `Warnings` name what makes its outcome doubtful.
+    A failed run has `SucceededRetry` and `Dismissal`, each null if none was found. If one may have been missed,
+    `NotChecked` says why.
     """
 
     path: str
@@ -173,6 +194,9 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     result_masked: bool | msgspec.UnsetType = msgspec.UNSET
     warnings: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
     logs_url: str | msgspec.UnsetType = msgspec.UNSET
+    succeeded_retry: SucceededRetryJson | msgspec.UnsetType | None = msgspec.UNSET
+    dismissal: RunDismissalJson | msgspec.UnsetType | None = msgspec.UNSET
+    not_checked: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -401,6 +425,14 @@ def change_json(row: StoredChange, viewer: Rights) -> ChangeJson:
         fields=[FieldChangeJson(*each) for each in changed_fields(row, viewer=viewer)],
         partial=row.partial,
     )
+
+
+def dismissal_json(row: StoredChange | None, viewer: Rights) -> RunDismissalJson | None:
+    """The change that records a dismissal, as a failed run shows it."""
+    if row is None or not isinstance(row.after, JobDismissed):
+        return None
+    caller = _caller_json(row.actor, row.cause) if viewer.is_admin else None
+    return RunDismissalJson(row.at, row.after.note if viewer.has_role else "", caller)
 
 
 def describe_gaps(gaps: Sequence[views.HistoryGap]) -> str:

@@ -151,7 +151,9 @@ ALL_COLUMNS: Final = parameters.switch(
     "filled only for administrators.",
 )
 RESULTS: Final = parameters.switch(
-    "results", "Adds `Result`, `ResultTruncated`, `ResultMasked` and `Retries` to JSON and NDJSON."
+    "results",
+    "Adds `Result`, `ResultTruncated`, `ResultMasked` and `Retries` to JSON and NDJSON, and to failed runs "
+    "`SucceededRetry` and `Dismissal`.",
 )
 TAIL: Final = msgspec.structs.replace(
     parameters.integer(

@@ -15,6 +15,7 @@ from slimjobs.core.json.memory_cost import Shape, cost
 from slimjobs.core.node.history import api, rendering
 from slimjobs.core.node.history.queries import conditions as history_conditions
 from slimjobs.core.node.history.queries import overview, retries, work_status
+from slimjobs.core.node.history.queries.after_failure import after_failures
 from slimjobs.core.node.history.queries.comparison import ComparisonQuery
 from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_and_retries, result_fields, run_detail
 from slimjobs.core.node.history.queries.failures import failure_fields, while_they_fit
@@ -164,9 +165,11 @@ class HistoryReader:
         if extras.tail is not None:
             fields = (failure_fields(self.tables, row, extras.tail, self._scope.viewer) for row in rows)
             failures = while_they_fit(fields, PAGE_BYTES, self._take_memory)
+        followed = after_failures(self.tables, self._scope, rows, self.progress.start) if extras.results else {}
         listed: list[rendering.HistoryRunJson] = []
         for row, summary, failure in zip(rows, page.value, failures, strict=False):
             result = result_and_retries(self.tables, self._scope, row, summary) if extras.results else {}
+            result |= followed.get(row.seq, {})
             listed.append(rendering.ListedRunJson(**msgspec.structs.asdict(summary), **result, **failure))
         return self._result(listed, page.next if len(listed) == len(rows) else rows[len(listed) - 1].seq)
 
@@ -239,9 +242,9 @@ class HistoryReader:
             return self._result(None)
         (trigger,) = self.tables.at(history_rows.StoredTrigger, "triggers", [row.seq]) or [history_rows.NO_TRIGGER]
         (summary,) = self._runs_json([row], {row.seq: trigger})
-        return self._result(
-            run_detail(self.tables, self._scope, row, trigger, self._definition(row.definition), summary)
-        )
+        detail = run_detail(self.tables, self._scope, row, trigger, self._definition(row.definition), summary)
+        followed = after_failures(self.tables, self._scope, [row], self.progress.start)
+        return self._result(msgspec.structs.replace(detail, **followed.get(row.seq, {})))
 
     @_query
     def comparison(self, run: RunId) -> views.HistoryResult[rendering.ComparisonJson | None]:

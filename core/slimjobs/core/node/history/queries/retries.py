@@ -69,6 +69,15 @@ def _work_state(row: str) -> str:
         ) SELECT max(state) FROM work) END"""
 
 
+SUCCESSES_OF_PIECE: Final = f"""WITH RECURSIVE work (id, seq, has_succeeded) AS (
+    SELECT {_first_run("failed")}, 0, 0 FROM runs AS failed WHERE failed.seq = ?
+    UNION ALL
+    SELECT other.id, other.seq, other.status = {_SUCCEEDED}
+    FROM work CROSS JOIN runs AS other INDEXED BY runs_by_original WHERE other.retry_of = work.id AND NOT has_succeeded
+) SELECT seq FROM work WHERE has_succeeded"""
+"""SQL for the successes in the piece of work of the failed run with a given `seq`."""
+
+
 def _failed_items(group: str) -> str:
     return f"{ITEMS.format(group)} AND {NOT_SUCCEEDED}"
 

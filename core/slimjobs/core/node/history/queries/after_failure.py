@@ -1,0 +1,102 @@
+"""What followed a failed run: the first later success in its piece of work, and the first later dismissal of its job.
+
+`slimjobs.core.work.pieces` defines a piece of work. Any other success of the job may have had another input.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from msgspec import UNSET
+
+from slimjobs.core.node.history import rendering
+from slimjobs.core.node.history.queries.conditions import Scope, visible
+from slimjobs.core.node.history.queries.retries import SUCCESSES_OF_PIECE
+from slimjobs.core.node.history.store.tables import Tables
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.runs import RunFailed, RunId, run_id_text
+from slimjobs.projections.history.gaps import gaps_of
+from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun
+from slimjobs.projections.history.views import ChangeTopic, HistoryStart, HistoryStatus
+
+
+def after_failures(
+    tables: Tables, scope: Scope, rows: Iterable[StoredRun], start: HistoryStart
+) -> dict[int, dict[str, Any]]:
+    """For the `seq` of each failed run among these, the fields of its JSON that say what followed."""
+    failures = sorted((row for row in rows if row.status is HistoryStatus.FAILED), key=_failure_seq)
+    if not failures:
+        return {}
+    recovery = _last_recovery(tables, _failure_seq(failures[0]))
+    fields = {}
+    # Changes have no index, and a run may have 1,000 tries. So an answer serves later failures while it is valid.
+    retries: dict[RunId | None, rendering.SucceededRetryJson | None] = {}
+    dismissals: dict[tuple[str, str], StoredChange | None] = {}
+    for row in failures:
+        retry = retries.get(row.retry_of)
+        if row.retry_of not in retries or (retry is not None and retry.finish_timestamp < row.ended_at):
+            retry = _succeeded_retry(tables, scope, row)
+        dismissal = dismissals.get(names := (row.job, row.queue))
+        if names not in dismissals or (dismissal is not None and dismissal.seq < _failure_seq(row)):
+            dismissal = _first_dismissal(tables, scope, row)
+        retries[row.id], dismissals[names] = retry, dismissal
+        fields[row.seq] = {
+            "succeeded_retry": retry,
+            "dismissal": rendering.dismissal_json(dismissal, scope.viewer),
+            "not_checked": _not_checked(row, start, recovery, scope.viewer) or UNSET,
+        }
+    return fields
+
+
+def _last_recovery(tables: Tables, after_seq: int) -> int:
+    """The index at which a recovery or a restore last founded the cluster anew; 0 if none is that late."""
+    select = "SELECT max(seq) FROM changes WHERE seq > ? AND kind = ? AND instr(body, ?)"
+    job_and_action = encode("") + encode("Founded")
+    return tables.number(select, (after_seq, ChangeTopic.CLUSTER.value, job_and_action)) >> POSITION_BITS
+
+
+def _first_dismissal(tables: Tables, scope: Scope, failed: StoredRun) -> StoredChange | None:
+    """The first dismissal after a failure. That of `Default` covers all names that ran under it."""
+    where, names = visible(scope), (failed.job, failed.queue or failed.job)
+    where.add("seq > ? AND job IN (?, ?)", _failure_seq(failed), *names)
+    # The action has no column, so this searches the encoded body. No valid text contains the same bytes.
+    encoded = (b"".join(map(encode, (ChangeTopic.QUEUE, name, name, "Dismissed"))) for name in names)
+    where.add("kind = ? AND (instr(body, ?) OR instr(body, ?))", ChangeTopic.QUEUE.value, *encoded)
+    select = f"SELECT body FROM changes WHERE {where.sql} ORDER BY seq LIMIT 1"
+    return next(iter(tables.bodies(StoredChange, select, where.parameters)), None)
+
+
+def _succeeded_retry(tables: Tables, scope: Scope, failed: StoredRun) -> rendering.SucceededRetryJson | None:
+    where = visible(scope)
+    where.add(f"seq IN ({SUCCESSES_OF_PIECE})", failed.seq)
+    # After a clock reset, a later run may have an earlier time.
+    where.add("(ended_at >= ? OR seq > ?)", failed.ended_at, _failure_seq(failed))
+    select = f"SELECT body FROM runs NOT INDEXED WHERE {where.sql} ORDER BY ended_at, seq LIMIT 1"
+    for retry in tables.bodies(StoredRun, select, where.parameters):
+        return rendering.SucceededRetryJson(run_id_text(retry.id), retry.ended_at)
+    return None
+
+
+# This must not depend on the hidden rows, or it would reveal them.
+def _not_checked(failed: StoredRun, start: HistoryStart, recovery: int, viewer: Rights) -> str:
+    """Why a retry or a dismissal may have been missed; empty if none can."""
+    reasons = []
+    if gaps := [gap for gap in gaps_of(start) if gap.end << POSITION_BITS > _failure_seq(failed)]:
+        reasons.append(f"the history lacks {rendering.describe_gaps(gaps)}")
+    if viewer.has_role and recovery << POSITION_BITS > _failure_seq(failed):
+        reasons.append("the service was restored or recovered afterwards, which may have lost events")
+    if not viewer.has_role:
+        reasons.append("an external caller sees only public retries and dismissals")
+    elif viewer.only_owner is not None:
+        reasons.append("the role trigger sees only its own runs, and no dismissals")
+    elif not viewer.covers(failed.queue or failed.job):
+        reasons.append(f"this caller's role does not cover the dismissals of {failed.queue}")
+    return "; ".join(reasons)
+
+
+def _failure_seq(row: StoredRun) -> int:
+    """The position of the failure in the log. Times cannot order it: a dismissal may have the same millisecond."""
+    failure = next((each for each in row.events if type(each.event) is RunFailed), row.events[-1])
+    return row.index + failure.index << POSITION_BITS | failure.position

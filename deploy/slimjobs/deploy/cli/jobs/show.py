@@ -11,6 +11,7 @@ from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, 
 from slimjobs.deploy.cli.client import Row, connect, print_warning
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal, status_text
 from slimjobs.deploy.cli.printing.tables import print_line
+from slimjobs.deploy.cli.reports.after_failure import doubts_about, followed_lines, what_followed
 from slimjobs.deploy.cli.reports.failures import last_lines
 from slimjobs.deploy.cli.reports.overrides import override_lines
 from slimjobs.deploy.cli.reports.run_detail import print_run
@@ -28,7 +29,8 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
     """Show a run: its status, what happened to it, and why it is waiting.
 
     The NAME of a job means its latest run. Expired and deleted runs are read from the history. On a terminal, a
-    failure ends with its last lines of output, and the commands to retry or dismiss it.
+    failure names a retry that has succeeded, and the first later dismissal of its job. It ends with its last lines of
+    output, and the commands to retry or dismiss it.
     """
     is_for_people = is_for_terminal() and not as_json
     with open_source(url, directory) as source:
@@ -39,11 +41,23 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
             service = connect(url)
             found = service.get(run)
             progress = _progress(service, found) if is_for_people else ""
-        recorded = {} if as_json else _from_history(source, found)
-        print_run(found.raw, as_json, progress, override_lines(recorded))
+        recorded = {} if as_json and found.status != "Failed" else _from_history(source, found)
+        _print(source, found, recorded, as_json, progress)
         if is_for_people and status_text(found.raw) == "Failed":
             for line in (*_output(source, found), *(_next_steps(found, recorded) if directory is None else ())):
                 print_line(line)
+
+
+def _print(source: HistorySource, run: JobRun, recorded: Row, as_json: bool, progress: str) -> None:
+    """Piped text does not say what followed a failure, since scripts search it for words such as "succeeded"."""
+    if run.status != "Failed" or not (as_json or is_for_terminal()):
+        print_run(run.raw, as_json, progress, override_lines(recorded))
+        return
+    followed = what_followed(recorded)
+    print_run({**run.raw, **followed}, as_json, progress, (*override_lines(recorded), *followed_lines(followed)))
+    if recorded:  # otherwise the user has been warned already
+        for reason in doubts_about(source, followed):
+            print_warning(f"a retry or dismissal may be missing: {reason}")
 
 
 def _from_history(source: HistorySource, run: JobRun) -> Row:
@@ -66,11 +80,16 @@ def _output(source: HistorySource, run: JobRun) -> list[str]:
 
 def _next_steps(run: JobRun, recorded: Row) -> list[str]:
     """The commands for a failed run. If another run has taken over its work, a retry could do that work twice."""
+    if succeeded := recorded.get("SucceededRetry"):
+        return [f"to see its retry: slimjobs show {run.job}/{succeeded['Id']}"]
     if run.requeued_as:
         return [f"to see its next try: slimjobs show {run.job}/{run.requeued_as}"]
     if retries := recorded.get("Retries"):
         return [f"to see its retry: slimjobs show {run.job}/{retries[-1]}"]
-    return [f"to run it again: slimjobs retry {run.ref}", f"if you do not need the work: slimjobs dismiss {run.job}"]
+    again = f"to run it again: slimjobs retry {run.ref}"
+    if recorded.get("Dismissal"):
+        return [again]
+    return [again, f"if you do not need the work: slimjobs dismiss {run.job}"]
 
 
 def _progress(service: Client, run: JobRun) -> str:

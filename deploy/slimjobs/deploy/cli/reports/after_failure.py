@@ -1,0 +1,76 @@
+"""What followed failed runs, for `show` and `history --failed --json`: a retry that succeeded, and a dismissal.
+
+Null must not pass for "nothing followed" where the source cannot tell. Such a run has `NotChecked`, and a warning.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from slimjobs.deploy.cli.arguments.options import ArchiveLocation, LogLocation
+from slimjobs.deploy.cli.client import Row, print_warning
+from slimjobs.deploy.cli.printing.json_stream import print_array
+from slimjobs.deploy.cli.printing.run_text import actor_text
+from slimjobs.deploy.cli.printing.tables import local_time
+from slimjobs.deploy.cli.reports.failures import BATCH_RUNS, with_outputs
+from slimjobs.deploy.cli.sources.history_source import HistorySource
+
+_NOT_REPORTED: Final = {
+    "SucceededRetry": None,
+    "Dismissal": None,
+    "NotChecked": "the node is older than 0.8.0, or its history lacks the run",
+}
+
+
+def what_followed(recorded: Row) -> Row:
+    """The keys that say what followed a failure, from the history's detail of the run, which may be empty."""
+    if "Dismissal" not in recorded:
+        return _NOT_REPORTED
+    return {key: recorded[key] for key in _NOT_REPORTED if key in recorded}
+
+
+def followed_lines(run: Row) -> Iterator[str]:
+    """The keys of `what_followed` in words."""
+    if retry := run["SucceededRetry"]:
+        yield f"the retry {retry['Id']} succeeded at {local_time(retry['FinishTimestamp'], dated=True)}"
+    if dismissal := run["Dismissal"]:
+        by = f" by {actor}" if (actor := actor_text(dismissal)) else ""
+        reason = f": {dismissal['Reason']}" if dismissal["Reason"] else ""
+        yield f"dismissed at {local_time(dismissal['At'], dated=True)}{by}{reason}"
+
+
+def doubts_about(source: HistorySource, run: Row) -> Iterator[str]:
+    """The reasons why more may have followed a failure than the keys of `what_followed` say."""
+    if "NotChecked" in run:
+        yield run["NotChecked"]
+    if source.ends_at and not (run["SucceededRetry"] or run["Dismissal"]):
+        yield f"{source.location} ends at {local_time(source.ends_at, dated=True)}"
+
+
+def print_failures(source: HistorySource, location: LogLocation | None, runs: Iterator[Row], tail: int | None) -> None:
+    """Print failed runs as JSON, each with what followed it, and with `tail` lines of its output."""
+    doubts = Counter[str]()
+
+    def completed() -> Iterator[Row]:
+        for run, recorded in _with_details(source, location, runs):
+            followed = what_followed(recorded)
+            doubts.update(doubts_about(source, followed))
+            yield {**run, **followed}
+
+    print_array(completed() if tail is None else with_outputs(source, completed(), tail))
+    for reason, count in doubts.items():
+        print_warning(f"a retry or dismissal may be missing for {count:,} of these runs: {reason}")
+
+
+def _with_details(
+    source: HistorySource, location: LogLocation | None, runs: Iterator[Row]
+) -> Iterator[tuple[Row, Row]]:
+    if isinstance(location, ArchiveLocation):  # it has a run at hand only until its list moves on
+        yield from ((run, source.run_without_waits(run["Id"]) or {}) for run in runs)
+        return
+    while batch := list(islice(runs, BATCH_RUNS)):
+        listed = {row["Id"]: row for row in source.runs_with_results([run["Id"] for run in batch])}
+        yield from ((run, listed.get(run["Id"], {})) for run in batch)

@@ -29,9 +29,10 @@ from slimjobs.deploy.cli.printing.run_text import (
     status_text,
 )
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, print_table, truncate
+from slimjobs.deploy.cli.reports.after_failure import print_failures
 from slimjobs.deploy.cli.reports.changes import change_lines
 from slimjobs.deploy.cli.reports.coverage import ListRequest, coverage_of
-from slimjobs.deploy.cli.reports.failures import duration_between, failure_blocks, with_outputs
+from slimjobs.deploy.cli.reports.failures import duration_between, failure_blocks
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -104,8 +105,10 @@ def history(
         raise click.UsageError("--all-columns needs --csv; --json always has all fields.")
 
     def print_runs(source: HistorySource, runs: Iterator[Row]) -> None:
-        if as_json:
-            print_array(runs if tail is None else with_outputs(source, runs, tail))
+        if as_json and where.statuses == ("Failed",):
+            print_failures(source, directory, runs, tail)
+        elif as_json:
+            print_array(runs)
         elif failed:
             lines = DEFAULT_TAIL_LINES if tail is None else tail
             _print_blocks(failure_blocks(source, runs, lines), "no failed runs found")

@@ -113,7 +113,8 @@ def test_each_source_has_what_followed(story, kind, monkeypatch):
     rows, warnings = ask(f"history --failed {source}")
     assert {row["Id"]: followed(row) for row in rows} == story.expected
     assert rows == ask(f"history --status Failed --url {story.sources['url']}")[0]
-    assert (f"{DOUBT} for 4 of these runs: {story.sources[kind]} ends at" in warnings) == (kind != "url")
+    name = "archive" if kind == "archive" else "data directory"
+    assert (f"{DOUBT} for 4 of these runs: the {name} ends at" in warnings) == (kind != "url")
     assert {run: followed(ask(f"show {run} {source}")[0]) for run in story.expected} == story.expected
     [early], warnings = ask(f"history --failed --until {story.first.raw['FinishTimestamp'] + 1} {source}")
     assert (followed(early), DOUBT in warnings) == (story.expected[story.first.id], False)

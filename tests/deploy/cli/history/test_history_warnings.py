@@ -87,7 +87,8 @@ def test_partial_run_is_reported(log, command):
     log.write()
     write_log_start(log.files, LogStart(log.snapshots[0], DropReason.AGE))
     assert "incomplete" in offline(log, command, f"fib/{run_id_text(early)}").stderr
-    assert offline(log, command, f"fib/{run_id_text(late)}").stderr == ""
+    [note] = offline(log, command, f"fib/{run_id_text(late)}").stderr.splitlines()
+    assert note.startswith("slimjobs: this run may have gone on: the data directory ends at 20")
 
 
 @pytest.mark.parametrize("arguments", [["history", "--since"], ["history", "--active-at"], ["changes", "--since"]])

@@ -56,6 +56,7 @@ def explain(name_id: str, compare: bool, as_json: bool, url: str, directory: Log
     with _source_of(run_id, url, directory) as source:
         run = source.find_run(name)
         warn_if_partial(run)
+        source.warn_if_unfinished(run)
         if as_json:
             added = {"Comparison": _requested_comparison(source, run_id)} if compare else {}
             print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"], **added}))

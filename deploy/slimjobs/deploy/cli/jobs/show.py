@@ -43,6 +43,7 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
             progress = _progress(service, found) if is_for_people else ""
         recorded = {} if as_json and found.status != "Failed" else _from_history(source, found)
         _print(source, found, recorded, as_json, progress)
+        source.warn_if_unfinished(found.raw)
         if is_for_people and status_text(found.raw) == "Failed":
             for line in (*_output(source, found), *(_next_steps(found, recorded) if directory is None else ())):
                 print_line(line)

@@ -47,7 +47,7 @@ def doubts_about(source: HistorySource, run: Row) -> Iterator[str]:
     if "NotChecked" in run:
         yield run["NotChecked"]
     if source.ends_at and not (run["SucceededRetry"] or run["Dismissal"]):
-        yield f"{source.location} ends at {local_time(source.ends_at, dated=True)}"
+        yield source.describe_end()
 
 
 def print_failures(source: HistorySource, location: LogLocation | None, runs: Iterator[Row], tail: int | None) -> None:

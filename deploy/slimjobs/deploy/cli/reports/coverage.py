@@ -127,12 +127,10 @@ def _first_missing_instant(source: HistorySource, request: ListRequest, ends_at:
 
 
 def _describe_end(source: HistorySource, ends_at: int, first: int, due: int | None) -> str:
-    if not ends_at:
-        text = f"the {source.kind} has no events"
-    elif first > ends_at:
+    if 0 < ends_at < first:
         text = f"the log ends at {_local(ends_at)}, before the requested period"
     else:
-        text = f"the {source.kind} ends at {_local(ends_at)}"
+        text = source.describe_end()
     return text if due is None else f"{text}, but a schedule was due at {_local(due)}"
 
 

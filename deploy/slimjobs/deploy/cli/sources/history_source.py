@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, Literal
 
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
-from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.client import Row, print_warning
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 
@@ -131,6 +131,12 @@ class HistorySource(ABC):
             for first, last in self.gaps
         )
 
+    def describe_end(self) -> str:
+        """Where an archive or a data directory ends."""
+        if not self.ends_at:
+            return f"the {self.kind} has no events"
+        return f"the {self.kind} ends at {local_time(self.ends_at, dated=True)}"
+
     def find_run(self, name: str) -> Row:
         """The run `NAME/ID` or `ID`. Raises `CommandError` with 1 if the history does not have it."""
         job, _, run_id = name.rpartition("/")
@@ -141,7 +147,13 @@ class HistorySource(ABC):
             raise CommandError(ExitCode.FAILED, f"there is no run {name}; did you mean {run['Job']}/{run_id}?")
         self.warn_if_restricted()
         begins = f"; it {self.describe_extent()}" if self.begins_at else ""
-        raise CommandError(ExitCode.FAILED, f"the history at {self.location} has no run {name}{begins}")
+        ends = "" if self.ends_at is None else f"; {self.describe_end()}"
+        raise CommandError(ExitCode.FAILED, f"the history at {self.location} has no run {name}{begins}{ends}")
+
+    def warn_if_unfinished(self, run: Row) -> None:
+        """Warn if a run's status is only the last one that an archive or a data directory has."""
+        if self.ends_at and run["FinishTimestamp"] < 0:
+            print_warning(f"this run may have gone on: {self.describe_end()}")
 
     def earlier_attempt_note(self, run: Row) -> str:
         """A warning if the output just read is not that of the run's last attempt; otherwise empty."""

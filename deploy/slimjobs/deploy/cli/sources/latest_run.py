@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from slimjobs.client import AccessDenied
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.arguments.options import RUN_ID, run_argument
@@ -21,7 +22,13 @@ def run_or_latest(source: HistorySource, text: str, *, for_output: bool = False)
     is_like_id = RUN_ID.fullmatch(text) is not None
     if not text or "/" in text or (is_like_id and source.run(text) is not None):
         return run_argument(text)
-    for row in source.rows("runs", HistoryFilter(job=text).checked(), 1):
+    try:
+        latest = list(source.rows("runs", HistoryFilter(job=text).checked(), 1))
+    except AccessDenied:
+        if is_like_id:  # a role with patterns is refused every other name, but this is more likely an unknown run
+            return text
+        raise
+    for row in latest:
         takes_previous = for_output and row["Status"] == "Queued" and row.get("Requeues")
         run = f"{row['Job']}/{row['RetryOf' if takes_previous else 'Id']}"
         print_stderr(f"slimjobs: the latest run is {run}")

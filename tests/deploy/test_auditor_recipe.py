@@ -5,7 +5,7 @@ import io
 import json
 import re
 import subprocess
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 import pytest
@@ -71,7 +71,8 @@ def quarter(tmp_path_factory):
 
 def ask(quarter, request, source, period="quarter", **words):
     start, end = (at.date().isoformat() for at in PERIODS[period])
-    words |= {"PERIOD": f"--since {start} --until {end}", "START": start, "END": end}
+    last = (PERIODS[period][1] - timedelta(seconds=1)).isoformat()
+    words |= {"PERIOD": f"--since {start} --until {end}", "FIRST": start, "LAST": last}
     line = " ".join(words.get(word, word) for word in COMMANDS[request].split())
     settings = {"SLIMJOBS_URL": quarter.sim.url, "SLIMJOBS_TOKEN": quarter.sim.tokens[source.caller]}
     return slimjobs_in_process(*line.split(), *source.options.split(), **settings)
@@ -234,7 +235,7 @@ def test_evidence(quarter, name, last_day):
     done = ask(quarter, "evidence that the archive is unaltered", SOURCES["admin"], archive=name)
     dates = re.findall(r"\d{4}-\d\d-\d\d", done.stderr.splitlines()[-1])
     assert (done.returncode, dates) == (0, [str(day(each).date()) for each in (-1, last_day)])
-    assert ("except for its gaps" in done.stderr) == (name == "gapped")
+    assert ("the gap of the entries" in done.stderr) == (name == "gapped")
     run = next(key for key, run in quarter.runs.items() if run.at == day(30, 2))
     proved = ask(quarter, "evidence for one run", SOURCES["admin"], archive=name, RUN=run)
     if name == "archive":

@@ -86,10 +86,10 @@ def test_paused_schedule_is_not_due(sim):
 def test_verify_names_the_first_and_last_time(sim):
     sim.client.pause_queue("billing")
     archive(sim)
-    period = "from 2024-07-01T00:00:00.000+00:00 to 2024-07-02T03:00:00.000+00:00"
+    period = "first event is at 2024-07-01T00:00:00.000+00:00, and its last at 2024-07-02T03:00:00.000+00:00"
     for option in "", "--json":
         verified = command(f"audit verify archive --key key.pub {option}")
-        assert verified.stderr.endswith(f"slimjobs: the archive covers the time {period}\n")
+        assert verified.stderr.endswith(f"slimjobs: the archive's {period}\n")
     assert json.loads(verified.stdout)["LastAt"] == sim.now.timestamp() * 1000
     assert split_summary(command("history --csv --archive archive").stderr)[1]["signatures"].startswith("not checked")
 
@@ -122,8 +122,9 @@ def test_service_does_not_cover_the_time_before_its_first_start(sim):
         return split_summary(done.stderr)[1]["covers"]
 
     assert covered("admin", "2024-06-01") == "from 2024-07-01T00:00:00Z to 2024-07-02T00:00:00Z"
-    assert covered("reader", "2024-06-01").endswith("unless the service first started later")
-    assert covered("reader", "2024-07-01T01:00") == "from 2024-07-01T01:00:00Z to 2024-07-02T00:00:00Z"
+    assert "unless the service first started or was recovered since" in covered("reader", "2024-06-01")
+    events = command("events --caller bob --since 2024-06-01 --until 2024-07-02", **as_caller(sim, "admin"))
+    assert "first started" in events.stderr
     for name in "admin", "reader":
         assert (
             "first started" in command("history --since 2024-06-01 --until 2024-07-02", **as_caller(sim, name)).stderr
@@ -138,8 +139,27 @@ def test_restore_is_named_by_every_source(sim, tmp_path):
         command(f"archive archive --key key --accept-gap --url {restored.url}")
         for source in f"--url {restored.url}", "--directory data", "--archive archive":
             notes, summary = split_summary(command(f"history --json --since 2024-07-03 {source}").stderr)
-            assert sum("the service was restored at" in note for note in notes) == 1
+            assert sum("the service was restored or recovered at" in note for note in notes) == 1
             assert "except what was lost before the restore" in summary["covers"]
+        assert "was restored" in command(f"events --caller bob --since 2024-07-03 --url {restored.url}").stderr
+
+
+def test_run_that_may_still_fail_after_the_end_is_named(sim):
+    sim.job("billing", takes=timedelta(hours=5), exit_codes=[1])
+    sim.client.trigger("billing")
+    sim.advance(timedelta(hours=2))
+    sim.client.pause_queue("billing")
+    archive(sim)
+    for until, is_named in ("03:00", False), ("04:00", True):
+        stderr = command(f"history --failed --until 2024-07-02T{until} --archive archive").stderr
+        assert ("the outcome of 1 run of this period is unknown: the archive ends at" in stderr) == is_named
+
+
+def test_failures_among_other_statuses_have_what_followed(sim):
+    sim.client.cancel(sim.client.trigger("billing"))
+    sim.advance(60)
+    rows = json.loads(command("history --status Failed --status Succeeded --json", **as_caller(sim, "admin")).stdout)
+    assert {(row["Status"], "Dismissal" in row) for row in rows} == {("Failed", True), ("Succeeded", False)}
 
 
 def test_unknown_role_is_not_taken_for_all_jobs(sim, monkeypatch):

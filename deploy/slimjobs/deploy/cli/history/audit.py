@@ -37,6 +37,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 from slimjobs.eventlog.events.archives import is_archive_id
 from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.utc import utc_offset_millis
 
 _FILE = FileName(path_type=Path)
 
@@ -128,8 +129,8 @@ def _print_period(result: VerifiedArchive) -> None:
     if result.first_at is None or result.last_at is None:
         warn("the archive has no events")
     else:
-        gaps = ", except for its gaps" if result.gaps else ""
-        warn(f"the archive covers {describe_period(result.first_at, result.last_at)}{gaps}")
+        first, last = utc_offset_millis(result.first_at), utc_offset_millis(result.last_at)
+        warn(f"the archive's first event is at {first}, and its last at {last}")
 
 
 def _warn_of_gaps(result: VerifiedArchive, snapshots: list[int]) -> None:

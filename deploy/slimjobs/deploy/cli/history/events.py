@@ -10,8 +10,10 @@ from slimjobs.client import Client, ClientError
 from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.arguments.options import TimeParameter, client_options
-from slimjobs.deploy.cli.client import connect, warn_if_restricted
+from slimjobs.deploy.cli.client import connect, print_warning, warn_if_restricted
 from slimjobs.deploy.cli.printing.tables import print_line
+from slimjobs.deploy.cli.reports.restarts import restarts_after
+from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.utc import utc_offset_millis
@@ -81,6 +83,10 @@ def print_events(
         print_stderr("no events of this caller found")
     elif is_empty:
         warn_if_restricted(client)
+    if caller is not None:
+        restarts = restarts_after(RemoteHistory(client), since or 0)
+        for note in restarts.notes(has_fixed_period=since is not None and until is not None):
+            print_warning(note)
     if has_gap and (since is not None or (until is not None and is_empty)):
         raise CommandError(ExitCode.FAILED, "the events of this node do not cover the requested period")
 

@@ -44,7 +44,8 @@ DEFAULT_ROWS: Final = 50
 DEFAULT_TAIL_LINES: Final = 10
 CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Pool", "Member", "Cluster")
 EPILOG: Final = (
-    f"{TIMES} Exits with 1 if the history lacks a part of the period. With --csv or --json, the last line on stderr "
+    f"{TIMES} Exits with 1 if the history has a gap in the period, or ends before a schedule was due in it. "
+    "With --csv or --json, the last line on stderr "
     "says what the list covers.\n\n--caller does not find cancellations and deletions; 'slimjobs events --caller' does."
 )
 
@@ -105,7 +106,7 @@ def history(
         raise click.UsageError("--all-columns needs --csv; --json always has all fields.")
 
     def print_runs(source: HistorySource, runs: Iterator[Row]) -> None:
-        if as_json and where.statuses == ("Failed",):
+        if as_json and "Failed" in where.statuses:
             print_failures(source, directory, runs, tail)
         elif as_json:
             print_array(runs)

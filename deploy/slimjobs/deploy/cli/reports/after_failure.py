@@ -1,6 +1,7 @@
 """What followed failed runs, for `show` and `history --failed --json`: a retry that succeeded, and a dismissal.
 
-Null must not pass for "nothing followed" where the source cannot tell. Such a run has `NotChecked`, and a warning.
+Null must not pass for "nothing followed" where the source cannot tell. So there is a warning if a run has
+`NotChecked`, or if nothing followed it before the end of an archive or a directory.
 """
 
 from __future__ import annotations
@@ -51,11 +52,14 @@ def doubts_about(source: HistorySource, run: Row) -> Iterator[str]:
 
 
 def print_failures(source: HistorySource, location: LogLocation | None, runs: Iterator[Row], tail: int | None) -> None:
-    """Print failed runs as JSON, each with what followed it, and with `tail` lines of its output."""
+    """Print runs as JSON, each failure with what followed it, and with `tail` lines of its output."""
     doubts = Counter[str]()
 
     def completed() -> Iterator[Row]:
         for run, recorded in _with_details(source, location, runs):
+            if run["Status"] != "Failed":
+                yield run
+                continue
             followed = what_followed(recorded)
             doubts.update(doubts_about(source, followed))
             yield {**run, **followed}

@@ -14,10 +14,12 @@ from typing import Final, NamedTuple
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
 from slimjobs.deploy.cli.client import Row, is_admin, restriction_of
 from slimjobs.deploy.cli.printing.tables import local_time
+from slimjobs.deploy.cli.reports.restarts import Restarts, restarts_after
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
 from slimjobs.eventlog.utc import utc_millis
 
 _NO_END: Final = sys.maxsize
+_UNFINISHED: Final = ("Queued", "Pending", "Running", "ImagePullBackOff")
 
 
 class ListRequest(NamedTuple):
@@ -37,14 +39,6 @@ class Coverage(NamedTuple):
     """The last line of an export, without its count."""
 
 
-class _Restarts(NamedTuple):
-    """The times at which the cluster began without all of its past."""
-
-    founded_at: int | None = 0
-    """0 if it was before the period or the history; None if the caller cannot tell."""
-    restored_at: Sequence[int] = ()
-
-
 def coverage_of(source: HistorySource, request: ListRequest, count: int, *, is_capped: bool) -> Coverage:
     """The coverage of the list that was just read. `is_capped`: a table has stopped at its default length."""
     where, missing, ends_at = request.where, source.missing_periods(), source.ends_at
@@ -57,20 +51,29 @@ def coverage_of(source: HistorySource, request: ListRequest, count: int, *, is_c
     if ends_at is not None and ends_at + 1 < last:
         due = _first_missing_instant(source, request, ends_at)
         (notes if due is None else errors).append(_describe_end(source, ends_at, first, due))
+    elif ends_at and (where.statuses or where.reason) and (unfinished := _unfinished_runs(source, where, ends_at)):
+        runs = "1 run" if unfinished == 1 else f"{unfinished} runs"
+        notes.append(f"the outcome of {runs} of this period is unknown: {source.describe_end()}")
 
     is_look_at_newest = count and not request.is_export and (first, last) == (0, _NO_END)
     if is_look_at_newest:
         return Coverage(notes, errors)
-    restarts = _restarts(source, missing, first)
-    notes += _restart_notes(restarts, has_fixed_period=first > 0 and last != _NO_END)
+    restarts, has_fixed_period = restarts_after(source, first), first > 0 and last != _NO_END
+    notes += restarts.notes(has_fixed_period=has_fixed_period)
     if count == request.limit:
         notes.append(f"the list stops at --limit {count}, so older {request.listing} may be missing")
-    notes += _role_notes(source.viewer(), request, count)
+    viewer = source.viewer()
+    sees_restarts = viewer is not None and is_admin(viewer)
+    if has_fixed_period and not sees_restarts:
+        notes.append("only administrators see whether the service first started or was recovered in this period")
+    notes += _role_notes(viewer, request, count)
 
     periods = _without(missing, max(first, restarts.founded_at or 0), last if ends_at is None else min(last, ends_at))
     covered = _describe_periods(periods, restarts, request.at_ms if ends_at is None else _NO_END)
     if periods and count == request.limit:
         covered = f"only the newest {count} {covered}"
+    if periods and not sees_restarts:
+        covered += ", unless the service first started or was recovered since"
     return Coverage(notes, errors, _summary(source, request, covered))
 
 
@@ -134,26 +137,10 @@ def _describe_end(source: HistorySource, ends_at: int, first: int, due: int | No
     return text if due is None else f"{text}, but a schedule was due at {_local(due)}"
 
 
-def _restarts(source: HistorySource, missing: Sequence[tuple[int, int]], first: int) -> _Restarts:
-    """The restarts after the time `first`. A recovery founds the cluster again."""
-    begins_at = max((last for start, last in missing if not start), default=0)
-    foundings, restores = source.foundings_and_restores(begins_at)
-    founded_at: int | None = 0
-    if not begins_at and foundings:
-        oldest, *foundings = foundings
-        founded_at = oldest if oldest > first else 0
-    elif not begins_at and first and not source.has_change_before(first + 1):
-        founded_at = None
-    return _Restarts(founded_at, sorted({at for at in (*foundings, *restores) if at > first}))
-
-
-def _restart_notes(restarts: _Restarts, *, has_fixed_period: bool) -> Iterator[str]:
-    if has_fixed_period and restarts.founded_at is None:
-        yield "the service may have first started after the period began; only administrators see when"
-    elif has_fixed_period and restarts.founded_at:
-        yield f"the service first started at {_local(restarts.founded_at)}, and has no earlier history"
-    for at in restarts.restored_at:
-        yield f"the service was restored at {_local(at)}; what its backup or surviving node lacked is missing"
+def _unfinished_runs(source: HistorySource, where: HistoryFilter, ends_at: int) -> int:
+    """How many runs of the period had not ended at the source's end. A filter by outcome may match them later."""
+    at_end = HistoryFilter(job=where.job, schedule=where.schedule, since=ends_at, statuses=_UNFINISHED)
+    return sum(run["InQueueTimestamp"] < _period(where)[1] for run in source.rows("runs", at_end, None))
 
 
 def _role_notes(viewer: Row | None, request: ListRequest, count: int) -> Iterator[str]:
@@ -191,7 +178,7 @@ def _without(missing: Sequence[tuple[int, int]], first: int, last: int) -> list[
     return [(start, end) for start, end in (*parts, (first, last)) if start < end]
 
 
-def _describe_periods(periods: Sequence[tuple[int, int]], restarts: _Restarts, now_ms: int) -> str:
+def _describe_periods(periods: Sequence[tuple[int, int]], restarts: Restarts, now_ms: int) -> str:
     texts = []
     for first, last in periods:
         start = _utc(first) if first else "the service's first start"
@@ -200,8 +187,6 @@ def _describe_periods(periods: Sequence[tuple[int, int]], restarts: _Restarts, n
     if not texts:
         return "no part of the period"
     text = " and ".join(texts)
-    if restarts.founded_at is None:
-        text += ", unless the service first started later"
     if restarts.restored_at:
         text += f", except what was lost before the restore at {' and '.join(map(_utc, restarts.restored_at))}"
     return text

@@ -87,15 +87,9 @@ class HistorySource(ABC):
 
     def foundings_and_restores(self, since: int) -> tuple[list[int], list[int]]:
         """When the cluster was founded, and when it was restored, oldest first. Only administrators see the former."""
-        changes = list(self._visible_changes(HistoryFilter(kind="Cluster", since=since or None), None))[::-1]
+        changes = list(self.rows("changes", HistoryFilter(kind="Cluster", since=since or None), None))[::-1]
         foundings = [each["At"] for each in changes if each["Action"] == "Founded"]
         return foundings, [each["At"] for each in changes if each["Action"] == "Restored"]
-
-    def has_change_before(self, at: int) -> bool:
-        return any(self._visible_changes(HistoryFilter(until=at), 1))
-
-    def _visible_changes(self, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
-        return self.rows("changes", where, limit)
 
     def warn_if_restricted(self) -> None:  # noqa: B027
         """After a search that found nothing, say if it could not see all runs. A directory hides none."""

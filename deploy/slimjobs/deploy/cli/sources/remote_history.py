@@ -122,13 +122,14 @@ class RemoteHistory(HistorySource):
         """None, since a node that is behind catches up before it responds, or refuses."""
         return None
 
-    def _visible_changes(self, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
+    def foundings_and_restores(self, since: int) -> tuple[list[int], list[int]]:
         if (viewer := self.viewer()) is not None and viewer.get("Role") == "trigger":
-            return  # the node would log a refused request
+            return [], []  # the node would log a refused request
         try:
-            yield from self.rows("changes", where, limit)
+            return super().foundings_and_restores(since)
         except ClientError as error:  # a proxy may forbid this route too
             print_warning(f"could not check whether the service was restored or replaced in this period: {error}")
+            return [], []
 
     def _read_headers(self, headers: Message) -> None:
         # The next page may come from another node, or after retention has dropped more.

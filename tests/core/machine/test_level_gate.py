@@ -31,6 +31,7 @@ from tests.core.machine.support.cluster_steps import (
     all_ready,
     followers,
     leader_of,
+    led_by,
     new_world,
     restart,
     three_nodes,
@@ -159,6 +160,29 @@ def test_request_succeeds_after_level_rises():
     for name in NAMES:
         assert DECIDED in world.request(name, EVICT).detail
     assert len(forwarded(world)) == 2
+
+
+def test_refusal_of_a_follower_is_not_older_than_an_earlier_response():
+    world = upgraded(hold_event_level=True)
+    follower = followers(world)[0]
+    assert REFUSED in world.request(follower.name, EVICT).detail
+    world.request(leader_of(world).name, AddSchedule(SCHEDULE, "fib", YEARLY, internal=True))
+    assert follower.raft.commit < (committed := leader_of(world).raft.commit)
+    assert REFUSED in world.request(follower.name, EVICT).detail
+    assert follower.raft.commit >= committed
+
+
+def test_follower_that_has_not_seen_the_rise_refuses_nothing():
+    world = led_by(upgraded(2), NAMES[0])
+    world.run_for(1)
+    leader, follower, last = world.hosts.values()
+    assert REFUSED in world.request(follower.name, EVICT).detail
+    world.crash(last.name)
+    last.settings = msgspec.structs.replace(last.settings, event_level=2)
+    world.boot(last.name)
+    world.run_until(lambda: leader.machine.committed_level == 2)
+    assert follower.machine.committed_level == 1
+    assert DECIDED in world.request(follower.name, EVICT).detail
 
 
 def test_restarted_follower_waits_for_its_log():

@@ -130,8 +130,8 @@ class Forwarder:
                 local_reads.append(request)
             elif self._gate.must_wait(request.payload, request.actor):
                 yield request
-            elif refusal := self._gate.refusal(request.payload, request.actor, self._journal.committed_level):
-                self._outbox.respond(request.token, self._journal.committed, refusal)
+            elif self._gate.refusal(request.payload, request.actor, self._journal.committed_level):
+                local_reads.append(request)  # the level may have risen, so a refusal needs a linearizable read
             else:
                 self._forward(request, leader, now)
         if local_reads:
@@ -268,10 +268,17 @@ class Forwarder:
             if reads.index and self._journal.applied_index >= reads.index and not self._journal.is_ahead:
                 del self._pending_reads[number]
                 for request in reads.requests:
-                    if isinstance(request.message, QueryRequest):
-                        self._read_locally(request, request.message, now)
+                    self._serve_read(request, now)
             elif not reads.index and reads.retry_ns <= now.monotonic_ns:
                 self.on_read_index_lost(number)
+
+    def _serve_read(self, request: PendingRequest, now: Now) -> None:
+        if isinstance(request.message, QueryRequest) and isinstance(request.payload, _LOCAL_QUERIES):
+            self._read_locally(request, request.message, now)
+        elif refusal := self._gate.refusal(request.payload, request.actor, self._journal.committed_level):
+            self._outbox.respond(request.token, self._journal.committed, refusal)
+        else:
+            self._forward(request, self._leader, now)
 
     # Timeouts -------------------------------------------------------------------------------------------------------
 

@@ -202,5 +202,7 @@ def test_answers_are_equal_after_the_loss_of_all_volumes(tmp_path):
         nodes.until(lambda: not any(each.get("/jobs/status")["Problems"] for each in nodes), "the old jobs are gone")
         for member in nodes:
             found = answers(member, paths)
+            failed_run = found[paths["/runs/{id}"][0]]
+            assert "restored or recovered afterwards" in failed_run.pop("NotChecked")
             assert found == expected, differences(expected, found)
             assert events_of_load(member, accepted, last) == load

@@ -113,8 +113,10 @@ def test_everything_is_back_after_all_volumes_are_lost(original, backup, tmp_pat
     failed, active, queued = original.runs.values()
     with node(tmp_path, JOBS) as restored:
         assert restored.get("/cluster")["ClusterId"] == result["cluster"] != result["before"]
-        for path in (f"/runs/{failed}", "/job-schedules/report"):
-            assert restored.get(path) == original.get(path)
+        run = restored.get(f"/runs/{failed}")
+        assert "restored or recovered afterwards" in run.pop("NotChecked")
+        assert run == original.get(f"/runs/{failed}")
+        assert restored.get("/job-schedules/report") == original.get("/job-schedules/report")
         assert b"".join(restored.client.stream(f"/runs/{failed}/logs")) == b"it broke\n"
         assert restored.row("long", active)["Reason"] == "ClusterRecovered"
         assert restored.client.request("POST", "/job/long", {}, KEY).body["Id"] == queued

@@ -142,6 +142,10 @@ class _Comparison:
 
     def check_run(self, run, true):
         fields = (run.keys() | true.keys()) - {"Retried", "Retries", "Waits", *EVENT_LISTS}
+        if "NotChecked" in run:  # it declares these as unknown, which only a later gap justifies
+            failed_in = self.node.row(parse_run_id(run["Id"])).value.end_index
+            assert any(map(self.is_lost, range(failed_in, self.node.progress.index + 1))), run
+            fields -= {"NotChecked", "SucceededRetry", "Dismissal"}
         if run["Partial"]:
             fields = IDENTITY | (SEEDED_INPUT if self.is_seeded else set())
             if run["Reason"] != "OutcomeUnknown":

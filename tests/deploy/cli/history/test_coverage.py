@@ -1,7 +1,11 @@
 """`history` and `changes` say what a list covers. tests/deploy/test_auditor_recipe.py tries them on a whole quarter."""
 
+import fcntl
 import json
+import os
 import shlex
+import subprocess
+import sys
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -13,6 +17,7 @@ from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.deploy.cli.support.exports import split_summary
 from tests.support.nodes import node
+from tests.support.processes import environment
 
 pytestmark = pytest.mark.slow
 
@@ -185,3 +190,16 @@ def test_each_export_is_logged_once(tmp_path, monkeypatch):
         served.stop()
         reads = [(each["what"], each["path"]) for each in served.messages if each["event"] == "read"]
     assert reads == [("export", "/runs")] * 2 + [("export", "/changes")] * 2
+
+
+def test_summary_waits_for_a_slow_reader_of_stderr(sim):
+    reading, writing = os.pipe()
+    os.write(writing, b"\n" * fcntl.fcntl(writing, fcntl.F_GETPIPE_SZ))
+    words = [sys.executable, "-c", "from slimjobs.deploy.cli.main import main; main()", "history", "--json"]
+    variables = environment(as_caller(sim, "admin"))
+    with open(reading) as stderr, subprocess.Popen(words, env=variables, stdout=subprocess.PIPE, stderr=writing) as cli:
+        os.close(writing)
+        assert len(json.loads(cli.stdout.readline())) == 2
+        with pytest.raises(subprocess.TimeoutExpired):
+            cli.wait(2)
+        assert split_summary(stderr.read())[1]["count"] == "2"

@@ -36,10 +36,13 @@ from slimjobs.deploy.cli.reports.failures import duration_between, failure_block
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import print_stderr, progress
+from slimjobs.deploy.streams import print_stderr, progress, waiting_for_stderr
 
 DEFAULT_ROWS: Final = 50
 """The limit for text output without --since."""
+
+STDERR_WAIT_SECONDS: Final = 600
+"""How long the notes after a list wait for their reader. With `2>&1`, the list itself may have filled the pipe."""
 
 DEFAULT_TAIL_LINES: Final = 10
 CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Pool", "Member", "Cluster")
@@ -193,16 +196,17 @@ def _print_listing(
             else:
                 print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
         coverage = coverage_of(source, request, count, is_capped=has_more)
-    errors = [*source.check_search(where), *coverage.errors]
-    if has_more:
-        print_warning(f"these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
-    for line in (*coverage.notes, *(f"incomplete: {error}" for error in errors)):
-        print_warning(line)
-    if request.is_export:
-        noun = listing.removesuffix("s") if count == 1 else listing
-        in_rows = f" in {csv_rows} rows" if csv_rows > count else ""
-        verdict = " (incomplete)" if errors else ""
-        print_warning(f"exported {count} {noun}{in_rows}{verdict}; {coverage.summary}")
+    with waiting_for_stderr(STDERR_WAIT_SECONDS):
+        errors = [*source.check_search(where), *coverage.errors]
+        if has_more:
+            print_warning(f"these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
+        for line in (*coverage.notes, *(f"incomplete: {error}" for error in errors)):
+            print_warning(line)
+        if request.is_export:
+            noun = listing.removesuffix("s") if count == 1 else listing
+            in_rows = f" in {csv_rows} rows" if csv_rows > count else ""
+            verdict = " (incomplete)" if errors else ""
+            print_warning(f"exported {count} {noun}{in_rows}{verdict}; {coverage.summary}")
     if errors:
         raise CommandError(ExitCode.FAILED)
 

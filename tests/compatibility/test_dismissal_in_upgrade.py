@@ -1,5 +1,7 @@
 """Dismissals in a cluster with older nodes, whichever version leads. 0.6.0 knows no marks, and 0.7.0 no reasons."""
 
+from contextlib import contextmanager
+
 import pytest
 
 from slimjobs.client import RequestRefused
@@ -10,12 +12,18 @@ from tests.support.nodes import configuration
 pytestmark = pytest.mark.slow
 
 
-def test_client_gets_no_marks_from_either_version(tmp_path):
+@contextmanager
+def mixed_cluster(tmp_path, release):
     settings = {"SlimFaas__JobsConfiguration": configuration({"report": {"Command": ["true"]}})}
     with Cluster(tmp_path, settings) as cluster:
         released, current, _ = cluster
-        released.build = extract_release(tmp_path / "released", release=SIXTH_CODE)
+        released.build = extract_release(tmp_path / "released", release=release)
         cluster.start().ready()
+        yield cluster, released, current
+
+
+def test_client_gets_no_marks_from_either_version(tmp_path):
+    with mixed_cluster(tmp_path, SIXTH_CODE) as (cluster, released, current):
         for leader, follower in ((released, current), (current, released)):
             cluster.lead_with(leader)
             assert follower.client.dismiss("report") == []
@@ -24,11 +32,7 @@ def test_client_gets_no_marks_from_either_version(tmp_path):
 
 
 def test_reason_is_refused_by_either_version_at_level_7(tmp_path):
-    settings = {"SlimFaas__JobsConfiguration": configuration({"report": {"Command": ["true"]}})}
-    with Cluster(tmp_path, settings) as cluster:
-        released, current, _ = cluster
-        released.build = extract_release(tmp_path / "released", release=SEVENTH_CODE)
-        cluster.start().ready()
+    with mixed_cluster(tmp_path, SEVENTH_CODE) as (cluster, released, current):
         for leader in (released, current):
             cluster.lead_with(leader)
             for asked, message in ((released, "unknown key 'Reason'"), (current, "level 8 is required for the reason")):

@@ -198,7 +198,7 @@ def test_each_scheduled_time(quarter, source, period):
 
 @each_period
 @pytest.mark.parametrize("person", ["alice", "bob", "shop"])
-def test_what_a_person_did(quarter, person, period):
+def test_events_of_a_caller(quarter, person, period):
     done = ask(quarter, "what one person did", SOURCES["admin"], period, NAME=person)
     recorded = [(each.at, each.what, each.subject) for each in quarter.events if each.caller == person]
     events = map(json.loads, done.stdout.splitlines())
@@ -209,7 +209,7 @@ def test_what_a_person_did(quarter, person, period):
     assert (refused.returncode, refused.stdout, "Only administrators" in refused.stderr) == (1, "", True)
 
 
-def test_what_a_person_did_from_the_archive(quarter):
+def test_events_of_a_caller_from_the_archive(quarter):
     [line] = re.findall(r"^\$ (zcat .*)", PAGE, re.M)
     types = subprocess.check_output(["sh", "-c", line.replace("alice", "bob")], text=True).split()
     recorded = [each.what for each in quarter.events if each.caller == "bob"]

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
+from typing import TypedDict
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.queries.conditions import Scope, visible
@@ -22,15 +22,21 @@ from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, Store
 from slimjobs.projections.history.views import ChangeTopic, HistoryStart, HistoryStatus
 
 
+class AfterFailure(TypedDict):
+    succeeded_retry: rendering.SucceededRetryJson | None
+    dismissal: rendering.RunDismissalJson | None
+    not_checked: str | UnsetType
+
+
 def after_failures(
     tables: Tables, scope: Scope, rows: Iterable[StoredRun], start: HistoryStart
-) -> dict[int, dict[str, Any]]:
+) -> dict[int, AfterFailure]:
     """For the `seq` of each failed run among these, the fields of its JSON that say what followed."""
     failures = sorted((row for row in rows if row.status is HistoryStatus.FAILED), key=_failure_seq)
     if not failures:
         return {}
     recovery = _last_recovery(tables, _failure_seq(failures[0]))
-    fields = {}
+    fields: dict[int, AfterFailure] = {}
     # Changes have no index, and a run may have 1,000 tries. So an answer serves later failures while it is valid.
     retries: dict[RunId | None, rendering.SucceededRetryJson | None] = {}
     dismissals: dict[tuple[str, str], StoredChange | None] = {}
@@ -51,7 +57,7 @@ def after_failures(
 
 
 def _last_recovery(tables: Tables, after_seq: int) -> int:
-    """The index at which a recovery or a restore last founded the cluster anew; 0 if none is that late."""
+    """The log index of the last recovery or restore after this position; 0 if there is none."""
     select = "SELECT max(seq) FROM changes WHERE seq > ? AND kind = ? AND instr(body, ?)"
     job_and_action = encode("") + encode("Founded")
     return tables.number(select, (after_seq, ChangeTopic.CLUSTER.value, job_and_action)) >> POSITION_BITS

@@ -243,8 +243,8 @@ class HistoryReader:
         (trigger,) = self.tables.at(history_rows.StoredTrigger, "triggers", [row.seq]) or [history_rows.NO_TRIGGER]
         (summary,) = self._runs_json([row], {row.seq: trigger})
         detail = run_detail(self.tables, self._scope, row, trigger, self._definition(row.definition), summary)
-        followed = after_failures(self.tables, self._scope, [row], self.progress.start)
-        return self._result(msgspec.structs.replace(detail, **followed.get(row.seq, {})))
+        followed = after_failures(self.tables, self._scope, [row], self.progress.start).get(row.seq)
+        return self._result(detail if followed is None else msgspec.structs.replace(detail, **followed))
 
     @_query
     def comparison(self, run: RunId) -> views.HistoryResult[rendering.ComparisonJson | None]:

@@ -14,7 +14,13 @@ SEEDS: Final = tuple(f"simulation/test_duplicate_pods.py::test_one_pod_runs_at_a
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant("pod-is-chosen-beside-a-running-one", CHOICE, "is not PodState.UNUSED]", "is PodState.GATED]", SEEDS),
-    Mutant("pod-is-chosen-beyond-the-limit", CHOICE, "started >= gates.max_starts", "False", SEEDS),
+    Mutant(
+        "pod-is-chosen-beyond-the-limit",
+        CHOICE,
+        "started >= gates.max_starts",
+        "False",
+        (f"{TESTS}::test_pod_that_may_have_run_counts_against_the_backoff_limit",),
+    ),
     Mutant(
         "pod-is-started-before-the-commit",
         "core/supervisor/plan.py",

@@ -119,8 +119,10 @@ def try_all(mutants: Sequence[Mutant], source: Path, jobs: int, seeds: int) -> G
             cleanup.callback(trees[-1].stop)
         progress(f"running the finders of {len(mutants)} mutants without any fault ...")
         baseline = baseline_run(mutants, trees[0], seeds)
-        if baseline.failed or baseline.broken:
-            raise SystemExit(f"{baseline.failed or baseline.broken} does not pass without any fault: it can find none")
+        if baseline.broken:
+            raise SystemExit(f"without any fault: {baseline.broken}")
+        if baseline.failed:
+            raise SystemExit(f"{baseline.failed} does not pass without any fault: it can find none")
         for count, result in enumerate(results(mutants, trees, seeds), 1):
             yield result
             progress(f"{count} of {len(mutants)}")

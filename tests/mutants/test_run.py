@@ -5,9 +5,9 @@ import json
 import pytest
 
 from tests.mutants.mutant import Mutant
-from tests.mutants.run import main
+from tests.mutants.run import main, try_mutant
 from tests.mutants.table import MUTANTS
-from tests.mutants.tree import ROOTS
+from tests.mutants.tree import ROOTS, Tree
 
 SOURCE = """
 def majority(voters):
@@ -107,3 +107,10 @@ def test_run_fails_for_a_stale_mutant_and_still_tries_the_others(project, capsys
 def test_run_rejects_a_finder_that_fails_without_a_fault(project):
     with pytest.raises(SystemExit, match="test_broken does not pass without any fault"):
         main([], [FOUND._replace(finders=("test_quorum.py::test_broken",))], project)
+
+
+@pytest.mark.slow
+def test_timeout_does_not_count_as_found(project, tmp_path_factory, monkeypatch):
+    monkeypatch.setattr("tests.mutants.tree.BOUND_SECONDS", 0.0)
+    result = try_mutant(SURVIVOR, Tree(project, tmp_path_factory.mktemp("copy")), seeds=0)
+    assert (result.found_by, result.error) == ("", f"tests/{FINDER}[1] timed out after 0 s")

@@ -22,8 +22,8 @@ ROOTS: Final = ("eventlog", "projections", "core", "http", "deploy")
 COPIED: Final = (*ROOTS, "tests", "pyproject.toml")
 LEFT_OUT: Final = shutil.ignore_patterns("__pycache__", ".*", "mutants")
 
-BOUND_SECONDS: Final = 120.0
-"""A finder that takes longer has met a fault that keeps it from ending. Normally all are much faster."""
+BOUND_SECONDS: Final = 600.0
+"""A finder that takes longer is stopped. That does not count as finding the fault, since the machine may be slow."""
 SEED_SECONDS: Final = 20.0
 
 PASSED, FAILED, NO_TESTS = 0, 1, 5
@@ -108,7 +108,7 @@ class Tree:
             try:
                 output = self._running.communicate(timeout=bound_seconds)[0]
             except subprocess.TimeoutExpired:
-                return FinderResult(f"{what} (no end)", time.monotonic() - began)
+                return FinderResult("", time.monotonic() - began, f"{what} timed out after {bound_seconds:.0f} s")
             finally:
                 self._kill()
         return _parse_result(self._running.returncode, output, time.monotonic() - began)

@@ -7,8 +7,8 @@ import pytest
 from slimjobs.core.configuration.advice.job_warnings import (
     LIMITATIONS,
     configuration_warnings,
+    expression_warnings,
     job_warnings,
-    step_warnings,
 )
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.document.jobs import read_configuration
@@ -149,7 +149,7 @@ def test_step_beyond_its_range(expression, meaning):
 
 @pytest.mark.parametrize("expression", ["*/60 */24 * */12 */7", "*/45 5/1 * * *", "30/60 * * * 5L", "@hourly"])
 def test_step_that_does_what_it_says(expression):
-    assert list(step_warnings("report", parse_cron(expression))) == []
+    assert list(expression_warnings("report", parse_cron(expression))) == []
 
 
 def test_container_is_only_for_docker():

@@ -212,3 +212,10 @@ def test_idempotency_key_compares_the_released_form_of_a_body():
     digested = read_schedule(b'{"Schedule": "0 1 * * *"}', "UTC").digested
     encoded = msgspec.msgpack.encode(canonical(digested), order="deterministic")
     assert encoded == b"\x82\xa4plan\x95\xa90 1 * * *\xa3UTC\x98" + b"\xc0" * 8 + b"\xa5Allow\xcc\xc8\xa6paused\xc2"
+
+
+async def test_common_mistake_is_accepted_with_advice(clients):
+    body = LEAP_DAY | {"Schedule": "0 9 31 * *"}
+    for response in await put(clients.operate, PATH, body), await clients.admin.post(JOB, body):
+        assert response.status == 201
+        assert any(each.endswith("write '0 9 L * *'") for each in response.json["Warnings"])

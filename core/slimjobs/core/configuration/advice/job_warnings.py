@@ -15,6 +15,7 @@ import msgspec
 
 from slimjobs.core.configuration.advice.combinations import combination_warnings, key_warnings
 from slimjobs.core.configuration.cron import CronExpression
+from slimjobs.core.configuration.cron.mistakes import likely_mistakes
 from slimjobs.core.configuration.document.definitions import has_built_in_resources
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.job_fields import JOB_FIELDS
@@ -158,7 +159,7 @@ def configuration_warnings(
             found[strict_warning(text)] = None
     for job, schedules in configuration.schedules.items():
         for schedule in schedules:
-            found |= dict.fromkeys(step_warnings(job, schedule.expression))
+            found |= dict.fromkeys(expression_warnings(job, schedule.expression))
             if (defined := configuration.definitions.get(job)) is not None:
                 found |= dict.fromkeys(about(job, effective(defined, schedule.overrides)))
                 found |= dict.fromkeys(key_warnings(job, defined, schedule.overrides))
@@ -248,7 +249,14 @@ def _unit_advice(amount: str) -> str:
     return f"is only {float(size):g} bytes: the unit is the byte, and m means a thousandth; did you mean {meant}Mi?"
 
 
-def step_warnings(job: str, expression: CronExpression) -> Iterator[InputWarning]:
+def expression_warnings(job: str, expression: CronExpression) -> Iterator[InputWarning]:
+    """Warn of a cron expression that is due at other times than its author probably expects."""
+    yield from _step_warnings(job, expression)
+    for mistake in likely_mistakes(expression):
+        yield InputWarning(f"{job}: the schedule '{visible(expression.text)}' {mistake}")
+
+
+def _step_warnings(job: str, expression: CronExpression) -> Iterator[InputWarning]:
     """Warn of steps that match only one value: `*/90` for minutes is hourly. `*/60` is taken as intended."""
     for field, item in expression.items():
         numbers = item.numbers

@@ -2,7 +2,8 @@
 
 `parse_cron` (in `grammar`) turns an expression into the numbers that each field allows. These describe local times,
 which a clock change can skip or repeat. A `Timetable` (in `instants`) adds a time zone, and yields the *instants* at
-which the schedule is due, in Unix ms. It reads no clock. `zones` validates the names of time zones.
+which the schedule is due, in Unix ms. It reads no clock. `zones` validates the names of time zones. `mistakes`
+has advice for expressions that are valid, but probably not what was meant.
 """
 
 from slimjobs.core.configuration.cron.grammar import FIELDS, MACROS, CronError, CronExpression, NeverDue, parse_cron

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.advice.job_warnings import step_warnings
+from slimjobs.core.configuration.advice.job_warnings import expression_warnings
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.decide import commands, errors
 from slimjobs.core.json.tree import printable
@@ -153,5 +153,5 @@ def _administrator(context: RequestContext) -> str:
 
 
 def _plan_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:
-    of_steps = (each.text for each in step_warnings(job, parse_cron(plan.expression)))
-    return (*of_steps, *run_warnings(api, context, [(job, plan.overrides)]))
+    of_expression = (each.text for each in expression_warnings(job, parse_cron(plan.expression)))
+    return (*of_expression, *run_warnings(api, context, [(job, plan.overrides)]))

@@ -12,6 +12,7 @@ from slimjobs.client import (
     ResponseLost,
     ServerTooOld,
 )
+from slimjobs.eventlog.events.aliases import ALIAS_RULE
 from tests.client.support.proxy import recording_proxy
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
 from tests.support.builds import SEVENTH_CODE, extract_release
@@ -158,6 +159,13 @@ def test_name_that_could_lead_to_another_route_is_not_sent(connect, served, name
                 with pytest.raises(InvalidArgument):
                     getattr(client, f"{method}_schedule")(job, alias)
     assert proxy.requests == []
+
+
+@pytest.mark.parametrize("alias", ["", ".", "..", "a/b"])
+def test_alias_that_is_not_sent_gets_the_rule_of_the_server(client, alias):
+    with pytest.raises(InvalidArgument) as refused:
+        client.set_schedule("report", alias, LEAP_DAY)
+    assert str(refused.value) == f"alias cannot be '{alias}': {ALIAS_RULE}"
 
 
 @pytest.mark.parametrize("suffix", ["?x", "#x", "%2Fpause", " ", "\n", "é", ";x", "\\.."])

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypedDict
+from typing import Final, TypedDict
 
 from . import arguments, values
 from .arguments import TriggerOptions
 from .errors import InvalidArgument
 from .transport import is_one_segment, quote_segment
 from .values import Seconds, Text
+
+ALIAS_RULE: Final = "an alias has up to 128 letters, digits and ._@+-:, and begins with a letter or digit"
+"""The server's rule. The client refuses only the aliases that cannot be sent as one segment of a path."""
 
 
 class ScheduleOptions(TypedDict, total=False):
@@ -32,11 +35,16 @@ def schedules_path(job: str) -> str:
 
 
 def schedule_path(job: str, alias: Text) -> str:
-    """The path of one schedule. An alias often comes from a customer's data, and must never lead to another route."""
+    """The path of one schedule."""
     text = values.to_text("alias", alias)
-    if not is_one_segment(text):
-        raise InvalidArgument("alias", f"must begin with a letter or digit, and have no '/': {text!r}")
+    check_alias(text)
     return f"{schedules_path(job)}/{quote_segment(text)}"
+
+
+def check_alias(text: str) -> None:
+    """Raise `InvalidArgument` for an alias that would lead to another route. It often comes from a customer's data."""
+    if not is_one_segment(text):
+        raise InvalidArgument("alias", f"cannot be {text!r}: {ALIAS_RULE}")
 
 
 def schedule_body(

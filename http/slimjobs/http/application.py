@@ -45,6 +45,7 @@ from slimjobs.http.problems import DETAILS, plain_problem, revoked, too_large
 from slimjobs.http.responses import Header, HttpResponse
 from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
+from slimjobs.http.routes.schedules.references import with_whole_alias
 from slimjobs.http.routes.service.dashboard import FILES_PREFIX
 from slimjobs.http.routes.table import route_of
 from slimjobs.http.routes.triggers import hooks, triggers
@@ -136,6 +137,7 @@ class Application:
         if scope["type"] != "http":
             raise NotImplementedError(f"unsupported ASGI scope type: {scope['type']}")
         started = trio.current_time()
+        scope["path"] = with_whole_alias(scope["path"], scope["raw_path"])
         headers = _join_headers(scope)
         peer = scope["client"][0] if scope["client"] else ""
         local = scope["server"][0] if scope["server"] else ""

@@ -20,6 +20,7 @@ from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responses import NO_CONTENT, WITHOUT_CONTENT, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
+from slimjobs.http.routes.schedules.references import alias_hint
 from slimjobs.http.routes.table import ROUTES
 from slimjobs.http.routes.triggers import triggers
 from slimjobs.http.server.budgets import SHORT_BYTES
@@ -108,7 +109,10 @@ class QuartApp(QuartTrio):
         allow: tuple[Header, ...] = ()
         if isinstance(error, MethodNotAllowed) and error.valid_methods:
             allow = ((b"allow", ", ".join(sorted(error.valid_methods)).encode()),)
-        return self._response(plain_problem(status, DETAILS.get(status) or error.description or "", path, allow))
+        detail = DETAILS.get(status) or error.description or ""
+        if isinstance(error, NotFound | MethodNotAllowed):
+            detail += alias_hint(path)
+        return self._response(plain_problem(status, detail, path, allow))
 
     def _response(self, result: HttpResponse | StreamingResponse) -> Response:
         headers = {name.decode(): value.decode() for name, value in result.header_list(self._api.newest_index)}

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 import pytest
 
+from slimjobs.eventlog.events.aliases import ALIAS_RULE
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.nodes import node
 from tests.support.processes import environment
@@ -78,13 +79,29 @@ def test_set_creates_and_replaces_one_schedule(schedule, served):
     [
         ("report", "is not NAME/ALIAS"),
         ("report/", "is not NAME/ALIAS"),
-        ("report/a/b", "alias must begin with a letter or digit, and have no '/'"),
-        ("report/..", "alias must begin with a letter or digit"),
+        ("report/", ALIAS_RULE),
+        ("report/a/b", f"alias cannot be 'a/b': {ALIAS_RULE}"),
+        ("report/a/", f"alias cannot be 'a/': {ALIAS_RULE}"),
+        ("report/..", f"alias cannot be '..': {ALIAS_RULE}"),
         ("report/a b", "an alias has up to 128"),
     ],
 )
 def test_set_explains_a_wrong_name(schedule, name, message):
     assert message in schedule("set", name, LEAP_DAY, code=2).stderr
+
+
+@pytest.mark.parametrize("alias", ["a/b", "a/pause", ".", "..", ""])
+def test_other_commands_name_the_rule_for_an_invalid_alias(schedule, alias):
+    for action in ("pause", "resume", "run", "remove"):
+        assert ALIAS_RULE in schedule(action, f"report/{alias}", code=2).stderr
+
+
+@pytest.mark.parametrize("alias", ["a/b", ".."])
+def test_filter_names_the_rule_for_an_invalid_alias(served, alias):
+    for command in (["history"], ["cancel", "--dry-run"]):
+        result = slimjobs_in_process(*command, "--schedule", f"report/{alias}", SLIMJOBS_URL=served.url)
+        assert result.returncode == 2
+        assert ALIAS_RULE in result.stderr
 
 
 def test_alias_works_in_the_place_of_an_id(schedule, served):

@@ -10,6 +10,7 @@ import click
 
 from slimjobs.client import RunFilters
 from slimjobs.client.arguments import run_query
+from slimjobs.client.schedule_arguments import check_alias
 from slimjobs.deploy.cli.arguments.options import RUN_ID, TimeParameter, combine_options, read_parameters
 
 STATUSES: Final = ("Queued", "Pending", "Running", "ImagePullBackOff", "Succeeded", "Failed", "Deleted")
@@ -113,6 +114,8 @@ def _job_and_schedule(job: str | None, text: str | None) -> tuple[str | None, st
     name, _, schedule = text.rpartition("/")
     if not schedule or RUN_ID.fullmatch(schedule):
         return job, schedule
+    if name:
+        check_alias(text.partition("/")[2])
     if not name and job is None:
         raise click.UsageError(f"{schedule!r} is not a schedule id. An alias needs its job: --schedule NAME/ALIAS.")
     if name and job is not None and name.lower() != job.lower():

@@ -10,7 +10,7 @@ from typing import Final, Unpack
 import click
 
 from slimjobs.client import NotFound, ScheduleOptions
-from slimjobs.client.schedule_arguments import schedule_body, schedules_path
+from slimjobs.client.schedule_arguments import ALIAS_RULE, schedule_body, schedules_path
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.client import connect, print_warning, print_warnings
 
@@ -99,7 +99,7 @@ def set_schedule(
     defaults.
     """
     if "/" not in schedule.strip("/"):
-        raise click.UsageError(f"'{schedule}' is not NAME/ALIAS, such as report/customer-17.")
+        raise click.UsageError(f"'{schedule}' is not NAME/ALIAS, such as report/customer-17; {ALIAS_RULE}.")
     name, _, alias = schedule.partition("/")
     client, former_keys = connect(url), set[str]()
     with suppress(NotFound):

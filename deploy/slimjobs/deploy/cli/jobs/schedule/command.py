@@ -8,7 +8,7 @@ from datetime import date
 import click
 
 from slimjobs.client import Client, RequestRefused, ServerTooOld
-from slimjobs.client.schedule_arguments import schedule_path
+from slimjobs.client.schedule_arguments import check_alias, schedule_path
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.client import Row, connect, print_warnings, read_json
@@ -33,6 +33,9 @@ for command in (list_schedules, add_schedule, set_schedule):
 
 
 def _name_and_id(schedule: str) -> tuple[str, str]:
+    _, slash, alias = schedule.lstrip("/").partition("/")
+    if slash:
+        check_alias(alias.rstrip("/"))
     return options.split_name_and_id(schedule, "schedule", "schedule list")
 
 

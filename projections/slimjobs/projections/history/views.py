@@ -97,6 +97,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     - `strict_from`: a run that has not ended must also have been triggered at `from_ms` or later
     - `active_at`: the run held a slot at this time
     - `queued_at`: the run was queued at this time; `started`: whether it got a slot at some time
+    - `schedule`: it started the run. In a list, but not in a bulk action, the retries of such a run match too
     - `caller`: equals the kind, address, pod, service account, user or name of its actor
     - `group`: the run is the last try of an item of this group
     - `text`: occurs in its arguments, literally and ignoring case

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.audit.archive.lines import DIGEST_BYTES, DIGEST_PREFIX
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS, of_runs
+from slimjobs.core.node.history.queries.schedule_runs import add_schedule_with_retries
 from slimjobs.core.node.history.rendering import HistoryRunJson
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
@@ -38,7 +39,10 @@ class UnsearchedFields:
         asked_names = {name for name, text in where.parameters or () if not _is_digest(text)}
         if not (asks_text or asks_key or asked_names):
             return
-        rest = of_runs(tables, ALL_ROWS, replace(where, text=None, concurrency_key=None, parameters=digests))
+        other_filters = replace(where, text=None, concurrency_key=None, parameters=digests, schedule=None)
+        rest = of_runs(tables, ALL_ROWS, other_filters)
+        if where.schedule is not None:
+            add_schedule_with_retries(rest, ALL_ROWS, where.schedule)
         select = f"SELECT body FROM triggers WHERE seq IN (SELECT seq FROM runs WHERE {rest.sql})"
         for trigger in tables.bodies(StoredTrigger, select, rest.parameters):
             given = trigger.overrides

@@ -103,7 +103,10 @@ SCHEDULE: Final[parameters.Parameter[str | None]] = parameters.Parameter(
     location="query",
     schema={"type": "string", "pattern": f"{parameters.ID}|{ALIAS_PATTERN}"},
     example=examples.ID,
-    description="Only runs of the schedule with this id or alias. An alias needs `job`.",
+    description=(
+        "Only runs of the schedule with this id or alias. An alias needs `job`. Lists include their retries by hand; "
+        "bulk actions do not."
+    ),
     parse=lambda text: text if is_alias(text) or parse_run_id(text) else None,
     default=None,
     expected=f"the id of a schedule (16 characters of a-z and 2-7) or its alias ({ALIAS_RULE})",

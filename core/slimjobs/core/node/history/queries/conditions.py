@@ -52,6 +52,18 @@ class Conditions:
         self.sql += f" AND {sql}"
         self.parameters += map(bindable, parameters)
 
+    def copy(self) -> Conditions:
+        copied = Conditions()
+        copied.sql = self.sql
+        copied.parameters = list(self.parameters)
+        return copied
+
+    def between(self, first: int, last: int) -> Conditions:
+        """A copy for the rows with a `seq` in this range. Of several such ranges, SQLite searches by only one."""
+        narrowed = self.copy()
+        narrowed.add("seq BETWEEN ? AND ?", first, last)
+        return narrowed
+
 
 def visible(scope: Scope) -> Conditions:
     """Selects the rows that a caller may see. A row of a private job stays hidden when the job becomes public."""
@@ -104,7 +116,18 @@ def index_for(tables: Tables, scope: Scope, where: RunFilter) -> str:
 
 
 def of_runs(tables: Tables, scope: Scope, selected: RunFilter, before: int | None = None) -> Conditions:
-    """Selects the visible runs that match a filter and have a `seq` below `before`."""
+    """Selects the visible runs that match a filter and have a `seq` below `before`.
+
+    Retries by hand do not match its `schedule` here. Lists add them with `schedule_runs`.
+    """
+    where, first, last = of_runs_in_range(tables, scope, selected, before)
+    return where.between(first, last)
+
+
+def of_runs_in_range(
+    tables: Tables, scope: Scope, selected: RunFilter, before: int | None
+) -> tuple[Conditions, int, int]:
+    """The parts of `of_runs`: the conditions, and the first and last `seq` to which they must be limited."""
     where = visible(scope)
     for column, value in (
         ("job", selected.job),
@@ -156,8 +179,7 @@ def of_runs(tables: Tables, scope: Scope, selected: RunFilter, before: int | Non
         where.add("enqueued_at < ?", enqueued_before)
         period = bindable(enqueued_before // PERIOD_MS)
         high = min(high, tables.number("SELECT max(last_enqueued) FROM periods WHERE period <= ?", (period,)))
-    where.add("seq BETWEEN ? AND ?", low, high)
-    return where
+    return where, low, high
 
 
 def bindable(value: Value) -> Value:

@@ -21,6 +21,7 @@ from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_and_r
 from slimjobs.core.node.history.queries.failures import failure_fields, while_they_fit
 from slimjobs.core.node.history.queries.groups import progress_of, without_hidden_groups
 from slimjobs.core.node.history.queries.parameter_filter import parameter_error
+from slimjobs.core.node.history.queries.schedule_runs import newest_of_schedule
 from slimjobs.core.node.history.queries.triggers import TriggerReader
 from slimjobs.core.node.history.store.schema import is_damage
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array, within
@@ -183,12 +184,23 @@ class HistoryReader:
         size = f"""{further_size} + length(body) + coalesce(
             (SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0
         ) + coalesce((SELECT length(args) FROM definitions WHERE number = definition), 0)"""
-        index, conditions = self._search(where, before)
+        index, conditions = self._search_to_list(where, limit, before)
         seqs, has_more = self._page(f"SELECT seq, {size} AS size FROM runs {index}", conditions, limit)
         triggers = TriggerReader(self.tables, self._take_memory, PAGE_MEMORY_BYTES).read_leading(seqs)
         rows = sorted(self.tables.at(history_rows.StoredRun, "runs", triggers), key=lambda row: -row.seq)
         has_more |= len(rows) < len(seqs)
         return rows, self._result(self._runs_json(rows, triggers), rows[-1].seq if has_more else None)
+
+    def _search_to_list(
+        self, selected: views.RunFilter, limit: int, before: int | None
+    ) -> tuple[str, history_conditions.Conditions]:
+        """Like `_search`, for one page of a list. Unlike a bulk action, it takes the retries of a schedule's runs."""
+        if selected.schedule is None:
+            return self._search(selected, before)
+        seqs = newest_of_schedule(self.tables, self._scope, selected, before, limit + 1)
+        conditions = history_conditions.Conditions()
+        conditions.add(f"seq IN {EACH}", json_array(seqs))
+        return "NOT INDEXED", conditions
 
     def _definition(self, number: int) -> Definition | None:
         if number not in self._definitions:

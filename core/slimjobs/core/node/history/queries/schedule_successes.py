@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from slimjobs.core.decide.schedules.pairing import pair_schedules
-from slimjobs.core.node.history.queries.conditions import Conditions, Scope, of_runs
+from slimjobs.core.node.history.queries.conditions import Conditions, Scope, bindable, of_runs
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.schedules import ScheduleAdded, ScheduleId, schedule_id_text
@@ -29,8 +29,9 @@ MAX_EDITED: Final = 200
 
 def latest_seqs(tables: Tables, table: str, where: Conditions, limit: int) -> list[int]:
     """The `seq` of the last rows that match, newest first."""
-    select = f"SELECT seq FROM {table} WHERE {where.sql} ORDER BY seq DESC LIMIT {limit}"
-    return sorted((seq for (seq,) in tables.tuples(tuple[int], "seq", select, where.parameters)), reverse=True)
+    select = f"SELECT seq FROM {table} WHERE {where.sql} ORDER BY seq DESC LIMIT ?"
+    found = tables.tuples(tuple[int], "seq", select, (*where.parameters, bindable(limit)))
+    return sorted((seq for (seq,) in found), reverse=True)
 
 
 def schedule_of(tables: Tables, seq: int) -> ScheduleId | None:

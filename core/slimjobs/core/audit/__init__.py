@@ -6,7 +6,8 @@ They read committed records from a data directory, a running service or an archi
     archive     Is the log still as it was written? It keeps a signed copy outside the cluster, and verifies that.
     what_if     How would a recorded period have gone under another configuration?
 
-`configuration_diff` needs no log. It lists what one configuration changes of another.
+`configuration_diff` needs no log. It lists what one configuration changes of another, and `refused_schedules` finds the
+schedules that this would stop.
 
 They may use files and the network, and import the pure logic and the node's code. Since no node loads them, their code
 and libraries take none of its memory.

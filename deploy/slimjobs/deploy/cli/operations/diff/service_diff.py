@@ -1,9 +1,9 @@
-"""Compares a configuration with a running service, and finds what its removals would leave behind. It only reads."""
+"""Compares a configuration with a running service, and finds what it would leave behind or stop. It only reads."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
 import msgspec
@@ -17,13 +17,15 @@ from slimjobs.core.audit.configuration_diff import (
     compare_declarations,
     stored_declarations,
 )
+from slimjobs.core.audit.refused_schedules import RefusedSchedules, declared_schedules, find_refused, mark_new
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.job_fields import DEFINITION_FIELDS, RECURRING_FIELDS
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide.schedules.pairing import pair_schedules, timing
 from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.operations.diff.stored_inputs import has_hidden_values, stored_definition, stored_schedule
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.eventlog.events.definitions import Overrides, Source
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, without_optional
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights, Role
@@ -58,6 +60,7 @@ class ServiceDiff:
         stored = msgspec.structs.replace(configuration, definitions=without_optional(configuration.definitions, level))
         self._pairs_other_times = level >= WORK_LEVEL  # below it, the leader may be of an older release
         self._proposed = stored_declarations(stored, time_zone, self._viewer)
+        self._declared = declared_schedules(configuration, time_zone)
         status = client.request("GET", "/jobs/status?rows=0").body
         self._jobs: dict[str, Row] = {each["Name"]: each for each in status["Definitions"] if not each["Removed"]}
         self._pools: dict[str, Row] = {each["Name"]: each for each in status.get("Pools", ())}
@@ -90,8 +93,8 @@ class ServiceDiff:
             return
         names = {job["Name"], *(each["Name"] for each in job["Schedules"])}
         if job["Name"] == DEFAULT:
-            names |= self._configuration.schedules.keys() - self._jobs.keys()
-        for name in names:
+            names |= {*self._configuration.schedules, *self._configuration.definitions} - self._jobs.keys()
+        for name in sorted(names):
             yield from client.request("GET", f"/job-schedules/{name}").body
 
     def differences(self) -> Iterator[Difference]:
@@ -116,8 +119,47 @@ class ServiceDiff:
                     each.consequences.append(pauses[subject])
             yield each
 
-    def not_compared(self) -> Iterator[str]:
-        """What may differ although no difference is listed."""
+    def refused_schedules(self, changed: Collection[str]) -> list[RefusedSchedules]:
+        """The schedules that could no longer start a run. `changed` names the definitions that differ."""
+        before, after = self._definitions(changed)
+
+        def is_affected(job: str) -> bool:
+            name = job if job in after else DEFAULT
+            return any(each in changed for each in (job, name, *after[name].group_of))
+
+        rows = self._schedules.values()
+        current = [stored_schedule(row, self._viewer) for row in rows if row["Source"] == Source.CONFIGURATION]
+        # A caller that sees no schedules cannot tell which of the declared ones are new.
+        declared = self._declared if self._sees_only_jobs else mark_new(self._declared, current)
+        schedules = [each for each in declared if each.is_new or is_affected(each.job)]
+        for row in rows:
+            if row["Source"] == Source.CONFIGURATION or not is_affected(row["Name"]):
+                continue
+            schedule = stored_schedule(row, self._viewer)
+            is_group = bool(after.get(schedule.job, after[DEFAULT]).group_of)
+            if not (is_group and has_hidden_values(schedule)):  # its items would seem to lack those values
+                schedules.append(schedule)
+        taken_over = self._returning_to_cron_jobs()
+        return find_refused(before, after, [each for each in schedules if each.job not in taken_over])
+
+    def _definitions(self, changed: Collection[str]) -> tuple[dict[str, Definition], dict[str, Definition]]:
+        """The definitions in force now, and those that would be."""
+        proposed = self._configuration.definitions
+        before = {
+            name: stored_definition(job["Definition"], proposed.get(name), self._viewer)
+            for name, job in self._jobs.items()
+        }
+        kept = {name: definition for name, definition in before.items() if name not in changed}
+        return before, {**proposed, **kept}
+
+    def _returning_to_cron_jobs(self) -> set[str]:
+        """The removed jobs that hide a CronJob of their name, as its schedules show. Its definition is unknown."""
+        with_cron_job = {row["Name"] for row in self._schedules.values() if row["Source"] == Source.ANNOTATION}
+        configured = {name for name, job in self._jobs.items() if job["Source"] == Source.CONFIGURATION}
+        return (with_cron_job & configured) - self._configuration.definitions.keys()
+
+    def not_compared(self, changed: Collection[str]) -> Iterator[str]:
+        """What may differ although no difference is listed. `changed` names the definitions that differ."""
         yield "Webhooks and Dependencies, which the service does not store"
         if not self._viewer.is_admin:
             keys = ", ".join(field.key for field in DEFINITION_FIELDS if field.redact is not None)
@@ -131,6 +173,14 @@ class ServiceDiff:
             yield f"{', '.join(sorted(unknown))}, which only the service's newer version knows"
         if DEFAULT in self._jobs and len(self._jobs[DEFAULT]["Schedules"]) >= MAX_STATUS_ROWS:
             yield f"removed schedules of names without a definition, after the first {MAX_STATUS_ROWS}"
+            if DEFAULT in changed:
+                yield "whether those schedules would be refused"
+        if changed and self._sees_only_jobs:
+            yield "whether added schedules would be refused"
+        elif changed and self._schedules and not self._viewer.is_admin:
+            yield "whether schedules would be refused because of values that only the role admin sees"
+        if taken_over := self._returning_to_cron_jobs():
+            yield f"whether schedules would be refused by the CronJobs that take over: {', '.join(sorted(taken_over))}"
 
     def _current(self) -> Declarations:
         declared: Declarations = {

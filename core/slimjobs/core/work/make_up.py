@@ -86,7 +86,7 @@ class PeriodRuns:
         self._exact: dict[int, list[InstantRun]] = {instant: [] for instant in period.instants}
         self._nearby: dict[int, InstantRun] = {}
         instants = [each for each in (period.before, *period.instants, period.after) if each is not None]
-        for run in _scheduled_runs(rows):
+        for run in scheduled_runs(rows):
             is_of_other = run.schedule != schedule if other_schedules is None else run.schedule in other_schedules
             if is_of_other:
                 continue
@@ -97,24 +97,32 @@ class PeriodRuns:
 
     def plan(self, instant: int, complete_from: int) -> PlannedInstant:
         """Apply the table above. The history has every run that ended at `complete_from` or later."""
-        runs = sorted(self._exact[instant], key=lambda run: -run.age)
-        runs = [run for run in runs if run.schedule == self._schedule] or runs
-        for state in _MAY_BE_DONE:
-            if (run := next((run for run in reversed(runs) if run.state is state), None)) is not None:
-                return PlannedInstant(instant, state, run)
-        if runs and runs[-1].state is PieceOutcome.CANCELLED:
-            return PlannedInstant(instant, PieceOutcome.CANCELLED, runs[-1])
+        runs = self._exact[instant]
         if not runs and instant in self._nearby:
             return PlannedInstant(instant, PieceOutcome.UNKNOWN, self._nearby[instant])
-        # An instant may have been made up for, or its failure retried, at any later time. So every later gap counts.
-        if (runs[0].ended_at if runs else instant) < complete_from:
-            return PlannedInstant(instant, PieceOutcome.UNKNOWN)
-        if runs and runs[-1].schedule == self._schedule and runs[-1].accepted_at >= self._replaced_at:
-            return PlannedInstant(instant, PieceOutcome.FAILED, runs[-1])
-        return PlannedInstant(instant, PieceOutcome.MISSED)
+        own = [run for run in runs if run.schedule == self._schedule]
+        return plan_instant(instant, own or runs, self._schedule, self._replaced_at, complete_from)
 
 
-def _scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
+def plan_instant(
+    instant: int, instant_runs: Iterable[InstantRun], schedule: str, replaced_at: int, complete_from: int
+) -> PlannedInstant:
+    """Apply the table above to the runs of exactly this instant."""
+    runs = sorted(instant_runs, key=lambda run: -run.age)
+    for state in _MAY_BE_DONE:
+        if (run := next((run for run in reversed(runs) if run.state is state), None)) is not None:
+            return PlannedInstant(instant, state, run)
+    if runs and runs[-1].state is PieceOutcome.CANCELLED:
+        return PlannedInstant(instant, PieceOutcome.CANCELLED, runs[-1])
+    # An instant may have been made up for, or its failure retried, at any later time. So every later gap counts.
+    if (runs[0].ended_at if runs else instant) < complete_from:
+        return PlannedInstant(instant, PieceOutcome.UNKNOWN)
+    if runs and runs[-1].schedule == schedule and runs[-1].accepted_at >= replaced_at:
+        return PlannedInstant(instant, PieceOutcome.FAILED, runs[-1])
+    return PlannedInstant(instant, PieceOutcome.MISSED)
+
+
+def scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
     """The runs of schedules, with their retries.
 
     A retry does not name its schedule. Rows come newest first, so it is kept until the row of its original supplies

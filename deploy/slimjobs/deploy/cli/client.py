@@ -15,7 +15,7 @@ from slimjobs import client
 from slimjobs.client.arguments import CA_FILE_VARIABLE, TOKEN_VARIABLE, URL_VARIABLE
 from slimjobs.client.errors import PROXY_CAUSES
 from slimjobs.client.json_reader import JsonReader, MalformedJson
-from slimjobs.client.transport import JsonObject
+from slimjobs.client.transport import JsonObject, OnHeaders
 from slimjobs.deploy.cli.connectors import CONNECT_SECONDS, InstalledConnector, LocalConnector
 from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR, read_endpoint
 from slimjobs.deploy.cli.installed.installation import InstalledService, find_installation
@@ -90,11 +90,13 @@ def sign_in_advice() -> str:
 
 
 @contextmanager
-def read_json(service: client.Client, path: str) -> Iterator[JsonReader]:
+def read_json(service: client.Client, path: str, on_headers: OnHeaders | None = None) -> Iterator[JsonReader]:
     """A streaming reader of the JSON body of a GET response."""
     with service.transport.open(path, None, service.transport.timeout) as response:
         if response.headers.get_content_type() != "application/json":
             raise client.UnexpectedServer(response.url, response.status)
+        if on_headers is not None:
+            on_headers(response.headers)
         try:
             yield JsonReader(iter(response.read, b""))
         except MalformedJson as error:

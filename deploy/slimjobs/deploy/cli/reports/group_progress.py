@@ -17,6 +17,12 @@ LINE_SECONDS: Final = 10.0
 MAX_FAILED_SHOWN: Final = 10
 
 
+def show_bar(done: int, total: int, text: str) -> None:
+    """Redraw the line of progress. Call it only if stderr is a terminal."""
+    filled = "#" * (BAR_WIDTH * done // max(1, total))
+    streams.show_progress(f"[{filled:-<{BAR_WIDTH}}] {text}")
+
+
 class ProgressBar:
     """Redraws one line on a terminal. A file or a CI log gets a line for a change, at most every `LINE_SECONDS`."""
 
@@ -26,8 +32,7 @@ class ProgressBar:
     def show(self, progress: GroupProgress) -> None:
         text = progress_text(progress)
         if os.isatty(streams.STDERR):
-            filled = "#" * (BAR_WIDTH * progress.ended // max(1, progress.total))
-            streams.show_progress(f"[{filled:-<{BAR_WIDTH}}] {text}")
+            show_bar(progress.ended, progress.total, text)
         elif text != self._printed and (time.monotonic() >= self._due or progress.ended == progress.total):
             self._printed, self._due = text, time.monotonic() + LINE_SECONDS
             streams.print_stderr(text)

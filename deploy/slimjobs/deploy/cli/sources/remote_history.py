@@ -34,8 +34,14 @@ class RemoteHistory(HistorySource):
     def exported_rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
         return self._rows(listing, {**where.parameters(), "format": "json"}, limit)
 
-    def _rows(self, listing: Listing, query: dict[str, object], limit: int | None) -> Iterator[Row]:
-        path = with_query(f"/{listing}", {**query, "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+    def rows_in_pages(self, listing: Listing, where: HistoryFilter, page_rows: int) -> Iterator[Row]:
+        """All rows. Small pages suit a reader that usually stops after the newest few."""
+        return self._rows(listing, where.parameters(), None, page_rows)
+
+    def _rows(
+        self, listing: Listing, query: dict[str, object], limit: int | None, page_rows: int = PAGE_ROWS
+    ) -> Iterator[Row]:
+        path = with_query(f"/{listing}", {**query, "limit": min(limit or page_rows, page_rows)})
         with self._route():
             for count, row in enumerate(self.client.transport.pages(path, self._read_headers), 1):
                 yield row

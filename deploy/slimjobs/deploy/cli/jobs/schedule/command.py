@@ -11,6 +11,7 @@ from slimjobs.client import Client, RequestRefused, ServerTooOld
 from slimjobs.client.schedule_arguments import check_alias, schedule_path
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments import options
+from slimjobs.deploy.cli.arguments.filters import parameter_filter_option
 from slimjobs.deploy.cli.client import Row, connect, print_warnings, read_json
 from slimjobs.deploy.cli.jobs.schedule.add_and_set import add_schedule, set_schedule
 from slimjobs.deploy.cli.jobs.schedule.listing import list_schedules
@@ -54,12 +55,13 @@ def _id_of(name: str, id_or_alias: str) -> str:
 
 
 @schedules.command("run")
-@click.argument("schedule", metavar="NAME/ID")
+@click.argument("schedule", metavar="NAME[/ID]")
 @click.option(
     "--for", "instant", type=options.InstantParameter(), help="Make up for this missed time; UTC without an offset."
 )
 @click.option("--from", "first", type=options.DayParameter(), help="Make up for a period that begins with this day.")
 @click.option("--to", "last", type=options.DayParameter(), help="The last day of the period.")
+@parameter_filter_option
 @click.option("--dry-run", is_flag=True, help="Only list what the period needs.")
 @click.option("--yes", "-y", is_flag=True, help="Do not ask. A period needs this if stdin is not a terminal.")
 @options.client_options
@@ -70,6 +72,7 @@ def run_schedule(
     instant: int | None,
     first: date | None,
     last: date | None,
+    parameters: dict[str, str],
     dry_run: bool,
     yes: bool,
     as_json: bool,
@@ -83,8 +86,23 @@ def run_schedule(
     --from and --to are days in the schedule's time zone, both included. Each time without a run gets one, and each
     failed one is retried, oldest first. Cancelled times, and those that the history no longer covers, are only listed.
     It is safe to repeat.
+
+    With only a job's NAME, --from and --to cover all its schedules, or those that --param selects. Only times that were
+    due are made up: none of a paused or removed schedule, during a pause, before a schedule was added, or skipped by
+    Forbid. At a full queue, the command waits.
     """
+    if schedule and "/" not in schedule and (first is not None or last is not None):
+        # Other commands start faster without the code for cron expressions.
+        from slimjobs.deploy.cli.jobs.schedule.job_make_up import make_up_for_job
+        from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob
+
+        first, last = _period(first, last, instant)
+        job = RemoteJob(connect(url), schedule, parameters)
+        make_up_for_job(job, first, last, dry_run=dry_run, yes=yes, as_json=as_json)
+        return
     name, schedule_id = _name_and_id(schedule)
+    if parameters:
+        raise click.UsageError("--param selects schedules and changes no value. It needs a NAME, --from and --to.")
     if first is None and last is None:
         if dry_run:
             raise click.UsageError("--dry-run needs --from and --to.")
@@ -94,13 +112,18 @@ def run_schedule(
         if not is_new:
             print_stderr(f"slimjobs: nothing ran: this time has a run already; `slimjobs retry {run}` repeats it")
         click.echo(json.dumps(created) if as_json else run)
-    elif first is None or last is None or instant is not None:
-        raise click.UsageError("A period needs both --from and --to, and no --for.")
-    elif first > last:
-        raise click.UsageError("--from must not be after --to.")
     else:
+        first, last = _period(first, last, instant)
         remote = RemoteSchedule(connect(url), name, schedule_id)
         make_up_period(remote, first, last, dry_run=dry_run, yes=yes, as_json=as_json)
+
+
+def _period(first: date | None, last: date | None, instant: int | None) -> tuple[date, date]:
+    if first is None or last is None or instant is not None:
+        raise click.UsageError("A period needs both --from and --to, and no --for.")
+    if first > last:
+        raise click.UsageError("--from must not be after --to.")
+    return first, last
 
 
 @schedules.command("pause")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import sys
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from datetime import date, datetime
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from datetime import date, datetime, tzinfo
 
 from slimjobs.client import ClientError
 from slimjobs.core.work.make_up import PlannedInstant
@@ -28,14 +28,12 @@ def make_up_period(
     """
     plan = schedule.plan(schedule.past_instants(first, last))
     needed = sum(each.needs_run for each in plan)
-    print_stderr(f"slimjobs: {_summary(plan)}")
+    states = Counter(each.state for each in plan)
+    print_stderr(f"slimjobs: {summary(states) if plan else 'the period has no scheduled time in the past'}")
     for warning in _warnings(schedule, plan) if needed else ():
         print_stderr(f"slimjobs: {warning}")
     if not (dry_run or yes):
-        if not sys.stdin.isatty():
-            raise needs_yes(f"{counted(needed)} would be queued")
-        if needed:
-            confirm(f"Queue {counted(needed)}?")
+        confirm_runs(needed)
     queued = refused = 0
     for planned in plan:
         try:
@@ -48,15 +46,23 @@ def make_up_period(
             queued += outcome.new_run is not None
             refused += outcome.error is not None
         if as_json:
-            _print(json.dumps(_as_json(planned, outcome or MakeUpOutcome())))
+            print_line(json.dumps(instant_json(planned, outcome or MakeUpOutcome())))
         elif not _is_own_success(schedule, planned):
-            _print(printable("  ".join(_words(schedule, planned, outcome))))
+            print_line(printable("  ".join(_words(schedule, planned, outcome))))
     print_stderr(f"slimjobs: {counted(needed)} would be queued" if dry_run else f"slimjobs: {counted(queued)} queued")
     if problems := list(_problems(schedule, plan, refused)):
         raise CommandError(ExitCode.FAILED, *problems)
 
 
-def _print(line: str) -> None:
+def confirm_runs(needed: int) -> None:
+    """Ask before this many runs are queued. Raises `CommandError` without a terminal or a yes."""
+    if not sys.stdin.isatty():
+        raise needs_yes(f"{counted(needed)} would be queued")
+    if needed:
+        confirm(f"Queue {counted(needed)}?")
+
+
+def print_line(line: str) -> None:
     """Print a line, even if the reader of stdout has left, as `head` does. That must not end the work halfway."""
     try:
         sys.stdout.write(f"{line}\n")
@@ -65,25 +71,29 @@ def _print(line: str) -> None:
         discard_output()
 
 
-def _summary(plan: Sequence[PlannedInstant]) -> str:
-    if not plan:
-        return "the period has no scheduled time in the past"
-    counts = Counter(each.state for each in plan)
+def summary(counts: Counter[PieceOutcome]) -> str:
     states = ", ".join(f"{counts[state]:,} {state.lower()}" for state in PieceOutcome if counts[state])
-    return f"{counted(len(plan), 'scheduled time')}: {states}"
+    return f"{counted(counts.total(), 'scheduled time')}: {states}"
 
 
-def _warnings(schedule: RemoteSchedule, plan: Sequence[PlannedInstant]) -> Iterator[str]:
-    if (policy := schedule.row.get("ConcurrencyPolicy", "Allow")) != "Allow":
-        yield f"these runs ignore ConcurrencyPolicy {policy}; NumberParallelJob still limits them"
-    # Instants before a restore get a warning, but are still made up for. Users make up for an outage, and only they
-    # know when it began.
-    restored_at = schedule.last_restore()
+def policy_warning(policies: Collection[str]) -> Iterator[str]:
+    if ignored := sorted(set(policies) - {"Allow"}):
+        yield f"these runs ignore ConcurrencyPolicy {' and '.join(ignored)}; NumberParallelJob still limits them"
+
+
+# Instants before a restore get a warning, but are still made up for. Users make up for an outage, and only they know
+# when it began.
+def restore_warning(plan: Iterable[PlannedInstant], restored_at: int) -> Iterator[str]:
     if earlier := sum(each.needs_run and each.instant <= restored_at for each in plan):
         yield (
             f"a backup was restored at {local_time(restored_at, dated=True)}, "
             f"so {counted(earlier, 'time')} may have run in the former cluster"
         )
+
+
+def _warnings(schedule: RemoteSchedule, plan: Sequence[PlannedInstant]) -> Iterator[str]:
+    yield from policy_warning([schedule.row.get("ConcurrencyPolicy", "Allow")])
+    yield from restore_warning(plan, schedule.last_restore())
     added_at = schedule.job_added_at()
     if earlier := sum(each.state is PieceOutcome.MISSED and each.instant < added_at for each in plan):
         yield (
@@ -97,21 +107,30 @@ def _is_own_success(schedule: RemoteSchedule, planned: PlannedInstant) -> bool:
 
 
 def _words(schedule: RemoteSchedule, planned: PlannedInstant, outcome: MakeUpOutcome | None) -> Iterator[str]:
-    """The columns of an instant's line. Its time is written in a form that `--for` accepts."""
-    yield datetime.fromtimestamp(planned.instant / 1000, schedule.zone).isoformat(timespec="minutes")
+    """The columns of an instant's line."""
+    yield time_text(planned.instant, schedule.zone)
     yield planned.state.lower()
     if outcome is None:
         if planned.run is not None:
             yield f"{schedule.job}/{planned.run.id}"
             if planned.run.schedule != schedule.id:
                 yield "(of a schedule that was edited or removed)"
-    elif outcome.new_run is not None:
-        yield f"{'queued' if planned.run is None else 'retried'} as {schedule.job}/{outcome.new_run}"
     else:
-        yield "left to another request's run" if outcome.error is None else f"refused: {outcome.error}"
+        yield outcome_text(schedule.job, planned, outcome)
 
 
-def _as_json(planned: PlannedInstant, outcome: MakeUpOutcome) -> Row:
+def time_text(instant: int, zone: tzinfo) -> str:
+    """An instant in a form that `--for` accepts."""
+    return datetime.fromtimestamp(instant / 1000, zone).isoformat(timespec="minutes")
+
+
+def outcome_text(job: str, planned: PlannedInstant, outcome: MakeUpOutcome) -> str:
+    if outcome.new_run is not None:
+        return f"{'queued' if planned.run is None else 'retried'} as {job}/{outcome.new_run}"
+    return "left to another request's run" if outcome.error is None else f"refused: {outcome.error}"
+
+
+def instant_json(planned: PlannedInstant, outcome: MakeUpOutcome) -> Row:
     return {
         "ScheduledTimestamp": planned.instant,
         "State": planned.state,

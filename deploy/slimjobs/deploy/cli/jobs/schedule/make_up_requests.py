@@ -29,6 +29,8 @@ MAX_INSTANTS: Final = 10_000
 PREVIEW_COUNT: Final = 20
 NEW_RUNS_PAGE: Final = 4
 MINUTE_MS: Final = 60_000
+REFUSALS_OF_ONE_RUN: Final = (400, 403, 404, 409)
+"""These statuses can depend on the input of a run, so the next run may be accepted."""
 
 
 class MakeUpOutcome(NamedTuple):
@@ -42,6 +44,27 @@ def trigger_schedule(client: Client, job: str, schedule: str, instant: int | Non
     """Run a schedule now, or for a past instant. Returns the response, and whether its run is new."""
     response = client.request("POST", with_query(f"{schedule_path(job, schedule)}/run", {"for": instant}))
     return response.body, "idempotent-replayed" not in map(str.lower, response.headers)
+
+
+def retry_run(client: Client, run: str) -> MakeUpOutcome:
+    """Retry a failed run, unless it has a retry already. A refusal that other runs would get too is raised."""
+    try:
+        return MakeUpOutcome(client.request("POST", f"/runs/{run}/retry?skipRetried=true").body["Id"])
+    except RequestRefused as refused:
+        if refused.status not in REFUSALS_OF_ONE_RUN:
+            raise
+        return MakeUpOutcome(error=None if refused.kind == "wrong-state" else str(refused))
+
+
+def preview(client: Client, expression: str, zone: str, after: int | None, count: int) -> list[int]:
+    """The next instants of an expression after a time, or after the service's present time."""
+    query = {"schedule": expression, "timeZone": zone, "from": after, "count": count}
+    try:
+        return list(client.request("GET", with_query("/schedule-preview", query)).body["Instants"])
+    except RequestRefused as refused:
+        if refused.status == 404:
+            raise ServerTooOld(client.transport.url, "make up for a period") from None
+        raise
 
 
 class RemoteSchedule:
@@ -92,13 +115,7 @@ class RemoteSchedule:
         return self._instant_after(minutes[position - 1]) if position else None
 
     def _preview(self, after: int | None, count: int = PREVIEW_COUNT) -> list[int]:
-        query = {"schedule": self.row["Schedule"], "timeZone": self.zone.key, "from": after, "count": count}
-        try:
-            return list(self._client.request("GET", with_query("/schedule-preview", query)).body["Instants"])
-        except RequestRefused as refused:
-            if refused.status == 404:
-                raise ServerTooOld(self._client.transport.url, "make up for a period") from None
-            raise
+        return preview(self._client, self.row["Schedule"], self.zone.key, after, count)
 
     def plan(self, instants: list[int]) -> list[PlannedInstant]:
         """The state of each of these instants, which are in order."""
@@ -140,7 +157,7 @@ class RemoteSchedule:
 
         A refusal of this one run is returned in the outcome. One that later instants would get too is raised.
         """
-        return self._run_missed(planned.instant) if planned.run is None else self._retry(planned.run.id)
+        return self._run_missed(planned.instant) if planned.run is None else retry_run(self._client, planned.run.id)
 
     def _run_missed(self, instant: int) -> MakeUpOutcome:
         self._read_new_runs()
@@ -162,11 +179,3 @@ class RemoteSchedule:
             if position == 0:
                 self._newest_run = row["Id"]
             self._started_since_plan.add(row.get("ScheduledTimestamp"))
-
-    def _retry(self, run: str) -> MakeUpOutcome:
-        try:
-            return MakeUpOutcome(self._client.request("POST", f"/runs/{run}/retry?skipRetried=true").body["Id"])
-        except RequestRefused as refused:
-            if refused.status not in (400, 403, 404, 409):  # these can depend on the input of this one run
-                raise
-            return MakeUpOutcome(error=None if refused.kind == "wrong-state" else str(refused))

@@ -9,10 +9,12 @@ from types import SimpleNamespace
 from zoneinfo import ZoneInfo
 
 import pytest
+import yaml
 
 from slimjobs.client import NotFound
 from slimjobs.testing import AttemptOutcome, Simulation
-from tests.support.documents import read
+from tests.deploy.cli.support.commands import slimjobs_in_process
+from tests.support.documents import blocks, read
 from tests.support.transcripts import saved_files
 
 pytestmark = pytest.mark.slow
@@ -85,6 +87,54 @@ def test_moved_report_is_sent_once_a_day(simulation, reports, tmp_path):
     simulation.advance(timedelta(hours=25))
     report = b"sent the report to 17\n"
     assert sent == [("2030-01-02", 0, report), ("2030-01-02", 0, b""), ("2030-01-03", 0, report)]
+
+
+def test_extra_run_marks_no_day_as_sent(tmp_path):
+    def send(**variables):
+        variables |= {"PATH": os.defpath, "CUSTOMER": "17"}
+        return subprocess.check_output(["sh", "-c", FILES["report.sh"]], cwd=tmp_path, env=variables)
+
+    assert [send(), send()] == [b"sent the report to 17\n"] * 2
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_commands_for_an_outage_serve_only_the_customers_who_are_still_there(simulation, reports):
+    for customer in (17, 170, 1742):
+        reports.subscribe(customer, 1, "UTC")
+    simulation.job("report", exit_codes=[1])
+    simulation.advance(timedelta(hours=12))
+    simulation.outage(timedelta(days=1))
+    simulation.advance(timedelta(minutes=1))
+    reports.pause(170)
+    reports.leave(1742)
+    simulation.job("report")
+    settings = {"SLIMJOBS_URL": simulation.url, "SLIMJOBS_TOKEN": simulation.tokens["application"]}
+    [commands] = (block for block in blocks(PAGE, "sh") if "schedule run" in block)
+    for line in commands.replace("2026-03-02", "2030-01-01").replace("2026-03-03", "2030-01-02").splitlines():
+        done = slimjobs_in_process(*line.split()[1:], **settings)
+        assert done.returncode == 0, done.stderr
+        assert done.stdout.count("(customer-17)") == 2
+    simulation.advance(timedelta(hours=1))
+    sent = [run for run, attempt in zip(started(simulation), simulation.attempts, strict=True) if not attempt.exit_code]
+    assert sent == [("17", "01 01:00"), ("17", "02 01:00")]
+
+
+def test_parameter_that_is_added_in_three_steps_costs_no_report(simulation, reports):
+    def declare(parameter):
+        configuration = yaml.safe_load(FILES["jobs.yaml"])
+        configuration["Configurations"]["report"]["Parameters"] |= yaml.safe_load(parameter)
+        simulation.reload(configuration)
+
+    reports.subscribe(17, 1, "UTC")
+    [with_default] = re.findall(r"such as `(FORMAT: .*?)`", read(PAGE))
+    declare(with_default)
+    simulation.advance(timedelta(days=1))
+    edited = {}
+    exec(FILES["reports.py"].replace("customer},\n        conc", 'customer, "FORMAT": "csv"},\n        conc'), edited)
+    edited["subscribe"](17, 1, "UTC")
+    declare("FORMAT: {Required: true}")
+    simulation.advance(timedelta(days=1))
+    assert [each.parameters["FORMAT"] for each in simulation.attempts] == ["pdf", "csv"]
 
 
 def test_more_customers_than_the_default_limit_all_run_after_an_outage(simulation, reports):

@@ -76,4 +76,25 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "None",
         MODEL,
     ),
+    Mutant(
+        "resume-restarts-the-waiting",
+        "core/decide/schedules/waiting.py",
+        "owed.last_pause[1] >= schedule.missed_at",
+        "False",
+        ("core/machine/test_refused_times.py::test_waiting_ends_with",),
+    ),
+    Mutant(
+        "make-ups-fill-the-queue",
+        "core/decide/schedules/waiting.py",
+        "2 * used >= limit",
+        "used >= limit",
+        ("core/machine/test_refused_times.py::test_make_ups_stop_at_half_of_a_limit_until_all_are_done",),
+    ),
+    Mutant(
+        "policy-ignores-a-refused-time",
+        "projections/schedules/folds.py",
+        "(event.was_refused and tracks_runs)",
+        "False",
+        ("core/machine/test_refused_times.py::test_forbid_waits_for_the_earlier_run_and_counts_the_make_up",),
+    ),
 )

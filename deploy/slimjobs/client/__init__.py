@@ -52,7 +52,7 @@ from .results import (
     WorkStatus,
 )
 from .schedule_arguments import ScheduleOptions
-from .schedule_results import JobSchedule
+from .schedule_results import JobSchedule, ScheduleOutcome
 from .transport import ClientResponse
 
 __all__ = [
@@ -85,6 +85,7 @@ __all__ = [
     "RunLike",
     "RunRef",
     "ScheduleOptions",
+    "ScheduleOutcome",
     "ServerTooOld",
     "ServiceUnreachable",
     "TriggerOptions",

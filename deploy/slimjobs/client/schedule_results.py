@@ -1,8 +1,23 @@
-"""The typed result of the methods for schedules. `results` explains how such a view reads the service's JSON."""
+"""The typed results of the methods for schedules. `results` explains how such a view reads the service's JSON."""
 
 from __future__ import annotations
 
-from .results import JsonView, _Field, _number, _object, _optional_text, _text, _texts, _time
+from .results import JsonView, _Field, _number, _object, _optional, _optional_text, _text, _texts, _time
+
+
+class ScheduleOutcome(JsonView):
+    """How a schedule's last time went. A retry or a make-up counts."""
+
+    _SHOWN = ("status", "scheduled_at", "run_id")
+
+    status = _text("Status")
+    """`Succeeded`, `Failed`, `Cancelled`, `Skipped` or `Unfinished`."""
+
+    scheduled_at = _time("ScheduledTimestamp")
+    """The scheduled time."""
+
+    run_id = _optional_text("Id")
+    """The run that has succeeded, or else the time's latest run; None if the time was skipped."""
 
 
 class JobSchedule(JsonView):
@@ -33,6 +48,9 @@ class JobSchedule(JsonView):
 
     last_at = _time("LastExecutionTimestamp")
     """The scheduled time of its latest run; None if it has not had one."""
+
+    last_outcome = _optional("LastOutcome", ScheduleOutcome)
+    """How its last time went; None if that is unknown, and for a caller without the right `read`."""
 
     args = _texts("Args")
     """The arguments of its runs; empty if they have the job's."""

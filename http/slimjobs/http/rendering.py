@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, Literal, TypeVar, cast, get_args
 
 import msgspec
 
@@ -20,18 +20,24 @@ from slimjobs.core.redaction import redacted, wait_detail
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.record import TYPE_NAMES
-from slimjobs.eventlog.events.roles import Rights
-from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued
+from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued, run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http.responses import schema_name
 from slimjobs.projections import views
 from slimjobs.projections.runs.parameters import visible_values
 from slimjobs.projections.runs.usage import total_usage
+from slimjobs.projections.schedules.ledger import TimeStatus, unpack_last_outcome
 
 _Struct = TypeVar("_Struct", bound=type[msgspec.Struct])
 
 _FOLLOW_UP_TYPES: Final = (TYPE_NAMES[FollowUpEnqueued], TYPE_NAMES[FollowUpDropped])  # they may name private jobs
 _ATTRIBUTES: Final = {field.key: field.name for field in OVERRIDE_FIELDS}
+
+_TimeStatusText = Literal["Succeeded", "Failed", "Cancelled", "Skipped", "Unfinished"]
+_TIME_STATUSES: Final[Mapping[TimeStatus, _TimeStatusText]] = {
+    TimeStatus[text.upper()]: text for text in get_args(_TimeStatusText)
+}
 
 
 def with_fields(fields: Iterable[tuple[str, Any, Any]]) -> Callable[[_Struct], _Struct]:
@@ -102,6 +108,18 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     scheduled_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
+@schema_name("ScheduleOutcome")
+class LastOutcomeJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """How a schedule's last time went. A retry or a make-up counts.
+
+    `Id` is the run that has succeeded, or else the time's latest run. It is null if the time was skipped.
+    """
+
+    status: _TimeStatusText
+    scheduled_timestamp: int
+    id: str | None
+
+
 @schema_name("Schedule")
 @with_fields((field.name, rendered_type(field) | None, None) for field in SCHEDULE_OVERRIDE_FIELDS)
 class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
@@ -109,6 +127,7 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
 
     Administrators get `Owner`, the caller that added it: the name of a token, or a text such as `(user NAME)`.
     Every role gets `Alias`, and the values of parameters with `Shown`. Only the response to `PUT` can have `Warnings`.
+    Roles with the right `read` get `LastOutcome`, which is null if it is unknown.
     """
 
     id: str
@@ -125,6 +144,7 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     owner: str | None = None
     alias: str | None = None
     warnings: Sequence[str] | None = None
+    last_outcome: LastOutcomeJson | msgspec.UnsetType | None = msgspec.UNSET
 
 
 @schema_name("QueuePause")
@@ -202,6 +222,12 @@ class AttentionJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     `Subject` is the id of its run or schedule, or the name of its pool. `Timestamp` is the time that `Text` names.
     `Nodes` are those that have reported it, if it is not known to all.
+
+    `Alias` is that of the subject's schedule. For skipped and paused schedules and for late work, `SimilarCount` counts
+    the job's entries of this kind and severity, including unlisted ones. In the entry that counts the unlisted ones,
+    it is their number. A failure has the job's `FailingSchedules`, and in `NewestFailing` the alias or id of the one
+    that began to fail last. `MakeUpCommand` makes up for all that the job's schedules owe, if several need a run.
+    Only callers with a role get `Alias`, `NewestFailing` and `MakeUpCommand`.
     """
 
     kind: str
@@ -212,6 +238,11 @@ class AttentionJson(msgspec.Struct, frozen=True, rename="pascal"):
     subject: str | None
     timestamp: int | None
     nodes: Sequence[str]
+    alias: str | None = None
+    similar_count: int = 0
+    failing_schedules: int = 0
+    newest_failing: str | None = None
+    make_up_command: str | None = None
 
 
 def attention_json(entry: AttentionEntry) -> AttentionJson:
@@ -225,6 +256,11 @@ def attention_json(entry: AttentionEntry) -> AttentionJson:
         subject=entry.subject or None,
         timestamp=entry.at,
         nodes=entry.nodes,
+        alias=entry.alias or None,
+        similar_count=entry.similar_count,
+        failing_schedules=entry.failing_schedules,
+        newest_failing=entry.newest_failing or None,
+        make_up_command=entry.make_up_command or None,
     )
 
 
@@ -325,8 +361,20 @@ def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
         args=overrides.pop("args", None),
         owner=row.added_by if viewer.is_admin and row.added_by else None,
         alias=row.alias if viewer.has_role and row.alias else None,
+        last_outcome=_last_outcome_json(row.last_outcome, viewer),
         **overrides,
     )
+
+
+# While the cluster keeps no outcomes, the key is left out: an older node would refuse a schedule that is posted back.
+def _last_outcome_json(packed: bytes | None, viewer: Rights) -> LastOutcomeJson | msgspec.UnsetType | None:
+    if packed is None or viewer.role not in Right.READ.value:
+        return msgspec.UNSET
+    outcome = unpack_last_outcome(packed)
+    if outcome is None:
+        return None
+    run = None if outcome.run is None else run_id_text(outcome.run)
+    return LastOutcomeJson(_TIME_STATUSES[outcome.status], outcome.instant, run)
 
 
 def pause_json(pause: views.Restriction | None, viewer: Rights) -> QueuePauseJson | None:

@@ -29,6 +29,7 @@ from slimjobs.projections.schedules.folds import SCHEDULES
 from slimjobs.projections.schedules.tables import Schedule, from_snapshot
 from slimjobs.projections.state import LoggedEvent, State, decode_run, queued_events, queued_numbers, unpack_queued
 from slimjobs.projections.topic import SnapshotTable
+from slimjobs.projections.work import last_outcomes
 
 FRAME_BYTES = 64 * 1024
 _HEAD = struct.Struct("<IB")
@@ -105,7 +106,7 @@ For the same reason, the groups of level 3 come right after the header.
 
 _TABLES: Final = {0: _HEADER} | {table.number: table for topic in TOPICS for table in topic.tables}
 _ORDER: Final = tuple(dict.fromkeys((_HEADER.number, GROUPS.number, *_FIRST_TABLES, *sorted(_TABLES))))
-_RUN_TABLES: Final = frozenset(table.number for table in runs.TOPIC.tables)
+_RUN_TABLES: Final = frozenset(table.number for table in (*runs.TOPIC.tables, last_outcomes.TABLE))
 
 ROW_TYPES: Final[Mapping[int, object]] = {number: table.row for number, table in _TABLES.items()}
 """The type of the rows of each table, by its number."""

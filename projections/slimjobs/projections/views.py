@@ -168,7 +168,8 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
 
 @added(4, "added_by", optional=True)
 @added(8, "alias", "shown", optional=True)
-class ScheduleRow(msgspec.Struct, frozen=True):
+@added(9, "last_outcome", optional=True)
+class ScheduleRow(msgspec.Struct, frozen=True, gc=False):
     """A schedule in a list. `next_due` is when it fires next, or would if it were not paused."""
 
     id: str
@@ -182,6 +183,8 @@ class ScheduleRow(msgspec.Struct, frozen=True):
     alias: str = ""
     shown: tuple[str, ...] = ()
     """The parameters whose values every role may see."""
+    last_outcome: bytes | None = None
+    """As `schedules.ledger` packs it, since a list may have 10,000 rows. None if the cluster keeps none yet."""
 
 
 class ScheduleList(msgspec.Struct, frozen=True, tag="ScheduleList"):

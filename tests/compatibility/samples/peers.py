@@ -249,6 +249,17 @@ ATTENTION = (
     AttentionEntry("RunStuck", AttentionSeverity.FAULT, "text", "remedy", "fib", "id", AT, ("node-1",)),
     AttentionEntry("HookRefused", AttentionSeverity.NOTICE, "text", "remedy"),
 )
+ATTENTION_WITH_EXTENT = AttentionEntry(
+    "RunFailed",
+    AttentionSeverity.FAULT,
+    "text",
+    "remedy",
+    alias="acme",
+    similar_count=2,
+    failing_schedules=3,
+    newest_failing="globex",
+    make_up_command="command",
+)
 HOLDUPS = Holdups(reasons=((RUN, "no machine fits"),), outages=((AT, AT + 1),))
 
 REQUESTS = {
@@ -568,6 +579,7 @@ VIEWS = {
     "Status/oldest": Status((DefinitionStatus("fib", Source.API, DEFINITION, 1, 0, (), (), first_queued_at=AT),), ()),
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),
     "ScheduleInForce": ScheduleInForce(replace(SCHEDULE_ROW, alias="customer-17", shown=("CUSTOMER",)), is_new=True),
+    "ScheduleList/last-outcome": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, last_outcome=bytes(19)),)),
     "ScheduleList/added-by": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, added_by="ci"),)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
@@ -603,6 +615,7 @@ VIEWS = {
     "BackupView": BackupView(
         backup=BACKUP, expected=EXPECTED, restored=BackupRestored(cluster="c0", index=40, schedules=3)
     ),
+    "BackupView/full": BackupView(backup=BACKUP, expected=None, restored=BackupRestored("c0", 40, 3, is_full=True)),
     "Measures": Gauges(
         definitions=(
             DefinitionGauges(
@@ -632,6 +645,7 @@ VIEWS = {
     "Measures/faults": Gauges((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, faults=2),
     "RunDetail/stuck": RunDetail(FAILED, "fib", "", "", Definition(), (), (Why(WhyKind.STUCK, "a"),)),
     "AttentionList": AttentionList(ATTENTION),
+    "AttentionList/extent": AttentionList((ATTENTION_WITH_EXTENT,)),
     "ClusterView/findings": ClusterView("c1", "node-1", 3, (), "node-2", findings=ATTENTION),
     "ClusterView/holdups": ClusterView("c1", "node-1", 3, (), "node-2", holdups=HOLDUPS),
     "ClusterView/level": ClusterView("c1", "node-1", 3, (), "node-2", event_level=2),

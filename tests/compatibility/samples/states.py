@@ -424,6 +424,13 @@ SMALL_LOGS = {
         [RunEnqueued(run(2), "fib", 3, Overrides(concurrency_key="a"), debounce_until=AT)],
         [RunFailed(run(1), "Error", replaced_by=run(2))],
     ],
+    "last-outcomes": [
+        *FOUNDING,
+        [LevelRaised(9), *(ScheduleAdded(schedule(number), "fib", Source.API, DAILY, AT) for number in (1, 2, 3))],
+        [skipped(SkipReason.REFUSED, 0)],
+        *fired(1, 0, of=2),
+        [RunSucceeded(run(1))],
+    ],
     "newer-success": [
         *FOUNDING,
         [

@@ -3,7 +3,7 @@
 import pytest
 
 from slimjobs.core.decide.recovery import PAUSE_NOTE, hold_back
-from slimjobs.core.decide.schedules.firing import blocked_instant
+from slimjobs.core.decide.schedules.waiting import blocked_instant
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset, ClusterFounded, DefinitionDeclared, LevelRaised

@@ -20,7 +20,8 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
-from slimjobs.projections.schedules.tables import ROWS_KEPT, Schedules
+from slimjobs.projections.schedules.ledger import ROWS_KEPT
+from slimjobs.projections.schedules.tables import Schedules
 from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import HOUR, ID
 from tests.core.machine.support.requests import records_of

@@ -10,7 +10,7 @@ from slimjobs.core.machine.inputs import MemoryMeasured, Tick
 from slimjobs.core.machine.requests.queries import ListRuns, ShowStatus
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
-from slimjobs.projections.schedules.tables import LedgerOutcome
+from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.views import RunPage
 from tests.core.decide.support.log_builder import run_of
 from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes

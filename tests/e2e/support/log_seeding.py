@@ -20,7 +20,7 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.fold import apply
-from slimjobs.projections.schedules.tables import ROWS_KEPT
+from slimjobs.projections.schedules.ledger import ROWS_KEPT
 from slimjobs.projections.snapshot import restore
 
 EVENTS_PER_RECORD = 64

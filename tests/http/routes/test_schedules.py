@@ -148,6 +148,7 @@ async def test_list_shows_settings_and_next_time(client: Client) -> None:
         "DependsOn": ["db"],
         "Environments": [{"name": "LEVEL", "value": "debug"}],
         "BackoffLimit": 3,
+        "LastOutcome": None,
     }
     [row] = [row for row in (await client.get("/jobs/status")).json["Definitions"] if row["Name"] == "fibonacci"]
     assert row["Schedules"] == [await shown(client, location)]

@@ -219,3 +219,9 @@ async def test_common_mistake_is_accepted_with_advice(clients):
     for response in await put(clients.operate, PATH, body), await clients.admin.post(JOB, body):
         assert response.status == 201
         assert any(each.endswith("write '0 9 L * *'") for each in response.json["Warnings"])
+
+
+async def test_only_roles_with_the_right_read_get_the_last_outcome(clients):
+    assert (await put(clients.operate, PATH, LEAP_DAY)).json["LastOutcome"] is None
+    assert "LastOutcome" in (await clients.read.get(PATH)).json
+    assert "LastOutcome" not in (await clients.external.get(PATH)).json

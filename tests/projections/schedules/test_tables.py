@@ -15,12 +15,10 @@ from slimjobs.eventlog.events.record import Event, Record, encode_record
 from slimjobs.eventlog.events.runs import RunAdmitted, RunBound, RunDeleted, RunEnqueued, RunId, RunSucceeded
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import BrokenLog, apply
+from slimjobs.projections.schedules.ledger import ROWS_KEPT, LedgerOutcome, LedgerRow
 from slimjobs.projections.schedules.tables import (
     NEVER,
-    ROWS_KEPT,
     SKIPS_LEVEL,
-    LedgerOutcome,
-    LedgerRow,
     Schedule,
     from_snapshot,
     to_snapshot,

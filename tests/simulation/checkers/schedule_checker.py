@@ -216,10 +216,18 @@ class ScheduleChecker:
         assert _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant <= record.at
         assert (event.schedule, event.instant) not in self.fired | self.made_up, f"{event} is a second run"
         self.made_up.add((event.schedule, event.instant))
-        if (expected := self.schedules[event.schedule]).plan.catches_up:
-            is_automatic = record.cause.startswith("schedule ")
-            assert not (is_automatic and expected.runs), f"{event} starts beside an earlier run"
+        expected = self.schedules[event.schedule]
+        if record.cause.startswith(causes.SCHEDULE_PREFIX):
+            self._made_up_by_leader(expected, event, record.at)
+        if expected.plan.catches_up or event.was_refused:
             expected.runs.add(event.run)
+
+    def _made_up_by_leader(self, expected: Expected, event: schedules.ScheduleMadeUp, at: int) -> None:
+        is_exclusive = expected.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
+        assert not (is_exclusive and expected.runs), f"{event} starts beside an earlier run"
+        assert not expected.paused, f"{event} starts while its schedule is paused"
+        assert at - event.instant <= 1000 * expected.plan.starting_deadline_seconds, f"{event} is too late"
+        assert _next(expected.timetable, event.instant) == expected.due, f"{event} is not for the latest instant"
 
     def _knows_instant(self, event: schedules.ScheduleFired | schedules.ScheduleMadeUp, record: Record) -> None:
         self._checked.count(Invariant.MADE_UP)

@@ -10,21 +10,19 @@ from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.core.decide.runs.follow_ups import due_follow_ups
-from slimjobs.core.decide.schedules.firing import blocked_instant
 from slimjobs.core.decide.schedules.management import Calendar, next_instant
 from slimjobs.core.decide.schedules.restore import skip_until_restore
+from slimjobs.core.decide.schedules.waiting import REFUSED_WAIT_LEVEL, blocked_instant
 from slimjobs.eventlog.events.archives import ArchiveForgotten
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised, MemberDropped, MemberNamed
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RunFailed, RunGone
+from slimjobs.eventlog.events.runs import CANCELLED, RECOVERED, FollowUpDropped, RunFailed, RunGone
 from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleAdded, ScheduleRetimed
 from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
-
-REASON = "ClusterRecovered"
 
 PAUSE_NOTE: Final = "restored from a backup; the queued runs may have run after it was written"
 
@@ -39,7 +37,7 @@ def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event,
     Groups have no objects, so they go on, and the new leader ends them after their last items.
     """
     active = (run for run in state.active.values() if run.run not in state.groups)
-    failed = [RunFailed(run.run, CANCELLED if run.is_cancelled else REASON, _DETAIL) for run in active]
+    failed = [RunFailed(run.run, CANCELLED if run.is_cancelled else RECOVERED, _DETAIL) for run in active]
     return (
         *failed,
         *(FollowUpDropped(each.parent, each.target, _OUTCOME_UNKNOWN) for each in due_follow_ups(state, failed)),
@@ -65,7 +63,7 @@ def hold_back(state: State, calendar: Calendar, at: int) -> Iterator[Event]:
         if not schedule.is_paused:
             yield from _past_instants(schedule, calendar, at)
     added = sum(each.source is Source.API for each in state.schedules.by_id.values())
-    yield BackupRestored(state.cluster, state.index, added)
+    yield BackupRestored(state.cluster, state.index, added, is_full=state.level >= REFUSED_WAIT_LEVEL)
 
 
 # A pause with an end would let the runs start before anybody has looked at them, so it is replaced.

@@ -35,6 +35,9 @@ DEFAULT_KEY_LIFETIME_MS: Final = 24 * 3600 * 1000
 CANCELLED: Final = "Cancelled"
 """The reason of a `RunFailed` that a caller requested."""
 
+RECOVERED: Final = "ClusterRecovered"
+"""The reason of a `RunFailed` whose run was active at a recovery. It may have succeeded in the former cluster."""
+
 INTERRUPTED: Final = "Interrupted"
 """The reason of an attempt whose pod or container was told to stop, and then exited with 0.
 

@@ -183,7 +183,7 @@ class ScheduleFired(msgspec.Struct, frozen=True, array_like=True, tag=44, gc=Fal
 
 @event("ScheduleSkipped", archive="schedule first last count reason next_due detail job")
 class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=False):
-    """`count` instants, from `first` to `last`, did not fire and never will."""
+    """`count` instants, from `first` to `last`, did not fire. They can only be made up for."""
 
     schedule: ScheduleId
     first: int
@@ -195,18 +195,23 @@ class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=F
     job: str = ""
 
 
-@event("ScheduleMadeUp", archive="schedule instant run job")
+@event("ScheduleMadeUp", archive="schedule instant run job was_refused replaced>RunReplaced")
 @added(2, name="making up for an instant")
+@added(9, "was_refused", "replaced")
 class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=False):
     """An instant that had not fired gets a run afterwards, which the same record enqueues.
 
-    Either a caller requested that, or the schedule `catches_up`.
+    A caller requested that, or the schedule `catches_up`, or the instant `was_refused`.
     """
 
     schedule: ScheduleId
     instant: int
     run: RunId
     job: str
+    was_refused: bool = False
+    """The leader makes up a refused instant by itself. The schedule's policy counts this run like one that fired."""
+    replaced: tuple[RunId, ...] = ()
+    """The runs that were deleted for it under the policy `Replace`."""
 
 
 @event("JobDismissed", archive="job intended reason")
@@ -234,13 +239,16 @@ class BackupExpected(msgspec.Struct, frozen=True, array_like=True, tag=47, gc=Fa
     index: int
 
 
-@event("BackupRestored", archive="cluster backup_index schedules")
+@event("BackupRestored", archive="cluster backup_index schedules is_full")
+@added(9, "is_full", optional=True)
 class BackupRestored(msgspec.Struct, frozen=True, array_like=True, tag=46, gc=False):
     """The same record contains the schedules of this backup, taken by that cluster at that index."""
 
     cluster: str
     index: int
     schedules: int
+    is_full: bool = False
+    """The whole state is the backup's, with its runs and owed times."""
 
 
 ScheduleEvent = (

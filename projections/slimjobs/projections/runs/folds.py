@@ -27,6 +27,7 @@ from slimjobs.projections.runs.replacement import mark_active_runs
 from slimjobs.projections.runs.states import ACTIVE_GROUP_EVENTS, RUN_STATES, RunState
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work import folds as work
+from slimjobs.projections.work import last_outcomes
 
 FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT = 8, 56
 
@@ -222,6 +223,7 @@ def _image_given_up(state: projection_state.State, event: runs.ImageGivenUp) -> 
 
 def _stopping(state: projection_state.State, event: runs.RunStopping) -> None:
     if event.reason == CANCELLED:
+        last_outcomes.note_end(state, event)
         tries.note_stop(state, event)
         work.note_stop(state, event)
     if event.run in state.groups:
@@ -234,10 +236,12 @@ def _stopping(state: projection_state.State, event: runs.RunStopping) -> None:
 
 
 def _succeeded(state: projection_state.State, event: runs.RunSucceeded) -> None:
+    last_outcomes.note_end(state, event)
     _end(state, _record_active_event(state, event), RunStatus.SUCCEEDED, "", "")
 
 
 def _failed(state: projection_state.State, event: runs.RunFailed) -> None:
+    last_outcomes.note_end(state, event)
     if event.reason == CANCELLED:
         tries.note_stop(state, event)
     if event.reason == CANCELLED and event.run in state.queued:
@@ -312,6 +316,7 @@ def _end(state: projection_state.State, run: projection_state.Run, status: RunSt
 
 
 def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
+    last_outcomes.note_end(state, event)
     schedule = state.owed.schedule_of(event.run)
     if event.stays_owed and schedule is not None:
         for each in tries.waiting_runs(state, event.run):

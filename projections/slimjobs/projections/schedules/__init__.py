@@ -6,6 +6,6 @@ different time zone data still reach the same state. A heap of these instants te
 A schedule's *ledger* lists the outcomes of its latest instants: the run that each fired, or why it was skipped. The
 dashboard shows it under that name.
 
-`tables` has the data, `folds` applies the events, `listing` answers queries, and `backups` selects what is backed up.
-`doubles` finds a caller's schedule with the same times and input as a new one.
+`tables` and `ledger` have the data, `folds` applies the events, `listing` answers queries, and `backups` selects what
+is backed up. `doubles` finds a caller's schedule with the same times and input as a new one.
 """

@@ -7,10 +7,10 @@ from typing import Final
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.projections.notifications.folds import notify_of_skip
+from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import (
     LATE_MS,
     NEVER,
-    LedgerOutcome,
     Schedule,
     added_schedule,
     from_snapshot,
@@ -110,9 +110,12 @@ def _count_due(state: State, schedule: schedules.ScheduleId, outcome: str, count
 
 def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     schedule, late_ms = state.schedules.by_id[event.schedule], state.at - event.instant
+    for run in event.replaced:
+        state.schedules.record_replacement(schedule, run)
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
     work.note_run_for(state, event.schedule, Pending(event.instant, Claim.REPEAT, event.run))
-    if schedule.plan.catches_up:
+    tracks_runs = schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
+    if schedule.plan.catches_up or (event.was_refused and tracks_runs):
         state.schedules.add_unfinished(schedule, event.run)
 
 
@@ -126,6 +129,15 @@ def _restored(state: State, event: schedules.BackupRestored) -> None:
     if state.level > FIRST_LEVEL and expected is not None and expected.at > state.at:
         state.clock = ClockState(state.clock.resets, expected.at)
     state.schedules.expected, state.schedules.restored = None, event
+    if event.is_full:
+        _end_waits(state)
+
+
+def _end_waits(state: State) -> None:
+    """Keeps the leader from making up refused times, since the former cluster may have done that. They stay owed."""
+    for schedule in state.schedules.by_id.values():
+        if schedule.missed_at != NEVER and schedule.schedule in state.owed.by_id:
+            state.schedules.settle_skip(schedule)
 
 
 SCHEDULES: Final = SnapshotTable(

@@ -11,9 +11,11 @@ from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.projections.runs.parameter_filter import ParameterFilter, matches_parameters, visibility_error
 from slimjobs.projections.schedules.backups import Backup
-from slimjobs.projections.schedules.tables import LATE_MS, NEVER, ROWS_KEPT, SKIPS, LedgerOutcome, LedgerRow, Schedule
+from slimjobs.projections.schedules.ledger import ROWS_KEPT, SKIPS, LedgerOutcome, LedgerRow, packed_last_outcome
+from slimjobs.projections.schedules.tables import LATE_MS, NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Fire, FireList, FireOutcome, ScheduleList, ScheduleRow
+from slimjobs.projections.work.last_outcomes import LAST_OUTCOME_LEVEL
 
 _REASONS: Final = {outcome: reason.value for reason, outcome in SKIPS.items()}
 _OUTCOMES: Final = {LedgerOutcome.REPLACED: FireOutcome.REPLACED, LedgerOutcome.MADE_UP: FireOutcome.MADE_UP}
@@ -29,7 +31,7 @@ def schedules_of(state: State, job: str, wanted: ParameterFilter = (), viewer: R
         present = version.definition
         found = (each for each in found if matches_parameters(wanted, present, present, each.plan.overrides, viewer))
     shown = shown_parameters(state, job)
-    return ScheduleList(tuple(schedule_row(each, shown) for each in found))
+    return ScheduleList(tuple(schedule_row(each, shown, state.level) for each in found))
 
 
 def filter_error(state: State, jobs: Iterable[str], wanted: ParameterFilter, viewer: Rights) -> str:
@@ -47,7 +49,7 @@ def shown_parameters(state: State, job: str) -> tuple[str, ...]:
 
 
 # After a clock reset, a paused schedule gets no next instant until it is resumed. Its `next_due` is only a lower bound.
-def schedule_row(schedule: Schedule, shown: tuple[str, ...]) -> ScheduleRow:
+def schedule_row(schedule: Schedule, shown: tuple[str, ...], level: int) -> ScheduleRow:
     return ScheduleRow(
         schedule_id_text(schedule.schedule),
         schedule.job,
@@ -59,16 +61,20 @@ def schedule_row(schedule: Schedule, shown: tuple[str, ...]) -> ScheduleRow:
         schedule.added_by,
         schedule.alias,
         shown,
+        packed_last_outcome(schedule.ledger) if level >= LAST_OUTCOME_LEVEL else None,
     )
 
 
 def schedules_added_by(backup: Backup, owner: str) -> Iterator[ScheduleRow]:
-    """The schedules of one caller. A backup has those of all jobs, including jobs that are no longer defined."""
+    """The schedules of one caller. A backup has those of all jobs, including jobs that are no longer defined.
+
+    It has no outcomes, so they are unknown.
+    """
     for each in backup.schedules:
         if each.added_by == owner:
             progress = each.next_due, each.last_fired, each.paused_since != NEVER
             text = schedule_id_text(each.schedule)
-            yield ScheduleRow(text, each.job, Source.API, each.plan, *progress, owner, each.alias)
+            yield ScheduleRow(text, each.job, Source.API, each.plan, *progress, owner, each.alias, last_outcome=b"")
 
 
 def fires_of(schedule: Schedule, from_ms: int, to_ms: int, limit: int) -> FireList:

@@ -1,21 +1,17 @@
-"""The state of schedules: which are in force, when they are due, their unfinished runs and their past instants.
-
-Each schedule has a ledger of past instants. There may be 10,000 schedules, so a ledger keeps only its last 32 rows, of
-21 bytes each. The log has all of them (`slimjobs schedule audit`).
-"""
+"""The state of schedules: which are in force, when they are due, their unfinished runs and their `ledger`."""
 
 from __future__ import annotations
 
-import enum
 import heapq
-import struct
 import sys
 import zlib
 from array import array
 from bisect import bisect_left, insort
-from collections.abc import Iterator, Mapping
+from collections import deque
+from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import starmap
+from itertools import compress, repeat
+from operator import attrgetter, contains
 from typing import Final
 
 import msgspec
@@ -24,64 +20,25 @@ from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
+from slimjobs.projections.schedules import ledger
 from slimjobs.projections.schedules.doubles import DoubleIndex, is_double
 from slimjobs.projections.schedules.inputs import effective_input, input_matcher, is_by_hand
+from slimjobs.projections.schedules.ledger import NEVER as NEVER
+from slimjobs.projections.schedules.ledger import LastOutcome, LedgerOutcome, LedgerRow
 from slimjobs.projections.work import usual_time
 
-ROWS_KEPT: Final = 32
-NEVER: Final = -1
 LATE_MS: Final = 1000
 """An instant that fires within this time is on time, since three nodes need a moment to commit it."""
 
 SKIPS_LEVEL: Final = 5
 """From this event level on, a schedule knows whether its latest instant was missed, and whether it was run since."""
 
+CHANGES_KEPT: Final = 1024
+"""The length of `Schedules.changed`."""
 
-class LedgerOutcome(enum.IntEnum):
-    """What happened at an instant. Numbers must never change. Skips are named like their `SkipReason`."""
-
-    FIRED = 0
-    REPLACED = 1
-    DEADLINE = 2
-    NO_LEADER = 3
-    OVERLAP = 4
-    PAUSED = 5
-    REFUSED = 6
-    MADE_UP = 7
-
-
-SKIPS: Final[Mapping[schedules.SkipReason, LedgerOutcome]] = {
-    reason: LedgerOutcome[reason.name] for reason in schedules.SkipReason
-}
-
-
-class LedgerRow(msgspec.Struct, frozen=True):
-    """A row of a ledger.
-
-    It is either one instant whose `run` was fired `late_ms` late, or `count` skipped instants from `first` to `last`.
-    """
-
-    first: int
-    last: int
-    count: int
-    outcome: LedgerOutcome
-    late_ms: int
-    run: RunId | None
-
-
-# In memory: the first instant in 32 + 16 bits; how late, or how many; outcome; the run, or the last instant of a skip.
-_ROW: Final = struct.Struct("<IHIB10s")
-# In snapshots: first and last instant; how late, or how many; outcome; run (zeros for a skip).
-_SNAPSHOT_ROW: Final = struct.Struct("<QQIB10s")
-_LEDGER_BYTES: Final = ROWS_KEPT * _ROW.size
-_PADDING: Final = 0xFF  # each byte of an unused row. Any instant or run is possible, but no outcome has this number
-_LEDGER_OVERHEAD: Final = 48  # the headers of a bytes object and of its allocation
-_WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value, LedgerOutcome.MADE_UP.value})
 _MISSED: Final = frozenset(
     {schedules.SkipReason.NO_LEADER, schedules.SkipReason.DEADLINE, schedules.SkipReason.REFUSED}
 )
-_NO_RUN: Final = RunId(bytes(10))
-_UINT32_MAX: Final = (1 << 32) - 1
 _NO_OVERRIDES: Final = Overrides()
 _NO_DEFAULTS: Final = Definition()
 
@@ -112,7 +69,7 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     last_fired: int = NEVER
     paused_since: int = NEVER
     ledger: bytes = b""
-    """Packed rows, the latest last. In memory, it is either empty or `_padded` to its full size."""
+    """See `ledger`."""
     unfinished: tuple[RunId, ...] = ()  # 10,000 empty lists would take 640 KB
     private: bool = False
     author: schedules.Author | None = None
@@ -144,41 +101,33 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     @property
     def latest_outcome(self) -> LedgerOutcome | None:
         """What happened at the latest instant; None if the ledger does not have it."""
-        return self._latest()[0]
+        return ledger.latest(self.ledger)[0]
 
     @property
     def latest_instant(self) -> int:
         """When it was last due; -1 if the ledger does not have that."""
-        return self._latest()[1]
+        return ledger.latest(self.ledger)[1]
+
+    @property
+    def last_outcome(self) -> LastOutcome | None:
+        """How its last time went; None if that is unknown."""
+        return ledger.unpack_last_outcome(ledger.packed_last_outcome(self.ledger))
 
     @property
     def skipped_at(self) -> int:
         """The latest instant, if it was skipped outside a pause and has not been run since; otherwise -1."""
         if self.missed_at != NEVER or self.was_run_by_hand:
             return self.missed_at
-        outcome, instant = self._latest()
-        return NEVER if outcome in _WITH_RUN or outcome is LedgerOutcome.PAUSED else instant
+        outcome, instant = ledger.latest(self.ledger)
+        return NEVER if ledger.has_run(outcome) or outcome is LedgerOutcome.PAUSED else instant
 
     @property
     def refused_at(self) -> int:
         """The latest instant, if its trigger was refused and it has not been run since; otherwise -1."""
-        outcome, instant = self._latest()
+        outcome, instant = ledger.latest(self.ledger)
         if outcome is not LedgerOutcome.REFUSED or self.was_run_by_hand:
             return NEVER
         return NEVER if NEVER < self.next_due <= instant else instant  # the clock may have been reset to before it
-
-    def _latest(self) -> tuple[LedgerOutcome | None, int]:
-        """The outcome and the time of the latest instant. Make-ups of earlier instants do not count."""
-        made_up = set()
-        for start in reversed(range(0, len(self.ledger), _ROW.size)):
-            low, high, _, outcome, tail = _ROW.unpack_from(self.ledger, start)
-            if outcome == _PADDING:
-                break
-            instant = high << 32 | low if outcome in _WITH_RUN else int.from_bytes(tail)
-            if outcome != LedgerOutcome.MADE_UP:
-                return LedgerOutcome.MADE_UP if instant in made_up else LedgerOutcome(outcome), instant
-            made_up.add(instant)
-        return None, NEVER
 
     @property
     def declares_overrides(self) -> bool:
@@ -192,61 +141,21 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
 
     def rows(self) -> Iterator[LedgerRow]:
         """The latest instants and what happened at them, the latest record first."""
-        for first, last, number, outcome, run in reversed(_unpack_ledger(self.ledger)):
-            if outcome in _WITH_RUN:
-                yield LedgerRow(first, last, 1, LedgerOutcome(outcome), number, RunId(run))
-            else:
-                yield LedgerRow(first, last, number, LedgerOutcome(outcome), 0, None)
-
-    def mark_replaced(self, run: RunId) -> None:
-        """Changes the outcome in the row of a run, if that row is still kept."""
-        rows = self.ledger
-        for start in range(0, len(rows), _ROW.size):
-            low, high, number, before, fired = _ROW.unpack_from(rows, start)
-            if fired == run and before in _WITH_RUN:
-                row = _ROW.pack(low, high, number, LedgerOutcome.REPLACED, run)
-                self.ledger = rows[:start] + row + rows[start + _ROW.size :]
-                return
-
-
-def _pack_row(first: int, last: int, number: int, outcome: int, run: bytes) -> bytes:
-    return _ROW.pack(
-        first & _UINT32_MAX, first >> 32, number, outcome, run if outcome in _WITH_RUN else last.to_bytes(10)
-    )
-
-
-def _unpack_ledger(ledger: bytes) -> list[tuple[int, int, int, int, bytes]]:
-    """The arguments of `_pack_row` for each row that is in use."""
-    return [
-        (first := high << 32 | low, first, number, outcome, tail)
-        if outcome in _WITH_RUN
-        else (high << 32 | low, int.from_bytes(tail), number, outcome, _NO_RUN)
-        for low, high, number, outcome, tail in _ROW.iter_unpack(ledger)
-        if outcome != _PADDING
-    ]
-
-
-# Python keeps objects of up to 512 bytes in arenas of its own, and larger ones in malloc's heap. Ledgers that grew row
-# by row would move out of the arenas, and the other objects there would keep the emptied space from being returned.
-def _padded(rows: bytes) -> bytes:
-    """A ledger of the full size: unused rows, and then these."""
-    return rows.rjust(_LEDGER_BYTES, bytes([_PADDING]))
+        return ledger.rows(self.ledger)
 
 
 def to_snapshot(schedule: Schedule) -> Schedule:
     """The schedule with its ledger in the longer format of snapshots."""
     if not schedule.ledger:
         return schedule
-    ledger = b"".join(starmap(_SNAPSHOT_ROW.pack, _unpack_ledger(schedule.ledger)))
-    return msgspec.structs.replace(schedule, ledger=ledger)
+    return msgspec.structs.replace(schedule, ledger=ledger.to_snapshot_rows(schedule.ledger))
 
 
 def from_snapshot(saved: Schedule) -> Schedule:
     """The inverse of `to_snapshot`."""
     if not saved.ledger:
         return saved
-    rows = b"".join(starmap(_pack_row, _SNAPSHOT_ROW.iter_unpack(saved.ledger)))
-    return msgspec.structs.replace(saved, ledger=_padded(rows))
+    return msgspec.structs.replace(saved, ledger=ledger.from_snapshot_rows(saved.ledger))
 
 
 def added_schedule(event: schedules.ScheduleAdded, at: int) -> Schedule:
@@ -324,6 +233,8 @@ class Schedules:
         self.doubles = DoubleIndex()
         self.seen_failing: dict[str, schedules.ScheduleId] = {}
         """For some jobs, the schedule that was last found to have failed. It only spares a search."""
+        self.changed: deque[schedules.ScheduleId] = deque(maxlen=CHANGES_KEPT)
+        """The schedules whose skipped time the leader may now make up. It empties this, and no fold depends on it."""
         self._due: list[tuple[int, schedules.ScheduleId]] = []
         self._unfinished: dict[RunId, schedules.ScheduleId] = {}
         self._skipped_work = array("I")
@@ -333,6 +244,14 @@ class Schedules:
     def of(self, job: str) -> Iterator[Schedule]:
         """The schedules of a job, in the order in which they were added."""
         return (self.by_id[schedule] for schedule in self.by_job.get(job, ()))
+
+    # A bulk retry asks this for each run, and the job may have 10,000 schedules. So no Python code runs for each.
+    def with_run(self, job: str, run: RunId) -> Schedule | None:
+        """The schedule of this job whose ledger has the run."""
+        of_job = self.by_job.get(job, {})
+        ledgers = map(attrgetter("ledger"), map(self.by_id.__getitem__, of_job))
+        found = next(compress(of_job, map(contains, ledgers, repeat(run))), None)
+        return None if found is None else self.by_id[found]
 
     def hide(self, job: str, private: bool) -> None:
         """Records the visibility of a removed definition for the schedules that it leaves behind.
@@ -403,8 +322,13 @@ class Schedules:
         self.ledger_growth += _ledger_growth(schedule)
         self._unfinished.update(dict.fromkeys(schedule.unfinished, schedule.schedule))
         self._index_skip(schedule)
+        self._note_change(schedule)
         if schedule.source is Source.API:
             self.doubles.add(schedule.schedule, schedule.job, schedule.added_by, schedule.plan)
+
+    def _note_change(self, schedule: Schedule) -> None:
+        if schedule.missed_at != NEVER or schedule.plan.catches_up:
+            self.changed.append(schedule.schedule)
 
     def _unindex(self, schedule: Schedule) -> None:
         self.override_bytes -= override_bytes(schedule.plan)
@@ -419,17 +343,17 @@ class Schedules:
     def record_run(self, schedule: Schedule, instant: int, run: RunId, outcome: LedgerOutcome, *, late_ms: int) -> None:
         """Adds an instant that got a run to the ledger of its schedule."""
         with self._changing(schedule):
-            self._add_row(schedule, _pack_row(instant, instant, min(late_ms, _UINT32_MAX), outcome, run))
+            self._set_ledger(schedule, ledger.with_run(schedule.ledger, instant, run, outcome, late_ms))
             if outcome is not LedgerOutcome.MADE_UP or instant == schedule.missed_at:
                 schedule.missed_at, schedule.was_run_by_hand = NEVER, False
 
     def record_skip(self, schedule: Schedule, event: schedules.ScheduleSkipped, level: int) -> None:
         """Adds a range of skipped instants to the ledger of their schedule."""
-        row = _pack_row(event.first, event.last, min(event.count, _UINT32_MAX), SKIPS[event.reason], _NO_RUN)
         is_missed = level >= SKIPS_LEVEL and event.reason in _MISSED and event.detail != schedules.RESTORE_DETAIL
         with self._changing(schedule):
-            self._add_row(schedule, row)
+            self._set_ledger(schedule, ledger.with_skip(schedule.ledger, event))
             schedule.missed_at, schedule.was_run_by_hand = event.last if is_missed else NEVER, False
+        self._note_change(schedule)
 
     def record_trigger(self, event: RunEnqueued, definition: Definition, level: int) -> None:
         """Settles the skipped instant of each schedule that has the same job and input as a run triggered by hand."""
@@ -483,16 +407,19 @@ class Schedules:
     def record_replacement(self, schedule: Schedule, run: RunId) -> None:
         """Marks a run in the ledger as replaced."""
         with self._changing(schedule):
-            schedule.mark_replaced(run)
+            schedule.ledger = ledger.with_replaced_run(schedule.ledger, run)
 
     def set_successes(self, schedule: Schedule, successes: bytes) -> None:
         self.ledger_growth -= _ledger_growth(schedule)
         schedule.successes = successes
         self.ledger_growth += _ledger_growth(schedule)
 
-    def _add_row(self, schedule: Schedule, row: bytes) -> None:
+    def set_last_outcome(self, schedule: Schedule, outcome: LastOutcome | None) -> None:
+        self._set_ledger(schedule, ledger.with_last_outcome(schedule.ledger, outcome))
+
+    def _set_ledger(self, schedule: Schedule, new_ledger: bytes) -> None:
         self.ledger_growth -= _ledger_growth(schedule)
-        schedule.ledger = _padded(schedule.ledger + row)[-_LEDGER_BYTES:]
+        schedule.ledger = new_ledger
         self.ledger_growth += _ledger_growth(schedule)
 
     def push_due(self, schedule: Schedule) -> None:
@@ -554,8 +481,9 @@ class Schedules:
             owner.unfinished = owner.unfinished[:at] + owner.unfinished[at + 1 :]
             if next_try is not None:
                 self.add_unfinished(owner, next_try)
+            self._note_change(owner)
 
 
 def _ledger_growth(schedule: Schedule) -> int:
-    growth = 0 if schedule.ledger else _LEDGER_BYTES + _LEDGER_OVERHEAD
+    growth = 0 if schedule.ledger else ledger.LEDGER_BYTES
     return growth if schedule.successes else growth + usual_time.PACKED_BYTES

@@ -5,6 +5,7 @@ derived when it is read (`core.machine.attention`). Both tables stay empty below
 
 - `outcomes`: a few numbers for each job
 - `owed`: the unsettled times of each schedule
+- `last_outcomes`: how each schedule's last time went, from event level 9 on
 - `usual_time`: how long the successes of a job or a schedule take
 - `intended`: the notices that an operator has dismissed, from event level 7 on
 - `folds`: what the events of runs, schedules and queues mean for both

@@ -15,11 +15,12 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.runs.listing import attempt_warnings
 from slimjobs.projections.schedules.inputs import input_matcher, input_of, is_by_hand, is_written_alike
-from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
+from slimjobs.projections.schedules.ledger import LedgerOutcome
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import intended, usual_time
+from slimjobs.projections.work import intended, last_outcomes, usual_time
 from slimjobs.projections.work.outcomes import (
     DURATIONS_KEPT,
     EARLIER_PAUSES_KEPT,
@@ -78,10 +79,13 @@ def note_run_for(state: State, schedule: ScheduleId, pending: Pending) -> None:
     """
     if state.level >= WORK_LEVEL and pending.run in state.queued:
         state.owed.add_pending(schedule, pending)
+        note = last_outcomes.note_firing if pending.claim == Claim.DUE else last_outcomes.note_repeat
+        note(state, state.schedules.by_id[schedule], pending.instant, pending.run)
 
 
 def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
     """Marks skipped times as unmet, unless the schedule was paused or they may have run before a restore."""
+    last_outcomes.note_skip(state, event)
     is_owed = event.reason is not schedules.SkipReason.PAUSED and event.detail != schedules.RESTORE_DETAIL
     if state.level >= WORK_LEVEL and is_owed:
         for instant in sorted({event.first, event.last}):
@@ -108,7 +112,9 @@ def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
     intended.note_addition(state, event)
     if (former := state.owed.edited.pop(event.schedule, None)) is None:
         return
-    state.schedules.set_successes(state.schedules.by_id[event.schedule], former.successes)
+    successor = state.schedules.by_id[event.schedule]
+    state.schedules.set_successes(successor, former.successes)
+    state.schedules.set_last_outcome(successor, former.last_outcome)
     note_edit(state, former, event)
 
 
@@ -171,22 +177,28 @@ def note_enqueued(state: State, event: runs.RunEnqueued, definition: Definition)
             if owed.packed_unmet and has_input(schedule.plan.overrides):
                 owed.by_hand = event.run
     elif event.retry_of is not None and not event.requeues:
-        repeated = _schedule_of_retry(state, event, definition)
+        repeated = _schedule_of_retry(state, event, event.scheduled_at, definition)
         if repeated is not None:
-            state.owed.add_pending(repeated, Pending(event.scheduled_at, Claim.REPEAT, event.run))
+            note_run_for(state, repeated, Pending(event.scheduled_at, Claim.REPEAT, event.run))
 
 
 # The original run cannot be asked for its schedule: it may have left the state long ago, or be a retry itself.
-def _schedule_of_retry(state: State, event: runs.RunEnqueued, definition: Definition) -> ScheduleId | None:
-    original = bytes(event.retry_of or event.run)
+def _schedule_of_retry(
+    state: State, event: runs.RunEnqueued, instant: int, definition: Definition
+) -> ScheduleId | None:
+    """The schedule of a retry's time, if that schedule owes a time or the retry can change its last outcome."""
+    original = event.retry_of or event.run
+    own = state.schedules.with_run(event.job, original)
+    if own is not None and (own.schedule in state.owed.by_id or last_outcomes.awaits_success(state, own, instant)):
+        return own.schedule
     for schedule, owed in owing(state, event.job):
-        if original in owed.packed_unmet or original in schedule.ledger:
+        if bytes(original) in owed.packed_unmet:
             return schedule.schedule
     has_input = input_matcher(event, definition, state.level)
     for schedule, owed in owing(state, event.job):
         if has_input(schedule.plan.overrides):
             instants = *(each.instant for each in owed.unmet()), *(row.first for row in schedule.rows())
-            if event.scheduled_at in instants:
+            if instant in instants:
                 return schedule.schedule
     return None
 
@@ -388,6 +400,7 @@ def _excuse_pending(state: State, run: RunId) -> None:
 
 def _reset_clock(state: State, at: int) -> None:
     intended.reset_clock(state, at)
+    last_outcomes.reset_clock(state, at)
     state.owed.rebase(at)
     for schedule in state.schedules.by_id.values():
         if (version := state.definition_for(schedule.job)) is not None:
@@ -399,6 +412,7 @@ def _reset_clock(state: State, at: int) -> None:
 TOPIC: Final = Topic(
     folds={schedules.JobDismissed: _dismissed},
     tables=(
+        last_outcomes.TABLE,
         intended.TABLE,
         mapping_table(124, tuple[str, JobOutcomes], lambda state: state.work),
         SnapshotTable(

@@ -140,6 +140,12 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     def pending(self) -> Iterator[Pending]:
         return map(Pending._make, _PENDING.iter_unpack(self.packed_pending))
 
+    def runs_for(self, instant: int) -> list[RunId]:
+        """The unfinished runs of one time, the newest last."""
+        packed = self.packed_pending
+        rows = packed[_offset_after(packed, instant - 1) : _offset_after(packed, instant)]
+        return [run for _, _, run in _PENDING.iter_unpack(rows)]
+
     def latest_pending(self) -> Pending | None:
         packed = self.packed_pending
         return Pending._make(_PENDING.unpack(packed[-_PENDING.size :])) if packed else None

@@ -7,11 +7,11 @@ import pytest
 from slimjobs.core.decide.commands import Deleted, EndRuns, RunsEnded
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import WrongState
-from slimjobs.core.decide.recovery import REASON, recover
+from slimjobs.core.decide.recovery import recover
 from slimjobs.core.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.runs import CANCELLED, RunAdmitted, RunFailed
+from slimjobs.eventlog.events.runs import CANCELLED, RECOVERED, RunAdmitted, RunFailed
 from slimjobs.projections.runs.desired import Desired, desired_of
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
@@ -57,7 +57,7 @@ def test_recovery_keeps_a_cancellation():
     builder.observe(cancelled, Phase.RUNNING)
     builder.cancel(cancelled)
     failed = [each for each in recover(builder.state, "c2", "a", 1) if isinstance(each, RunFailed)]
-    assert [(each.run, each.reason) for each in failed] == [(cancelled, CANCELLED), (other, REASON)]
+    assert [(each.run, each.reason) for each in failed] == [(cancelled, CANCELLED), (other, RECOVERED)]
 
 
 def test_only_repeated_cancellation_of_cancelled_run_succeeds():

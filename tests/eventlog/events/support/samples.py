@@ -331,5 +331,14 @@ EVENTS: tuple[Event, ...] = (
         ongoing=faults.FaultList(1, (faults.Fault("key", "RunFailed", "fib", "", failing_schedules=2),)),
     ),
     schedules.JobDismissed("fib", note="OPS-142"),
+    faults.FaultMessageQueued(
+        ("ops",),
+        AT,
+        began=faults.FaultList(1, (faults.Fault("key", "ScheduleSkipped", "fib", "", make_up_command="command"),)),
+        ended=faults.FaultList(),
+        ongoing=faults.FaultList(),
+    ),
+    schedules.ScheduleMadeUp(SCHEDULE, AT, RUN, "fib", was_refused=True, replaced=(RUN,)),
+    schedules.BackupRestored("c1", 50_000, 3, is_full=True),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

@@ -103,6 +103,7 @@ class TimerKind(enum.IntEnum):
     SCHEDULE = 0
     DELAY = 1
     HOLD = 2
+    MAKE_UP = 3
 
 
 class RecordedEnd(enum.IntEnum):

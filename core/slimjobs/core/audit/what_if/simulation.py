@@ -225,6 +225,7 @@ class WhatIfSimulation:
                 (what_if_recording.TimerKind.DELAY, next_delay_end(state)),
                 (what_if_recording.TimerKind.HOLD, next_hold_end(state)),
                 (what_if_recording.TimerKind.SCHEDULE, self._scheduler.next_due_ms),
+                (what_if_recording.TimerKind.MAKE_UP, self._scheduler.next_make_up_ms()),
             ):
                 if due is None:
                     continue
@@ -263,6 +264,9 @@ class WhatIfSimulation:
             return
         if kind is what_if_recording.TimerKind.HOLD:
             self._apply(end_due_holds(self.state, wall_ms))
+            return
+        if kind is what_if_recording.TimerKind.MAKE_UP:
+            self._scheduler.make_up(self._now())
             return
         due = self.state.schedules.next_due()
         if due is not None and self.state.at - due[0] > LATE_MS:

@@ -157,7 +157,8 @@ def _settings(schedule: ScheduleAdded | Schedule) -> tuple[object, ...]:
 
 
 def _in_force(state: State, schedule: Schedule, *, is_new: bool) -> commands.ScheduleInForce:
-    return commands.ScheduleInForce(schedule_row(schedule, shown_parameters(state, schedule.job)), is_new)
+    row = schedule_row(schedule, shown_parameters(state, schedule.job), state.level)
+    return commands.ScheduleInForce(row, is_new)
 
 
 def _may_undo_removal(state: State, command: NewPlan, at: int) -> bool:

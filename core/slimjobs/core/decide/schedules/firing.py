@@ -5,7 +5,7 @@
     an earlier run has not finished         Forbid: skipped. Replace: that run is deleted first, in an earlier record
     a trigger of this run would be refused  skipped, with the reason
 
-A schedule that `catches_up` makes up for the latest instant that Forbid has skipped, once the earlier run has ended.
+The leader may make up the latest instant afterwards, if it was refused or Forbid has skipped it. See `waiting`.
 
 Every instant is recorded as fired or skipped. Deciding twice does no harm: the run's id is derived from the instant,
 and a decided instant is no longer due.
@@ -26,7 +26,7 @@ from slimjobs.core.decide.schedules.management import next_instant, run_id_for_i
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.projections.schedules.tables import LedgerOutcome, Schedule
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
 MAX_DETAIL_LENGTH: Final = 500
@@ -60,8 +60,8 @@ def runs_to_replace(
     if schedule.plan.concurrency is not schedules.ConcurrencyPolicy.REPLACE or not schedule.unfinished:
         return ()
     latest = timetable.latest(context.at, schedule.next_due)
-    request = _run_request(schedule, timetable, latest, context)
-    if _is_too_late(schedule, latest, context) or not isinstance(decide_run(request), Decision):
+    request = run_request(schedule, timetable, latest, context)
+    if is_too_late(schedule, latest, context.at) or not isinstance(decide_run(request), Decision):
         return ()
     return schedule.unfinished
 
@@ -75,7 +75,7 @@ def decide_due(
 ) -> tuple[Event, ...]:
     """The events for all due instants of a schedule; always at least one."""
     first, latest = schedule.next_due, timetable.latest(context.at, schedule.next_due)
-    if _is_too_late(schedule, latest, context):
+    if is_too_late(schedule, latest, context.at):
         detail = f"seen {(context.at - latest) / 1000:.0f} s after the last of them"
         return (skip(schedule, timetable, context.at, _late_reason(latest, context), detail),)
     missed: tuple[Event, ...] = ()
@@ -95,30 +95,8 @@ def decide_due(
                 job=schedule.job,
             ),
         )
-    requested = _run_request(schedule, timetable, latest, context)
+    requested = run_request(schedule, timetable, latest, context)
     return missed + _fire(schedule, latest, next_instant(timetable, context.at), requested, decide_run, replaced)
-
-
-def blocked_instant(schedule: Schedule) -> int | None:
-    """The latest instant of a schedule that catches up, if it was skipped because an earlier run was active."""
-    row = next(schedule.rows(), None) if schedule.plan.catches_up else None
-    return row.last if row is not None and row.outcome is LedgerOutcome.OVERLAP else None
-
-
-def decide_catch_up(
-    schedule: Schedule, timetable: Timetable, context: FiringContext, decide_run: RunFactory
-) -> tuple[Event, ...]:
-    """Make up for the blocked instant of a schedule whose runs have ended, unless it is too late or superseded."""
-    instant = blocked_instant(schedule)
-    if instant is None or schedule.is_paused or _is_too_late(schedule, instant, context):
-        return ()
-    if not instant <= context.at < schedule.next_due:
-        return ()
-    requested = _run_request(schedule, timetable, instant, context)
-    decided = decide_run(requested)
-    if not isinstance(decided, Decision) or not decided.events:
-        return ()
-    return (*decided.events, schedules.ScheduleMadeUp(schedule.schedule, instant, requested.run, schedule.job))
 
 
 def _fire(
@@ -152,7 +130,7 @@ def _fire(
     return (*decided.events, schedules.ScheduleFired(schedule.schedule, instant, requested.run, next_due, replaced))
 
 
-def _run_request(schedule: Schedule, timetable: Timetable, instant: int, context: FiringContext) -> RunRequest:
+def run_request(schedule: Schedule, timetable: Timetable, instant: int, context: FiringContext) -> RunRequest:
     run = run_id_for_instant(context.cluster, schedule.schedule, instant, context.clock_resets)
     return RunRequest(
         run,
@@ -165,8 +143,8 @@ def _run_request(schedule: Schedule, timetable: Timetable, instant: int, context
     )
 
 
-def _is_too_late(schedule: Schedule, instant: int, context: FiringContext) -> bool:
-    return context.at - instant > 1000 * schedule.plan.starting_deadline_seconds
+def is_too_late(schedule: Schedule, instant: int, at: int) -> bool:
+    return at - instant > 1000 * schedule.plan.starting_deadline_seconds
 
 
 def _late_reason(instant: int, context: FiringContext) -> schedules.SkipReason:

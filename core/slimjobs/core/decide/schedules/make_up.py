@@ -28,7 +28,8 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleMadeUp
 from slimjobs.eventlog.utc import utc_seconds
-from slimjobs.projections.schedules.tables import NEVER, LedgerOutcome, Schedule
+from slimjobs.projections.schedules.ledger import LedgerOutcome
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 

@@ -315,11 +315,15 @@ class Leader:
         self._reconciler.fail_overdue_starts(now)
         if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
             journal.record(give_up_overdue_pulls(journal.state, wall_ms), causes.TIME, wall_ms)
-        if self._has_enough_voters and not self._scheduler.awaits_backup(now):
+        if self._may_fire(now):
             self._scheduler.fire(now)
+            self._scheduler.make_up(now)
         self.services.scale(now)
         self._reporter.run(self._scheduler.next_due_ms, now)
         self.notifier.run(now)
+
+    def _may_fire(self, now: Now) -> bool:
+        return self._has_enough_voters and not self._scheduler.awaits_backup(now)
 
     # All nodes must be connected, or nobody knows which has the newest backup. An interrupted founder waits for them
     # again. If others belong to a cluster by then, none is founded.
@@ -445,6 +449,7 @@ class Leader:
             pull_deadline,
             min((deadline for deadline, _ in self._reconciler.start_deadlines()), default=None),
             self._scheduler.next_due_ms,
+            self._scheduler.next_make_up_ms() if self._may_fire(now) else None,
             self.notifier.next_due_ms,
         )
         due = [each for each in times if each is not None] + [due_ms for _, due_ms in self._changed_conditions()]

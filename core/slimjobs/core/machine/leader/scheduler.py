@@ -1,4 +1,4 @@
-"""Fires or skips the schedules that are due, on the leader.
+"""Fires or skips the schedules that are due, and makes up their waiting times, on the leader.
 
     not due --- its instant comes ---> due --- a record fires or skips it, and sets the next instant ---> not due
 
@@ -14,21 +14,22 @@ from typing import Final, Protocol
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.errors import QueueFull, Refusal
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.stopping import keeping_owed
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules import firing
+from slimjobs.core.decide.schedules import firing, waiting
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.leader.waiting_times import TryResult, WaitingTimes
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, sole_actor
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
+from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy, ScheduleId, ScheduleMadeUp, schedule_id_text
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 
@@ -37,6 +38,8 @@ MAX_FIRES_PER_BATCH: Final = 256
 
 BACKUP_WAIT_NS: Final = 30_000_000_000
 """How long a leader holds schedules back for the backup that a new cluster expects. It may never be restored."""
+
+_HALF_FULL: Final = QueueFull("The queue is at half of a limit.")
 
 
 class SchedulerJournal(Protocol):
@@ -85,7 +88,7 @@ class Scheduler:
         self._finishing = finishing
         self._leader_since_ms = self._elected_ns = 0
         self._to_recheck: list[ScheduleId] = []
-        self._blocked: dict[ScheduleId, None] = {}
+        self._waiting = WaitingTimes()
         self.has_more = False
 
     def on_elected(self, now: Now) -> None:
@@ -93,16 +96,17 @@ class Scheduler:
         self._leader_since_ms, self._elected_ns = now.wall_ms, now.monotonic_ns
         zones = ((each.schedule, each.plan.time_zone) for each in self._journal.state.schedules.by_id.values())
         self._to_recheck = [schedule for schedule, zone in zones if zone != "UTC" and is_time_zone(zone)]
-        schedules = self._journal.state.schedules.by_id.values()
-        self._blocked = {each.schedule: None for each in schedules if firing.blocked_instant(each) is not None}
+        self._waiting.on_elected()
 
     @property
     def next_due_ms(self) -> int | None:
         """When the next schedule is due, or was (Unix ms)."""
-        if self._blocked and self._unblocked():
-            return self._leader_since_ms
         due = self._journal.state.schedules.next_due()
         return None if due is None else due[0]
+
+    def next_make_up_ms(self) -> int | None:
+        """When `make_up` has something to do, or had (Unix ms)."""
+        return self._waiting.next_try_ms(self._journal.state)
 
     # The backup may pause a queue. A declared schedule of that queue must not start a run before the pause is back.
     def awaits_backup(self, now: Now) -> bool:
@@ -114,7 +118,6 @@ class Scheduler:
         """Fire or skip everything that is due, up to a limit. If that is reached, it `has_more`."""
         state, context = self._journal.state, self._context(now)
         self._recheck_time_zones(context.at, now)
-        self._catch_up(context, now)
         self.has_more = bool(self._to_recheck)
         for _ in range(MAX_FIRES_PER_BATCH):
             due = state.schedules.next_due()
@@ -126,6 +129,12 @@ class Scheduler:
             elif not self._fire(schedule, context, now):
                 return
         self.has_more = True
+
+    def make_up(self, now: Now) -> None:
+        """Try to queue the runs of a few waiting times. Schedules that are on time go first."""
+        if not self.has_more and not self._journal.has_backlog(causes.SCHEDULE_PREFIX):
+            context = self._context(now)
+            self._waiting.try_some(self._journal.state, context.at, lambda each: self._make_up(each, context, now))
 
     def fire_one(self, schedule_id: ScheduleId, now: Now) -> None:
         """Fire or skip one schedule ahead of the others, if it is due."""
@@ -150,32 +159,40 @@ class Scheduler:
                 events = correct_next_due(schedule, self._timetables(schedule.plan), at)
                 self._journal.record(events, causes.TIME_ZONES, now.wall_ms)
 
-    def _catch_up(self, context: firing.FiringContext, now: Now) -> None:
-        """Make up for the instants that waited for a run which has ended. Without disk space they stay skipped."""
-        for each in self._unblocked():
-            if self._journal.has_backlog(causes.SCHEDULE_PREFIX):
-                return
-            del self._blocked[each]
-            if (schedule := self._journal.state.schedules.by_id.get(each)) is None:
-                continue
-            timetable = self._timetables(schedule.plan)
-            if events := firing.decide_catch_up(schedule, timetable, context, self._run_factory(schedule, now)):
-                actors = sole_actor(
-                    Actor(ActorKind.SCHEDULE, schedule=each, instant=firing.blocked_instant(schedule) or 0)
-                )
-                cause = causes.SCHEDULE_PREFIX + schedule_id_text(each)
-                self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors)
+    def _make_up(self, schedule: Schedule, context: firing.FiringContext, now: Now) -> TryResult:
+        """Queue the run of the schedule's waiting time, if it has one and the run is accepted."""
+        time = waiting.waiting_time(self._journal.state, schedule, context.at)
+        is_blocked = schedule.plan.concurrency is ConcurrencyPolicy.FORBID and bool(schedule.unfinished)
+        if time is None or is_blocked or not is_time_zone(schedule.plan.time_zone):
+            return TryResult.DONE
+        decide_run = self._run_factory(schedule, now, stops_at_half=time.was_refused)
+        request = firing.run_request(schedule, self._timetables(schedule.plan), time.instant, context)
+        cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
+        actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=time.instant))
+        decision = decide_run(request)
+        replaces = schedule.plan.concurrency is ConcurrencyPolicy.REPLACE and bool(schedule.unfinished)
+        replaced: tuple[RunId, ...] = ()
+        if replaces and isinstance(decision, Decision) and decision.events:
+            replaced = tuple(run for run in schedule.unfinished if not self._finishing.is_spared(run, now))
+            if not all(self._delete(schedule.job, run, cause, actors, now) for run in replaced):
+                return TryResult.NO_ROOM
+            decision = decide_run(request)  # the first decision may have named a deleted run
+        if isinstance(decision, QueueFull):
+            return TryResult.HALF_FULL if decision is _HALF_FULL else TryResult.NO_ROOM
+        if not isinstance(decision, Decision) or not decision.events:
+            return TryResult.DONE
+        made_up = ScheduleMadeUp(schedule.schedule, time.instant, request.run, schedule.job, time.was_refused, replaced)
+        position = self._journal.append((*decision.events, made_up), cause, now.wall_ms, new_work=True, actors=actors)
+        return TryResult.NO_ROOM if position is None else TryResult.DONE
 
-    def _unblocked(self) -> list[ScheduleId]:
-        schedules = self._journal.state.schedules.by_id
-        return [each for each in self._blocked if each not in schedules or not schedules[each].unfinished]
-
-    def _run_factory(self, schedule: Schedule, now: Now) -> firing.RunFactory:
+    def _run_factory(self, schedule: Schedule, now: Now, *, stops_at_half: bool = False) -> firing.RunFactory:
         def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
             trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
             state, settings = self._journal.state, self._settings
             if (forbidden := firing.forbid_fallback(state, schedule)) is not None:
                 return forbidden
+            if stops_at_half and waiting.is_half_full(state, schedule.job, limits):
+                return _HALF_FULL
             # Schedules from the API may not use the reserved tenth of the limits. For those of external callers,
             # `decide_trigger` deducts it.
             limits = limits.of(may_use_reserve=schedule.source is not Source.API) if trigger.rights.is_admin else limits
@@ -196,8 +213,6 @@ class Scheduler:
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
         if not all(self._delete(schedule.job, run, cause, actors, now) for run in replaced):
             return False
-        if schedule.plan.catches_up and schedule.unfinished:
-            self._blocked[schedule.schedule] = None
         events = firing.decide_due(schedule, timetable, context, decide_run, replaced)
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 

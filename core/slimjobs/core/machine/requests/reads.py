@@ -87,7 +87,7 @@ def list_schedules(query: queries.ListSchedules, ctx: ReadContext) -> ScheduleLi
         found = state.schedules.by_id.get(query.schedule)
         if found is None or found.job != job:
             return UnknownSchedule(job, query.schedule)
-        return ScheduleList((schedule_row(found, shown_parameters(state, job)),))
+        return ScheduleList((schedule_row(found, shown_parameters(state, job), state.level),))
     if error := filter_error(state, (job,), query.parameters, query.rights):
         return Invalid((FieldError("", error),))
     return schedules_of(state, job, query.parameters, query.rights)

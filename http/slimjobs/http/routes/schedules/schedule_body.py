@@ -40,7 +40,7 @@ REPLACEMENT_BODY: Final = _body("ScheduleToSet", f"{_DESCRIPTION} Without `Pause
 
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), PAUSED.key)
 _READ_ONLY_KEYS: Final = ("Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp", "Owner", "Alias")
-_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, "Warnings")
+_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, "Warnings", "LastOutcome")
 """In an item of a list that is posted back, the keys that only the service sets are ignored."""
 
 

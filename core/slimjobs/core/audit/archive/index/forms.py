@@ -40,6 +40,7 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     11: "resource condition",
     12: "job counters",
     20: "schedule",
+    21: "schedule last_outcome",
     50: "band",
     60: "restrictions",
     61: "target dropped",

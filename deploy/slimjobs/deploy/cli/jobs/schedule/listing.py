@@ -80,9 +80,9 @@ def _print(rows: Iterable[Row], nothing: str, as_json: bool, is_administrator: C
 def _for_scripts(row: Row, is_administrator: Callable[[], bool]) -> Row:
     """A row of the piped table, which scripts read, and which therefore stays as it was released.
 
-    It has no owner. Roles see only the names of parameters in it, unless the schedule has an alias.
+    It has no owner and no outcome. Roles see only the names of parameters in it, unless the schedule has an alias.
     """
-    piped = {key: value for key, value in row.items() if key != "Owner"}
+    piped = {key: value for key, value in row.items() if key not in ("Owner", "LastOutcome")}
     parameters = row.get("Parameters") or {}
     has_values = any(value is not None for value in parameters.values())
     if has_values and "Alias" not in row and not is_administrator():
@@ -96,7 +96,13 @@ def _columns(row: Row) -> tuple[str, ...]:
         name += f" ({row['Alias']})"
     when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
     next_time = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
-    last = local_time(row["LastExecutionTimestamp"], dated=True)
     arguments, priority = " ".join((*(row["Args"] or ()), *parameter_words(row))), str(row.get("Priority") or "")
     source = f"{row['Source']}: {row['Owner']}" if "Owner" in row else row["Source"]
-    return name, when, next_time, last, source, arguments, priority
+    return name, when, next_time, _last_time(row), source, arguments, priority
+
+
+def _last_time(row: Row) -> str:
+    outcome = row.get("LastOutcome")
+    if outcome is None:
+        return local_time(row["LastExecutionTimestamp"], dated=True)
+    return f"{local_time(outcome['ScheduledTimestamp'], dated=True)} {outcome['Status'].lower()}"

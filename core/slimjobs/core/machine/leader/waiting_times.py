@@ -1,0 +1,129 @@
+"""Chooses which waiting times the leader tries to make up next, so that a turn tries only a few.
+
+Take 10,000 reports that were refused at 09:00. Each is tried once, and then waits for whatever could help it:
+
+    the queue was full       it stays in its job's list. Only the first of a list is tried, at most once a second
+    its input is invalid     it is forgotten, until its schedule or a definition changes
+    a run blocks it          it is forgotten, until that run ends
+
+The lists only hold candidates. The state decides which times wait, so a new leader finds them all again.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from slimjobs.core.decide.schedules.waiting import may_wait
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+
+TRIES_PER_TURN: Final = 8
+RETRY_INTERVAL_MS: Final = 1000
+
+
+class TryResult(enum.Enum):
+    """What came of trying to make up a schedule's time."""
+
+    DONE = enum.auto()  # it has its run, or does not wait, or waits for a change that `Schedules.changed` reports
+    HALF_FULL = enum.auto()  # no refused time of its job is made up now
+    NO_ROOM = enum.auto()  # its run does not fit into the queue, the memory or the disk. A smaller one may
+
+
+class WaitingTimes:
+    """The schedules whose latest time may wait for its run, on the leader."""
+
+    def __init__(self) -> None:
+        self._by_definition: dict[str, list[ScheduleId]] = {}
+        self._to_try: deque[str] = deque()  # the definitions whose lists are not waiting for room
+        self._searched_with: tuple[int, ...] = ()
+        self._retried_at = 0
+        self._full_with: tuple[int, ...] | None = None  # the queues that were half full; None: try again anyway
+
+    def on_elected(self) -> None:
+        self._searched_with = ()
+
+    def next_try_ms(self, state: State) -> int | None:
+        """When `try_some` has something to do (Unix ms). That may be in the past."""
+        self._collect(state)
+        return 0 if self._to_try else self._retry_ms(state)
+
+    def try_some(self, state: State, at: int, try_one: Callable[[Schedule], TryResult]) -> None:
+        """Try at most `TRIES_PER_TURN` schedules. The definitions take turns."""
+        self._collect(state)
+        retry_ms = self._retry_ms(state)
+        if retry_ms is not None and retry_ms <= at and not self._to_try:
+            self._to_try.extend(self._by_definition)
+            self._retried_at = at
+            self._full_with = _queue_version(state)
+        for _ in range(TRIES_PER_TURN):
+            if not self._to_try:
+                return
+            self._try_first(state, self._to_try.popleft(), try_one)
+
+    def _try_first(self, state: State, definition: str, try_one: Callable[[Schedule], TryResult]) -> None:
+        candidates = self._by_definition[definition]
+        schedule = state.schedules.by_id.get(candidates[0])
+        result = TryResult.DONE if schedule is None else try_one(schedule)
+        if result is TryResult.HALF_FULL:
+            return
+        first = candidates.pop(0)
+        if result is TryResult.NO_ROOM:
+            candidates.append(first)
+            self._full_with = None
+        elif candidates:
+            self._to_try.append(definition)
+        else:
+            del self._by_definition[definition]
+
+    # Retries are at whole seconds, so that a what-if simulation finds the same times.
+    def _retry_ms(self, state: State) -> int | None:
+        if not self._by_definition or self._full_with == _queue_version(state):
+            return None
+        return (self._retried_at // RETRY_INTERVAL_MS + 1) * RETRY_INTERVAL_MS
+
+    def _collect(self, state: State) -> None:
+        """Add the schedules that have changed. If the rules have changed, search all schedules again."""
+        changed, by_id = state.schedules.changed, state.schedules.by_id
+        rules = _rules_version(state)
+        if rules != self._searched_with or len(changed) == changed.maxlen:
+            self._search(state)
+            self._searched_with = rules
+        elif changed:
+            self._add(state, (by_id[each] for each in changed if each in by_id))
+            # A schedule is added each time that it changes, so a list that waits for long has duplicates.
+            if sum(map(len, self._by_definition.values())) > 2 * len(by_id):
+                self._search(state)
+        changed.clear()
+
+    def _search(self, state: State) -> None:
+        self._by_definition.clear()
+        self._to_try.clear()
+        self._retried_at = 0  # the clock may have been reset
+        by_id = state.schedules.by_id
+        self._add(state, map(by_id.__getitem__, sorted(by_id)))
+        for candidates in self._by_definition.values():
+            candidates.sort(key=lambda each: by_id[each].missed_at)  # now they are in the order in which they were due
+
+    def _add(self, state: State, schedules: Iterable[Schedule]) -> None:
+        for schedule in schedules:
+            if may_wait(schedule, state.at):
+                definition = schedule.job if schedule.job in state.current else DEFAULT_DEFINITION
+                if definition not in self._by_definition:
+                    self._by_definition[definition] = []
+                    self._to_try.append(definition)
+                self._by_definition[definition].append(schedule.schedule)
+
+
+def _rules_version(state: State) -> tuple[int, ...]:
+    """It changes whenever a time may begin to wait, or may be accepted, although its schedule is unchanged."""
+    return state.level, state.clock.resets, state.next_version, len(state.current), len(state.refused)
+
+
+# The index would be enough for a leader. A what-if simulation also changes its state between two indices.
+def _queue_version(state: State) -> tuple[int, ...]:
+    """It changes whenever a queue may have more room."""
+    return state.index, state.at, state.next_admission

@@ -1,0 +1,188 @@
+"""A schedule says how its last time went."""
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.decide import commands
+from slimjobs.core.decide.recovery import recover
+from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
+from slimjobs.eventlog.events.definitions import Overrides, Requeue
+from slimjobs.eventlog.events.runs import CANCELLED, RunStopping, RunSucceeded
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.eventlog.raft.types import NodeId
+from slimjobs.projections.fold import apply_events
+from slimjobs.projections.schedules.ledger import LastOutcome, TimeStatus
+from slimjobs.projections.snapshot import restore, snapshot_frames
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, Scene, plan
+
+NINE = MIDNIGHT_MS + 9 * HOUR * 1000
+NEXT_NINE = NINE + DAY * 1000
+DAILY = plan("0 9 * * *", "acme")
+
+
+def fired(wanted=DAILY, job=JOB, **settings):
+    scene = Scene([wanted], jobs={"dump": replace(job, number_parallel_job=3)}, **settings)
+    scene.wait(9 * HOUR)
+    return scene, scene.active()[0]
+
+
+def last(scene):
+    """Also checks that a snapshot has it."""
+    schedule = scene.state.schedules.by_id[scene.schedule()]
+    assert restore(snapshot_frames(scene.state)).schedules.by_id[schedule.schedule] == schedule
+    return schedule.last_outcome
+
+
+def retry(scene, run, instant=NINE):
+    return scene.trigger("acme", retry_of=run, scheduled_at=instant)
+
+
+def make_up(scene, instant):
+    return scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), True, instant=instant)).runs[0]
+
+
+def cancel(scene, run):
+    scene.send(commands.EndRuns((run,), delete=False, keep_slots=False))
+
+
+def test_schedule_that_was_never_due_has_none():
+    assert last(Scene([DAILY])) is None
+
+
+def test_each_time_is_unfinished_until_its_run_ends():
+    scene, run = fired()
+    assert last(scene) == LastOutcome(TimeStatus.UNFINISHED, NINE, run)
+    scene.succeed()
+    assert last(scene) == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)
+    scene.wait(DAY)
+    run = scene.fail()
+    assert last(scene) == LastOutcome(TimeStatus.FAILED, NEXT_NINE, run)
+
+
+@pytest.mark.parametrize("is_dismissed", [False, True])
+def test_retry_that_succeeds_counts(is_dismissed):
+    scene, run = fired()
+    scene.fail()
+    first = scene.fail(retry(scene, run))
+    if is_dismissed:
+        scene.send(commands.DismissJob("dump", internal=True))
+    assert last(scene) == LastOutcome(TimeStatus.FAILED, NINE, first)
+    second = retry(scene, first)
+    assert last(scene) == LastOutcome(TimeStatus.UNFINISHED, NINE, second)
+    scene.succeed()
+    assert last(scene) == LastOutcome(TimeStatus.SUCCEEDED, NINE, second)
+
+
+def test_retry_of_a_cancelled_run_counts():
+    scene, run = fired()
+    cancel(scene, run)
+    assert last(scene) == LastOutcome(TimeStatus.CANCELLED, NINE, run)
+    again = scene.succeed(retry(scene, run))
+    assert last(scene) == LastOutcome(TimeStatus.SUCCEEDED, NINE, again)
+
+
+def test_failed_repeat_does_not_undo_a_success():
+    scene, run = fired()
+    scene.succeed()
+    scene.fail(retry(scene, run))
+    assert last(scene) == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)
+
+
+def test_time_is_unfinished_while_one_of_its_retries_is():
+    scene, run = fired()
+    scene.fail()
+    first, second = retry(scene, run), retry(scene, run)
+    scene.fail(second)
+    assert last(scene) == LastOutcome(TimeStatus.UNFINISHED, NINE, first)
+    scene.succeed(first)
+    assert last(scene) == LastOutcome(TimeStatus.SUCCEEDED, NINE, first)
+
+
+def test_requeued_run_is_unfinished_with_its_next_try():
+    scene, _ = fired(job=replace(JOB, requeue=Requeue(times=1, delay_seconds=60)))
+    scene.fail()
+    [next_try] = scene.state.queued
+    assert last(scene) == LastOutcome(TimeStatus.UNFINISHED, NINE, next_try)
+
+
+def test_skipped_time_has_no_run_until_it_is_made_up():
+    scene = Scene([DAILY])
+    scene.outage(2 * DAY)
+    assert last(scene) == LastOutcome(TimeStatus.SKIPPED, NEXT_NINE, None)
+    scene.succeed(make_up(scene, NINE))
+    assert last(scene) == LastOutcome(TimeStatus.SKIPPED, NEXT_NINE, None)
+    run = scene.succeed(make_up(scene, NEXT_NINE))
+    assert last(scene) == LastOutcome(TimeStatus.SUCCEEDED, NEXT_NINE, run)
+
+
+def test_end_of_an_earlier_run_does_not_count():
+    scene, earlier = fired()
+    scene.wait(DAY)
+    later = scene.fail(scene.active()[1])
+    scene.succeed(earlier)
+    assert last(scene) == LastOutcome(TimeStatus.FAILED, NEXT_NINE, later)
+
+
+def test_replaced_run_does_not_count():
+    scene, _ = fired(replace(DAILY, concurrency=ConcurrencyPolicy.REPLACE))
+    scene.wait(DAY)
+    assert last(scene) == LastOutcome(TimeStatus.UNFINISHED, NEXT_NINE, scene.active()[0])
+
+
+def test_extra_run_does_not_count():
+    scene, run = fired()
+    scene.fail()
+    scene.succeed(scene.trigger("acme"))
+    assert last(scene) == LastOutcome(TimeStatus.FAILED, NINE, run)
+
+
+@pytest.mark.parametrize(("has_ended", "status"), [(False, TimeStatus.CANCELLED), (True, TimeStatus.FAILED)])
+def test_deletion_cancels_only_an_unfinished_run(has_ended, status):
+    scene, run = fired()
+    if has_ended:
+        scene.fail()
+    scene.send(commands.DeleteRun("dump", run, internal=True))
+    assert last(scene) == LastOutcome(status, NINE, run)
+
+
+def test_run_that_succeeds_despite_its_cancellation_counts():
+    scene, run = fired()
+    state = restore(snapshot_frames(scene.state))
+    apply_events(state, (RunStopping(run, CANCELLED), RunSucceeded(run)))
+    assert state.schedules.by_id[scene.schedule()].last_outcome == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)
+
+
+def test_outcome_is_unknown_after_a_recovery():
+    scene, _ = fired()
+    state = restore(snapshot_frames(scene.state))
+    apply_events(state, recover(state, "other", "node", NodeId(9)))
+    assert state.schedules.by_id[scene.schedule()].last_outcome is None
+
+
+def test_edited_declared_schedule_keeps_the_outcome_and_follows_its_run():
+    scene, run = fired()
+    scene.declare([replace(DAILY, overrides=Overrides(args=("edited",)))])
+    assert last(scene) == LastOutcome(TimeStatus.UNFINISHED, NINE, run)
+    scene.succeed()
+    assert last(scene) == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)
+
+
+def test_clock_reset_forgets_the_outcome_of_a_later_time():
+    scene, _ = fired()
+    scene.succeed()
+    state = restore(snapshot_frames(scene.state))
+    apply_events(state, (ClockReset(NINE, MIDNIGHT_MS),))
+    assert state.schedules.by_id[scene.schedule()].last_outcome is None
+
+
+def test_none_is_kept_below_level_9():
+    scene, _ = fired(event_level=8)
+    scene.succeed()
+    assert last(scene) is None
+
+
+def test_run_that_fired_before_level_9_counts_when_it_ends():
+    scene, run = fired(event_level=8)
+    state = restore(snapshot_frames(scene.state))
+    apply_events(state, (LevelRaised(9), RunSucceeded(run)))
+    assert state.schedules.by_id[scene.schedule()].last_outcome == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)

@@ -145,7 +145,8 @@ def _malformed(payload):
         yield f"its type is {payload['type']}"
     for name in LISTS:
         most = min(data[f"{name}Count"], MAX_LISTED)
-        if not (0 if name == "Ongoing" else most) <= len(data[name]) <= most:
+        least = most if name in ("Began", "Notices") else 0  # the end of a fault without a row is only counted
+        if not least <= len(data[name]) <= most:
             yield f"{name} lists {len(data[name])} of {data[name + 'Count']}"
     keys = Counter(each["Key"] for name in LISTS for each in data[name])
     yield from (f"{key} is listed {count} times" for key, count in keys.items() if count > 1)

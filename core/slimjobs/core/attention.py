@@ -44,6 +44,7 @@ class AttentionKind(StrEnum):
 
 
 @added(5)
+@added(9, "alias", "similar_count", "failing_schedules", "newest_failing", "make_up_command", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -65,6 +66,19 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The time that `text` names (Unix ms)."""
     nodes: tuple[str, ...] = ()
     """The nodes that have reported it. The machine sets them."""
+    alias: str = ""
+    """The alias of the schedule that `subject` is, or is a run of."""
+    similar_count: int = 0
+    """For the kinds whose list is shortened: how many entries the job has of this kind and severity, listed or not.
+
+    The entry that counts the unlisted ones has their number.
+    """
+    failing_schedules: int = 0
+    """For a failure: how many of the job's schedules have one that is not settled."""
+    newest_failing: str = ""
+    """The alias, or else the id, of the failing schedule that began to fail last."""
+    make_up_command: str = ""
+    """Makes up for all that the job's schedules owe. Empty unless several of them need a run."""
 
     @property
     def is_fault(self) -> bool:

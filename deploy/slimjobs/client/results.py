@@ -362,6 +362,11 @@ class AttentionItem(JsonView):
     subject = _optional_text("Subject")
     at = _time("Timestamp")
     nodes = _texts("Nodes")
+    alias = _optional_text("Alias")
+    similar_count = _number("SimilarCount")
+    failing_schedules = _number("FailingSchedules")
+    newest_failing = _optional_text("NewestFailing")
+    make_up_command = _optional_text("MakeUpCommand")
 
     @property
     def is_fault(self) -> bool:

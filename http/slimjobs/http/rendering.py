@@ -27,7 +27,7 @@ from slimjobs.http.responses import schema_name
 from slimjobs.projections import views
 from slimjobs.projections.runs.parameters import visible_values
 from slimjobs.projections.runs.usage import total_usage
-from slimjobs.projections.schedules.ledger import TimeStatus, unpack_last_outcome
+from slimjobs.projections.schedules.ledger import NEVER, TimeStatus, unpack_last_outcome
 
 _Struct = TypeVar("_Struct", bound=type[msgspec.Struct])
 
@@ -128,6 +128,8 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     Administrators get `Owner`, the caller that added it: the name of a token, or a text such as `(user NAME)`.
     Every role gets `Alias`, and the values of parameters with `Shown`. Only the response to `PUT` can have `Warnings`.
     Roles with the right `read` get `LastOutcome`, which is null if it is unknown.
+    `Ended`: no time is left before its `NotAfter`. `PassedOver` is a time that an edit has left without a run, until it
+    is made up or the schedule is due again.
     """
 
     id: str
@@ -145,6 +147,10 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     alias: str | None = None
     warnings: Sequence[str] | None = None
     last_outcome: LastOutcomeJson | msgspec.UnsetType | None = msgspec.UNSET
+    not_before: str | None = None
+    not_after: str | None = None
+    ended: bool = False
+    passed_over: int | None = None
 
 
 @schema_name("QueuePause")
@@ -362,6 +368,10 @@ def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
         owner=row.added_by if viewer.is_admin and row.added_by else None,
         alias=row.alias if viewer.has_role and row.alias else None,
         last_outcome=_last_outcome_json(row.last_outcome, viewer),
+        not_before=plan.not_before,
+        not_after=plan.not_after,
+        ended=plan.not_after is not None and row.next_due == NEVER and not row.paused,
+        passed_over=row.passed_over,
         **overrides,
     )
 

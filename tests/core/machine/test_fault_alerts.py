@@ -146,7 +146,7 @@ def test_outage_that_skips_a_thousand_schedules_is_one_short_message():
     assert (counts([began]), len(began.message.text) < 3000) == ([(1001, 0, 0)], True)
     assert began.summary == {"Began": [("RunFailed", "other")] + [("ScheduleSkipped", "dump")] * 9}
     assert "991 more faults began" in began.message.text
-    assert (len(scene.state.faults.by_key), scene.state.faults.others) == (101, (("ScheduleSkipped", 900),))
+    assert (len(scene.state.faults.by_key), scene.state.faults.others) == (11, (("ScheduleSkipped", 990),))
     scene.outage(5)
     assert scene.wait(HOUR) == []
     scene.send(commands.DismissJob("dump", True))

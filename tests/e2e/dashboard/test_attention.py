@@ -6,6 +6,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
+from slimjobs.testing import Simulation
 from tests.e2e.dashboard.support.browser import card, fact, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, ended, post, runs_of
 from tests.support.nodes import node, slimjobs
@@ -134,3 +135,16 @@ def test_unreadable_list_is_not_shown_as_empty(page, served):
     page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(status=503, json={"detail": "It is busy."}))
     visit(page, served.url)
     expect(card(page, "Needs attention")).to_contain_text("This list cannot be read: It is busy.")
+
+
+def test_failure_counts_the_failing_schedules_and_names_the_newest(page):
+    with Simulation({"Configurations": {"report": {"Command": ["report"], "BackoffLimit": 0}}}) as simulation:
+        simulation.job("report", exit_codes=[3, 3])
+        for hour, alias in enumerate(("acme", "globex"), 1):
+            simulation.client.set_schedule("report", alias, f"0 {hour} 1 1 *")
+        simulation.advance(3 * 3600)
+        visit(page, simulation.url)
+        attention = card(page, "Needs attention")
+        expect(attention).to_contain_text("report (globex) failed")
+        expect(attention).to_contain_text("2 schedules are failing, the newest is globex.")
+        page.close()  # it would poll the ended simulation

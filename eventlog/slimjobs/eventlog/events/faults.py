@@ -67,11 +67,12 @@ class FailedRun(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @event_part(
     archive="key kind job text remedy page nodes failures failed_run outcome time_zone retry_command list_command "
-    "schedule failing_schedules"
+    "schedule failing_schedules make_up_command"
 )
 @added(FAULTS_LEVEL)
 @added(OUTCOMES_LEVEL, "outcome", "time_zone", "retry_command", "list_command", optional=True)
 @added(8, "schedule", "failing_schedules", optional=True)
+@added(9, "make_up_command", optional=True)
 class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """An entry of a message. `kind`, `job`, `text`, `remedy` and `nodes` are as in `GET /attention`."""
 
@@ -99,6 +100,8 @@ class Fault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The schedule that it is about, if that has an alias. The fold looks the alias up, so no event repeats it."""
     failing_schedules: int = 0
     """How many of the job's schedules have a failure that is not settled."""
+    make_up_command: str = ""
+    """Makes up for all that the job's schedules owe. Empty unless several of them need a run."""
 
 
 @event_part(archive="count listed")

@@ -11,9 +11,10 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.growth import has_doubled
 from slimjobs.core.machine.alerts.known_faults import forgotten_at, next_step, released
-from slimjobs.core.machine.alerts.new_faults import Tally, tallies_of
+from slimjobs.core.machine.alerts.new_faults import Tally, skips_by_job, tallies_of
 from slimjobs.core.machine.alerts.outcomes import AnyFault
 from slimjobs.core.machine.alerts.sightings import Sighting
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step
@@ -24,6 +25,9 @@ REMINDER_MS: Final = 24 * HOUR_MS
 
 EARLY_REMINDER_MS: Final = HOUR_MS // 2
 """A new notice or doubled failures bring the daily message forward, but no closer to the last one than this."""
+
+URGENT_SKIPS: Final = 3
+"""So many skips of a job are sent at once. Its schedules may be due at every minute, so further ones wait an hour."""
 
 
 class Part(msgspec.Struct, frozen=True):
@@ -55,8 +59,8 @@ class Changes(msgspec.Struct, frozen=True):
 
     @property
     def notices(self) -> Part:
-        first, total = self.survey.notices
-        return Part(first, total - len(first)) if self.is_daily else Part()
+        notices = self.survey.notices
+        return Part(notices.first, notices.total - len(notices.first)) if self.is_daily else Part()
 
     @property
     def present(self) -> Mapping[str, Sighting]:
@@ -88,6 +92,8 @@ def compare(comparison: Comparison, sightings: Iterable[Sighting]) -> Changes:
     of_rows = [step for row in rows.values() if (step := next_step(comparison, row, survey.with_row))]
     tallies = tallies_of(comparison, survey, rows, in_use={each.fault.key for each in of_rows})
     steps = [*of_rows, *(step for each in tallies for step in each.steps)]
+    skips = skips_by_job(rows)
+    steps = [each._replace(send_at=inf) if _is_further_skip(each, skips, rows) else each for each in steps]
     waiting = (each.fault for each in of_rows if each.move is not Move.BEGINS)
     doubled = {fault.key for fault in waiting if has_doubled(comparison.state, fault)}
     changes = Changes(survey, steps, tallies, expired=reported.keys() - rows.keys(), doubled=doubled)
@@ -96,13 +102,21 @@ def compare(comparison: Comparison, sightings: Iterable[Sighting]) -> Changes:
     return changes
 
 
+def _is_further_skip(step: Step, skips: Mapping[str, int], keys: Collection[str]) -> bool:
+    """Whether a skip begins although `URGENT_SKIPS` others of its job have a row. `keys` has those of all rows."""
+    if step.move is not Move.BEGINS or step.fault.kind != AttentionKind.SCHEDULE_SKIPPED:
+        return False
+    others = skips.get(step.fault.job, 0) - (step.fault.key in keys)
+    return others >= URGENT_SKIPS
+
+
 def message_at(comparison: Comparison, changes: Changes) -> float:
     """When the changes are worth a message."""
     has_all_ended = changes.has(Move.ENDS) and not (changes.has(Move.GOES_ON) or changes.has(Move.BEGINS))
     if changes.is_daily or has_all_ended:
         return comparison.now_ms
     times = [_daily_at(comparison, changes), *(each.send_at for each in changes.steps)]
-    # Faults without a row cannot be held back one by one, so together they cause at most one message an hour.
+    # Faults without a row cannot be held back one by one, so they and further skips share one message an hour.
     if changes.has(Move.BEGINS) or changes.part(Move.ENDS).others:
         times.append(comparison.after(comparison.state.faults.written_at, HOUR_MS))
     return min(times)

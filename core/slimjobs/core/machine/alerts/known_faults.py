@@ -84,7 +84,7 @@ def _of_ended(comparison: Comparison, row: ReportedFault, present: Mapping[str, 
     back = comparison.timer(f"back {row.key}")
     held_until = comparison.after(back.since, hold_ms(comparison.state, row, back.since, comparison.now_ms))
     if due is not None and held_until <= comparison.now_ms:
-        return beginning(due)
+        return beginning(due)._replace(timer=back)  # its message may have to wait, which must not restart the hold
     return held._replace(changes_at=held_until, timer=back)
 
 

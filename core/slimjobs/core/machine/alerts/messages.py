@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
-from functools import partial
+from functools import cache, partial
 from math import inf
 from typing import Final
 
@@ -18,14 +18,13 @@ from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH, alert_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, earlier_failure_text, fault_key
 from slimjobs.core.machine.alerts.steps import Move
+from slimjobs.core.machine.attention.extent import OF_OWED_TIMES, make_up_command, schedule_of
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.faults import Fault, FaultList, FaultMessageQueued, FaultOutcome, ReportedFault
-from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.parameters import aliases_to_send
 from slimjobs.projections.state import State
-from slimjobs.projections.work.folds import owing
 
 MAX_LISTED: Final = 10
 
@@ -47,6 +46,7 @@ class MessageWriter:
         self._state = state
         self._outcomes = outcomes
         self._settings = settings
+        self._make_up_command = cache(partial(make_up_command, state))
 
     def messages(self, changes: Changes, webhooks: Mapping[str, int], now_ms: int) -> Iterator[FaultMessageQueued]:
         """The messages for the webhooks. Webhooks that get the same message share one event.
@@ -86,6 +86,9 @@ class MessageWriter:
 
     def _open(self, fault: AnyFault) -> Fault:
         entry = self._entry(fault)
+        is_notice = isinstance(fault, Sighting) and fault.is_notice
+        if fault.kind in OF_OWED_TIMES and not is_notice:
+            entry = replace(entry, make_up_command=self._make_up_command(fault.job))
         if isinstance(fault, ReportedFault):  # `GET /attention` does not list it now
             entry = self._about_undone(entry)
             remedy = self._outcomes.remedy(fault)
@@ -131,19 +134,9 @@ class MessageWriter:
             run = failures.last
             page = f"{run.job}/{run.id}"
             return replace(entry, remedy=described.remedy, page=page, failed_run=run, schedule=failures.schedule)
-        schedule = self._with_alias(self._schedule_of(described))
+        # A job's fault can cover many schedules. Another one than that of the text would name the wrong customer.
+        schedule = self._with_alias(schedule_of(state, described.job, described.subject))
         return replace(entry, remedy=described.remedy, page=_page(described), schedule=schedule)
-
-    # A job's fault can cover many schedules. Another one than that of the text would name the wrong customer.
-    def _schedule_of(self, entry: AttentionEntry) -> ScheduleId | None:
-        """The schedule that is the entry's subject, or whose run is."""
-        if not entry.job or (subject := parse_run_id(entry.subject)) is None:
-            return None
-        if ScheduleId(subject) in self._state.schedules.by_id:
-            return ScheduleId(subject)
-        run = bytes(subject)
-        unmet = (each.schedule for each, owed in owing(self._state, entry.job) if run in owed.packed_unmet)
-        return self._state.owed.schedule_of(subject) or next(unmet, None)
 
     def _with_alias(self, schedule: ScheduleId | None) -> ScheduleId | None:
         return schedule if aliases_to_send(self._state, (schedule,)) else None
@@ -178,7 +171,7 @@ def _listed(
 ) -> FaultList:
     """The most important faults of each kind, and among equals the latest. Those with a `doubled` key come first.
 
-    The kinds take turns, so that a thousand skipped schedules do not hide one failure.
+    The kinds take turns, so that a thousand skipped schedules do not hide one failure. Within a kind, so do the jobs.
     """
 
     def order(fault: AnyFault) -> tuple[bool, float]:
@@ -186,6 +179,13 @@ def _listed(
 
     named, places = [each for each in part.named if not is_own(each)], Counter[str]()
     named.sort(key=lambda each: (*order(each), -each.at if isinstance(each, Sighting) else 0))
+    places_in_job = Counter[tuple[str, str]]()
+
+    def place_in_job(fault: AnyFault) -> int:
+        places_in_job[fault.kind, fault.job] += 1
+        return places_in_job[fault.kind, fault.job] if fault.job else 1
+
+    named.sort(key=place_in_job)
 
     def rank(fault: AnyFault) -> tuple[int, bool]:
         places[fault.kind] += 1

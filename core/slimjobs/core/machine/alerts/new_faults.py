@@ -3,18 +3,21 @@
 The state has a row for at most `REMEMBERED` faults of each kind, and an open fault takes the row of an ended one.
 Further faults are only counted: a higher count means that some began, and a lower one that some ended. A beginning and
 an end can cancel out, so the reminder comes every hour while one of these faults is newer than the last report.
+
+Each skipped schedule is a fault, so one job can have thousands. Only its first `MAX_SKIPS_PER_JOB` get a row.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.sightings import Sighting, unreported_failure
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step, beginning, row_of
-from slimjobs.core.machine.alerts.survey import REMEMBERED, Shortlist, Survey
+from slimjobs.core.machine.alerts.survey import REMEMBERED, Shortlist, Survey, has_place, is_unreported
 from slimjobs.eventlog.events.faults import ReportedFault, failure_key
 
 
@@ -41,7 +44,7 @@ def tallies_of(
     tallies = []
     for kind in sorted({*survey.without_row, *dict(comparison.state.faults.others)}):
         spare = [row for row in rows.values() if row.kind == kind and row.key not in in_use]
-        tallies.append(_of_kind(comparison, survey, kind, _free_rows(kind, rows, ()), spare))
+        tallies.append(_of_kind(comparison, survey, kind, rows, spare))
     free = _free_rows(AttentionKind.RUN_FAILED, rows, tallies)
     return [*tallies, _of_passed_failures(comparison, survey, rows, free)]
 
@@ -51,17 +54,25 @@ def _free_rows(kind: str, rows: Mapping[str, ReportedFault], tallies: Sequence[T
     return REMEMBERED - sum(row.kind == kind for row in rows.values()) - taken
 
 
-def _of_kind(comparison: Comparison, survey: Survey, kind: str, free: int, spare: list[ReportedFault]) -> Tally:
+def _of_kind(
+    comparison: Comparison, survey: Survey, kind: str, rows: Mapping[str, ReportedFault], spare: list[ReportedFault]
+) -> Tally:
     reported, due = comparison.state.faults, survey.due.get(kind, Shortlist())
     before = going_on = dict(reported.others).get(kind, 0)
-    if comparison.may_end(None):
-        going_on = min(before, survey.without_row[kind])
     began = max(due.total - before, 0)
-    new, old = due.first[:began], due.first[began:]
+    if kind == AttentionKind.SCHEDULE_SKIPPED:  # it is known when a skip began, so no end can cancel it out
+        began = max(began, due.total_new)
+    if comparison.may_end(None):
+        going_on = min(before, survey.without_row[kind] - began)
+    shortlisted_new = sum(is_unreported(reported, each) for each in due.first)
+    named = min(began, shortlisted_new) + max(began - due.total_new, 0)
+    new, old = due.first[:named], due.first[named:]
 
-    missing_rows = max(len(due.first) - free, 0)
+    free = _free_rows(kind, rows, ())
+    candidates = list(_within_limit_of_job(due.first, rows))
+    missing_rows = max(len(candidates) - free, 0)
     evicted = sorted(spare, key=lambda row: row.ended_at or 0)[:missing_rows]
-    remembered = {each.key: each for each in due.first[: free + len(evicted)]}
+    remembered = {each.key: each for each in candidates[: free + len(evicted)]}
     steps = [_first_step(each, gets_row=each.key in remembered) for each in new]
     steps += (Step(Move.GOES_ON, each, row_of(each) if each.key in remembered else None) for each in old)
     return Tally(
@@ -71,8 +82,18 @@ def _of_kind(comparison: Comparison, survey: Survey, kind: str, free: int, spare
         unnamed={Move.BEGINS: began - len(new), Move.GOES_ON: going_on - len(old), Move.ENDS: before - going_on},
         remembered=remembered,
         evicted=[row.key for row in evicted],
-        has_unnamed_news=any(each.at > reported.written_at for each in old),
+        has_unnamed_news=any(is_unreported(reported, each) for each in old),
     )
+
+
+def _within_limit_of_job(faults: Iterable[Sighting], rows: Mapping[str, ReportedFault]) -> Iterator[Sighting]:
+    skips = skips_by_job(rows)
+    return (each for each in faults if has_place(each, skips))
+
+
+def skips_by_job(rows: Mapping[str, ReportedFault]) -> Counter[str]:
+    """How many skips of each job have a row. That includes those that have ended within a day."""
+    return Counter(row.job for row in rows.values() if row.kind == AttentionKind.SCHEDULE_SKIPPED)
 
 
 def _of_passed_failures(comparison: Comparison, survey: Survey, rows: Collection[str], free: int) -> Tally:

@@ -10,11 +10,11 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from slimjobs.core.attention import AttentionEntry, AttentionKind
+from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
-from slimjobs.core.machine.attention.schedules import possibly_missed
+from slimjobs.core.machine.attention.schedules import first_missed_at, possibly_missed, skips_under_way
 from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, FailedRun, ReportedFault, failure_key
@@ -28,7 +28,6 @@ from slimjobs.projections.state import State
 from slimjobs.projections.views import Restriction
 from slimjobs.projections.work.folds import failed_schedules
 from slimjobs.projections.work.outcomes import Outcome
-from slimjobs.projections.work.owed import Cause, Unmet
 
 RESTRICTION_MS: Final = 3_600_000
 """An operator's pause or limit is sent when it has lasted this long. One with a declared end is only a notice."""
@@ -61,6 +60,8 @@ class Sighting(NamedTuple):
     late_runs: Sequence[RunId] = ()
     failing_schedules: int = 0
     """For a failure: how many of the job's schedules have one that is not settled."""
+    began_at: int | None = None
+    """For a skip: the first time that the schedule has missed. Further skips change `at`, but are no new fault."""
 
 
 def fault_key(kind: str, job: str = "", subject: str = "") -> str:
@@ -88,6 +89,10 @@ def _notice(item: AttentionItem, since: int) -> Sighting:
     subject = "" if item.schedule is None else schedule_id_text(item.schedule)
     key = fault_key(item.kind, item.job, subject if item.job else item.describe().subject)
     return Sighting(key, item.kind, item.job, since, item.describe, since + LASTING_MS, item.schedule, is_notice=True)
+
+
+def _skip_key(schedule: Schedule) -> str:
+    return fault_key(AttentionKind.SCHEDULE_SKIPPED, schedule.job, schedule_id_text(schedule.schedule))
 
 
 def _next_run_at(schedule: Schedule) -> float:
@@ -154,6 +159,7 @@ class SightingFinder:
                 yield sighting
             if state.level >= OUTCOMES_LEVEL and (since := lasting_since(state, item)) is not None:
                 yield _notice(item, since)
+        yield from self._counted_skips_under_way(keys)
         if from_history is None:
             for job in sorted(self._entries.failures.unknown_jobs()):
                 yield sighting_of(failure_entry(job, "", 0), None)
@@ -172,10 +178,29 @@ class SightingFinder:
             case AttentionKind.RUN_FAILED:
                 return self._of_failure(item)
             case AttentionKind.SCHEDULE_SKIPPED if item.schedule is not None:
-                key = keys.get(item.schedule) or fault_key(item.kind, item.job, schedule_id_text(item.schedule))
-                mended_at = _next_run_at(self._state.schedules.by_id[item.schedule])
-                return Sighting(key, item.kind, item.job, item.at, item.describe, 0, item.schedule, mended_at)
+                return self._of_skip(item, self._state.schedules.by_id[item.schedule], keys)
         return _of_job(item)
+
+    def _of_skip(self, item: AttentionItem, schedule: Schedule, keys: Mapping[ScheduleId, str]) -> Sighting:
+        return Sighting(
+            keys.get(schedule.schedule) or _skip_key(schedule),
+            item.kind,
+            item.job,
+            item.at,
+            item.describe,
+            schedule=schedule.schedule,
+            mended_at=_next_run_at(schedule),
+            began_at=first_missed_at(self._state, schedule.schedule) or item.at,
+        )
+
+    def _counted_skips_under_way(self, keys: Mapping[ScheduleId, str]) -> Iterator[Sighting]:
+        """A skip must not end before the run that makes up for it. `Outcomes` sees to that only if it has a row."""
+        if AttentionKind.SCHEDULE_SKIPPED not in dict(self._state.faults.others):
+            return
+        for schedule in skips_under_way(self._state):
+            if not schedule.is_paused and schedule.schedule not in keys:
+                entry = AttentionEntry(AttentionKind.SCHEDULE_SKIPPED, AttentionSeverity.FAULT, "", "", schedule.job)
+                yield sighting_of(entry, due_at=None)._replace(key=_skip_key(schedule))
 
     def _of_failure(self, item: AttentionItem) -> Sighting | None:
         """A job may have two items, for its last run and for its schedules. Only one of them gets a sighting."""
@@ -200,16 +225,8 @@ class SightingFinder:
         return has_grown or (failing > 0 and not self._is_final(latest))
 
     def _newest_failing_schedule(self, job: str) -> AttentionEntry:
-        """The one that began to fail last. Among equals it is that of the last failure, whose details are known."""
-        state, failures = self._state, self._state.faults.failures.get(job)
-        last_run = None if failures is None else failures.last.run
-
-        def newness(failing: tuple[Schedule, Unmet]) -> tuple[int, bool]:
-            schedule, failure = failing
-            unmet = state.owed.by_id[schedule.schedule].unmet()
-            return min(each.ended_at for each in unmet if each.cause is Cause.FAILED), failure.run == last_run
-
-        return self._entries.failures.of_schedule(*max(failed_schedules(state, job), key=newness))
+        failures = self._entries.failures
+        return failures.of_schedule(*failures.newest_failing_schedule(job))
 
     def _is_final(self, outcome: Outcome) -> bool:
         """Whether a failure waits neither for its next try nor for a newer run that has taken over its work."""

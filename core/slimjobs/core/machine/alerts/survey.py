@@ -18,12 +18,16 @@ from slimjobs.projections.notifications.faults import ReportedFaults
 
 REMEMBERED: Final = 100
 
+MAX_SKIPS_PER_JOB: Final = 10
+"""The most rows that one job's skips get. A job can have 10,000 schedules, and must leave rows for other jobs."""
+
 
 class Shortlist(NamedTuple):
     """At most `REMEMBERED` of `total` sightings: first the new ones, then those whose next run is furthest away."""
 
     first: tuple[Sighting, ...] = ()
     total: int = 0
+    total_new: int = 0
 
 
 class Survey(msgspec.Struct, frozen=True):
@@ -48,6 +52,8 @@ def survey_of(comparison: Comparison, rows: Mapping[str, ReportedFault], sightin
     with_row: dict[str, Sighting] = {}
     without_row, due, failing = Counter[str](), defaultdict[str, _Foremost](_Foremost), set[str]()
     notices, has_new_notice, next_due_at = _Foremost(), False, inf
+    new_skips = Counter[str]()
+    old_skips = Counter[str]()
     for each in sightings:
         is_due = comparison.is_due(each)
         if not is_due and each.due_at is not None:
@@ -63,11 +69,28 @@ def survey_of(comparison: Comparison, rows: Mapping[str, ReportedFault], sightin
         else:
             without_row[each.kind] += 1
             if is_due:
-                due[each.kind].add(each, is_new=each.at > reported.written_at)
+                is_new = is_unreported(reported, each)
+                if has_place(each, new_skips if is_new else old_skips):
+                    due[each.kind].add(each, is_new)
+                else:
+                    due[each.kind].count(is_new)
             if each.kind == AttentionKind.RUN_FAILED and each.job in reported.failures:
                 failing.add(each.job)
     shortlists = {kind: each.shortlist() for kind, each in due.items()}
     return Survey(with_row, without_row, shortlists, failing, notices.shortlist(), has_new_notice, next_due_at)
+
+
+def is_unreported(reported: ReportedFaults, fault: Sighting) -> bool:
+    """Whether a fault without a row is newer than the last message."""
+    return (fault.began_at or fault.at) > reported.written_at
+
+
+def has_place(fault: Sighting, skips_by_job: Counter[str]) -> bool:
+    """Whether a fault is within `MAX_SKIPS_PER_JOB`. A skip is added to `skips_by_job`."""
+    if fault.kind != AttentionKind.SCHEDULE_SKIPPED:
+        return True
+    skips_by_job[fault.job] += 1
+    return skips_by_job[fault.job] <= MAX_SKIPS_PER_JOB
 
 
 def _is_new_notice(reported: ReportedFaults, notice: Sighting) -> bool:
@@ -78,12 +101,17 @@ def _is_new_notice(reported: ReportedFaults, notice: Sighting) -> bool:
 class _Foremost:
     def __init__(self) -> None:
         self._count = 0
+        self._new_count = 0
         self._heap: list[tuple[bool, float, int, int, Sighting]] = []
 
-    def add(self, sighting: Sighting, is_new: bool) -> None:
+    def count(self, is_new: bool) -> None:
         self._count += 1
+        self._new_count += is_new
+
+    def add(self, sighting: Sighting, is_new: bool) -> None:
+        self.count(is_new)
         push = heappush if len(self._heap) < REMEMBERED else heappushpop
         push(self._heap, (is_new, sighting.mended_at, sighting.at, -self._count, sighting))
 
     def shortlist(self) -> Shortlist:
-        return Shortlist(tuple(each[-1] for each in sorted(self._heap, reverse=True)), self._count)
+        return Shortlist(tuple(each[-1] for each in sorted(self._heap, reverse=True)), self._count, self._new_count)

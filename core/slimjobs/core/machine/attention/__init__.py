@@ -16,6 +16,7 @@ forgets them when it restarts. `node.attention` gets them from the leader, and p
   formula in `grace`, with the lengths from `pace`. `waits` has the progress of queues, `workers` the exception for
   permanent workers, and `holdups` what only the leader knows. `late_work` writes the entries
 - `remedies`: the commands that do the work which a schedule owes
+- `extent`: how many of a job's schedules are failing, and the command that makes up for all of them
 - `state_entries`: all that follows from the state, for callers and for alerts. Each `item` makes its text on demand
 - `lasting`: the entries of that list that alerts send as notices after a day
 - `listing`: the response for one caller, which adds `service` to that list and limits its length

@@ -16,7 +16,7 @@ from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.folds import failed_schedules
 from slimjobs.projections.work.outcomes import Outcome
-from slimjobs.projections.work.owed import Unmet
+from slimjobs.projections.work.owed import Cause, Unmet
 
 
 def failure_entry(job: str, run: str, ended_at: int) -> AttentionEntry:
@@ -90,6 +90,22 @@ class Failures:
             return None
         describe = partial(self.of_schedule, schedule, failure)
         return AttentionItem(AttentionKind.RUN_FAILED, True, job, failure.ended_at, describe, schedule.schedule)
+
+    def count_failing_schedules(self, job: str) -> int:
+        return sum(self._is_public_at(job, failure.ended_at) for _, failure in failed_schedules(self._state, job))
+
+    def newest_failing_schedule(self, job: str) -> tuple[Schedule, Unmet]:
+        """The one that began to fail last. Among equals it is that of the last failure, whose details are known."""
+        state = self._state
+        failures = state.faults.failures.get(job)
+        last_run = None if failures is None else failures.last.run
+
+        def newness(failing: tuple[Schedule, Unmet]) -> tuple[int, bool]:
+            schedule, failure = failing
+            unmet = state.owed.by_id[schedule.schedule].unmet()
+            return min(each.ended_at for each in unmet if each.cause is Cause.FAILED), failure.run == last_run
+
+        return max(failed_schedules(state, job), key=newness)
 
     def of_schedule(self, schedule: Schedule, failure: Unmet) -> AttentionEntry:
         """The entry of a schedule whose run for an instant has failed."""

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide.commands import DismissJob
+from slimjobs.core.machine.attention.extent import Extent
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.service import service_entries
@@ -43,7 +46,8 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
         *(each for each in of_service if each.job),
     ]
     entries.sort(key=lambda each: (not each.is_fault, each.job, each.kind == AttentionKind.WORK_LATE))
-    return AttentionList(tuple(entries))
+    extent = Extent(ctx.state, query.rights, of_state.failures)
+    return AttentionList(tuple(extent.add_to(entries)))
 
 
 def count_late_jobs(state: State, holdups: Holdups, findings: Iterable[AttentionEntry], now_ms: int) -> int:
@@ -84,14 +88,39 @@ def _without_repeated_failures(items: Iterable[AttentionItem]) -> Iterator[Atten
 
 
 def _capped(items: Iterable[AttentionItem]) -> Iterator[AttentionEntry]:
-    counts = Counter[tuple[str, bool]]()
+    selections = defaultdict[tuple[str, bool], _Selection](_Selection)
     for item in items:
         if item.kind in _SUMMARIES:
-            counts[item.kind, item.is_fault] += 1
-        if counts[item.kind, item.is_fault] <= MAX_LISTED:
+            selections[item.kind, item.is_fault].add(item)
+        else:
             yield item.describe()
-    for (kind, is_fault), count in counts.items():
-        if count > MAX_LISTED:
+    for (kind, is_fault), selection in selections.items():
+        yield from selection.entries()
+        if (unlisted := selection.total - MAX_LISTED) > 0:
             text, remedy = _SUMMARIES[kind]
             severity = AttentionSeverity.FAULT if is_fault else AttentionSeverity.NOTICE
-            yield AttentionEntry(kind, severity, f"{count - MAX_LISTED} more {text}", remedy)
+            yield AttentionEntry(kind, severity, f"{unlisted} more {text}", remedy, similar_count=unlisted)
+
+
+class _Selection:
+    """Selects `MAX_LISTED` items of one kind and severity. Each job's first has priority, so none is hidden."""
+
+    def __init__(self) -> None:
+        self.total = 0
+        self._count_by_job: dict[str, int] = {}
+        self._firsts: list[AttentionItem] = []
+        self._further: list[AttentionItem] = []
+
+    def add(self, item: AttentionItem) -> None:
+        self.total += 1
+        if item.job in self._count_by_job:
+            self._count_by_job[item.job] += 1
+            if len(self._further) < MAX_LISTED:
+                self._further.append(item)
+        elif len(self._firsts) < MAX_LISTED:
+            self._count_by_job[item.job] = 1
+            self._firsts.append(item)
+
+    def entries(self) -> Iterator[AttentionEntry]:
+        for item in [*self._firsts, *self._further][:MAX_LISTED]:
+            yield replace(item.describe(), similar_count=self._count_by_job[item.job])

@@ -11,9 +11,10 @@ from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.late_times import skip_is_under_way
 from slimjobs.core.machine.attention.remedies import Remedies, make_up
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.schedules import Author, schedule_id_text
+from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
-from slimjobs.projections.schedules.tables import NEVER, LedgerOutcome, Schedule
+from slimjobs.projections.schedules.ledger import LedgerOutcome
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.owed import MISSED
 
@@ -44,6 +45,21 @@ def possibly_missed(state: State) -> Iterator[Schedule]:
 def count_missed(state: State) -> int:
     """The number of schedules whose skip is a fault."""
     return sum(skip.is_fault for each in possibly_missed(state) if (skip := _skip(state, each)) is not None)
+
+
+def skips_under_way(state: State) -> Iterator[Schedule]:
+    """The schedules whose missed time is not listed, because a run that may settle it has not ended."""
+    for schedule_id, owed in state.owed.by_id.items():
+        missed = owed.latest(MISSED)
+        if missed is not None and skip_is_under_way(state, owed, missed):
+            yield state.schedules.by_id[schedule_id]
+
+
+def first_missed_at(state: State, schedule: ScheduleId) -> int | None:
+    """The first time that the schedule has missed and still owes."""
+    owed = state.owed.by_id.get(schedule)
+    unmet = () if owed is None else owed.unmet()
+    return next((each.instant for each in unmet if each.cause in MISSED), None)
 
 
 def schedule_items(state: State, schedules: Iterable[Schedule], remedies: Remedies) -> Iterator[AttentionItem]:

@@ -86,6 +86,8 @@ class FaultData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     """That of the schedule that `Text` is about."""
     failing_schedules: int | UnsetType = UNSET
     """How many of the job's schedules have a failure that is not settled, if any have."""
+    make_up_command: str | UnsetType = UNSET
+    """Makes up for all that the job's schedules owe, if several of them need a run."""
 
 
 class FaultsData(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):

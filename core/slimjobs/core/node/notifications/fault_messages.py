@@ -93,7 +93,7 @@ class FaultMessage:
             ("", queued.began),
             ("Reminder: ", queued.ongoing if queued.ongoing.listed else FaultList()),
             (f"{_NOTICE}: ", queued.notices),
-            (f"{next((each.outcome for each in queued.ended.listed), None) or _ENDED}: ", queued.ended),
+            (f"{_outcome(queued.ended)}: ", queued.ended),
             ("Reminder: ", queued.ongoing),
         )
         prefix, faults = next((each for each in parts if each[1].count), ("", FaultList()))
@@ -123,8 +123,12 @@ class FaultMessage:
         return "\n\n".join(paragraphs)
 
     def _paragraphs(self, label: str, faults: FaultList, verb: str) -> Iterator[str]:
+        commands: set[str] = set()
         for fault in faults.listed:
-            yield "\n".join(filter(None, self._lines(label, fault)))
+            is_repeated = fault.make_up_command in commands
+            commands.add(fault.make_up_command)
+            shown = replace(fault, make_up_command="") if is_repeated else fault
+            yield "\n".join(filter(None, self._lines(label, shown)))
         if more := faults.count - len(faults.listed):
             noun = "notice" if label == _NOTICE else "fault"
             count = _count(more, f"more {noun}" if faults.listed else noun)
@@ -192,6 +196,7 @@ class FaultMessage:
             logs_url=self._logs(fault) or UNSET,
             alias=self._alias(fault) or UNSET,
             failing_schedules=fault.failing_schedules or UNSET,
+            make_up_command=fault.make_up_command or UNSET,
         )
         if (run := fault.failed_run) is None:
             return entry
@@ -206,12 +211,23 @@ class FaultMessage:
         )
 
 
+def _outcome(ended: FaultList) -> str:
+    """The label of all these ends. Closed faults are listed first, but skips that were only counted have no outcome."""
+    outcome = next((each.outcome for each in ended.listed), None)
+    has_skips = any(each.kind == AttentionKind.SCHEDULE_SKIPPED for each in ended.listed)
+    if outcome is FaultOutcome.RESOLVED and has_skips and ended.count > len(ended.listed):
+        return _ENDED
+    return outcome or _ENDED
+
+
 def _advice(label: str, fault: Fault) -> Iterator[str]:
     lead = {_ENDED: "If you need this work", _NOTICE: "If this is not intended"}.get(label, "What to do")
     if fault.remedy:
         yield f"{'What to do' if fault.remedy.startswith('if ') else lead}: {fault.remedy}"
     if fault.retry_command:
         yield f"To run it again: {fault.retry_command}"
+    if fault.make_up_command:
+        yield f"To make up for all its schedules: {fault.make_up_command}"
     if label == _NOTICE and fault.job:
         yield f"If it is intended: slimjobs dismiss {fault.job}"
     elif label != _ENDED and fault.kind in _DISMISSIBLE:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import time
+from collections.abc import Iterator
 from contextlib import suppress
+from itertools import groupby
 from typing import Final
 
 import click
@@ -13,6 +15,7 @@ from slimjobs.client import AttentionItem, Client, ClientError, RequestRefused, 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import Row, connect, default_installation, read_json, sign_in_advice
+from slimjobs.deploy.cli.printing.attention_text import failing_text, fold, make_up_text, size_notes, with_size
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, with_local_times
 from slimjobs.deploy.cli.reports.failures import error_lines
@@ -46,35 +49,59 @@ def status(url: str, as_json: bool) -> None:
     """
     client = connect(url)
     entries = _read_entries(client)
-    # Scripts match the released wording, so only a terminal shows the next try and the error.
+    faults = [each for each in entries if each.is_fault]
+    notices = [each for each in entries if not each.is_fault]
+    # Scripts match the released lines, so only a terminal folds them, and shows the next try and the error.
     is_for_people = is_for_terminal() and not as_json
-    errors = _errors(client, entries) if is_for_people else {}
-    problems: list[str] = []
-    lines: list[str] = []
-    jobs: dict[str, list[str]] = {}
-    for fault in (each for each in entries if each.is_fault):
-        text = (is_for_people and _requeue_text(client, fault)) or _text(fault)
-        (jobs.setdefault(fault.job, []) if fault.job else problems).append(text)
-        lines.append(with_local_times(f"{fault.job}: {text}" if fault.job else text))
-        if fault.subject in errors:
-            lines.append(f"  {errors[fault.subject]}")
+    lines = list(_terminal_lines(client, faults)) if is_for_people else [_line(each, _text(each)) for each in faults]
     running, queued = _count_runs(client)
     external = _external_caller(client)
     needs_sudo = external is not None and default_installation(url) is not None
     if as_json:
-        click.echo(json.dumps({"Running": running, "Queued": queued, "Problems": problems, "Jobs": jobs}))
+        click.echo(json.dumps({"Running": running, "Queued": queued, **_faults_json(faults)}))
     elif lines or not needs_sudo:
         for line in (*(lines or ["nothing needs attention"]), f"{running:,} running, {queued:,} queued"):
             print_line(line)
-    for notice in (each for each in entries if not each.is_fault):
-        line = ": ".join(filter(None, ("notice", notice.job, _text(notice))))
-        if is_for_people:
-            print_line(line)
-        else:
+    if is_for_people:
+        for folded in fold(notices):
+            print_line(_notice_line(folded.entry, with_size(folded, _text(folded.entry))))
+    else:
+        for line in (*size_notes(faults), *(_notice_line(each, _text(each)) for each in notices)):
             print_stderr(f"slimjobs: {printable(line)}")
     _report_hidden_jobs(external, needs_sudo=needs_sudo)
-    if lines:
+    if faults:
         raise CommandError(ExitCode.FAILED)
+
+
+def _faults_json(faults: list[AttentionItem]) -> Row:
+    problems: list[str] = []
+    jobs: dict[str, list[str]] = {}
+    for fault in faults:
+        (jobs.setdefault(fault.job, []) if fault.job else problems).append(_text(fault))
+    return {"Problems": problems, "Jobs": jobs}
+
+
+def _terminal_lines(client: Client, faults: list[AttentionItem]) -> Iterator[str]:
+    errors = _errors(client, faults)
+    for job, group in groupby(fold(faults), key=lambda each: each.entry.job):
+        of_job = list(group)
+        for folded in of_job:
+            fault = folded.entry
+            if failing := failing_text(fault):
+                yield _line(fault, failing)
+            yield _line(fault, with_size(folded, _requeue_text(client, fault) or _text(fault)))
+            if fault.subject in errors:
+                yield f"  {errors[fault.subject]}"
+        if command := next(filter(None, (each.entry.make_up_command for each in of_job)), None):
+            yield f"{job}: {make_up_text(command)}"
+
+
+def _line(fault: AttentionItem, text: str) -> str:
+    return with_local_times(f"{fault.job}: {text}" if fault.job else text)
+
+
+def _notice_line(notice: AttentionItem, text: str) -> str:
+    return ": ".join(filter(None, ("notice", notice.job, text)))
 
 
 def _read_entries(client: Client) -> list[AttentionItem]:

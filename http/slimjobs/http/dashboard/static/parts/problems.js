@@ -55,11 +55,19 @@ function progressOf(run) {
 const nextTryOf = (entry, nextTries) =>
   entry.Kind === "RunFailed" && nextTries.find((run) => run.RetryOf === entry.Subject);
 
+/** The job, and the alias of the schedule that the entry is about. */
+const owner = ({ Job, Alias }) => [jobLink(Job), Alias && ` (${Alias})`];
+
+const failingSchedules = ({ FailingSchedules, NewestFailing }) =>
+  FailingSchedules > 1 &&
+  ` ${number(FailingSchedules)} schedules are failing${NewestFailing ? `, the newest is ${NewestFailing}` : ""}.`;
+
 function failing(entry, name, next) {
   const outlook = next && [" Its ", link(runUrl(next.Job, next.Id), "next try"), " ", progressOf(next), "."];
   // The last line alone would mislead about a run that was killed or took too long.
   const cause = entry.error?.line && [" ", quiet(`(${entry.error.cause})`)];
-  const text = [jobLink(entry.Job), " failed ", ago(entry.Timestamp), cause, ".", outlook, " ", errorText(entry.error)];
+  const failure = [owner(entry), " failed ", ago(entry.Timestamp), cause, "."];
+  const text = [failure, outlook, failingSchedules(entry), " ", errorText(entry.error)];
   const control = opens(runUrl(name, entry.Subject), "Open failure", `Open failure of ${entry.Job}`);
   return item(`failing ${entry.Job} ${entry.Subject}`, next ? "waiting" : "bad", text, [control, dismissal(entry)]);
 }
@@ -104,7 +112,7 @@ function plain(entry) {
   const { Kind, Severity, Job, Text, Remedy, Subject, Nodes } = entry;
   const text = [
     Severity === "Notice" && "Notice: ",
-    Job && [jobLink(Job), ": "],
+    Job && [owner(entry), ": "],
     withLocalTimes(Text),
     Nodes.length > 0 && ` (reported by ${Nodes.join(", ")})`,
     Remedy && ["; ", withCommand(Remedy)],

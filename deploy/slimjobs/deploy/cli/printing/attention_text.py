@@ -1,0 +1,97 @@
+"""Puts the size of a trouble into words for `slimjobs status`.
+
+If an outage has skipped 8,000 schedules of a job, `GET /attention` lists 100 of them, and counts the others. A terminal
+shows one line with the 8,000. An older node sends no counts, so there only the listed entries are counted.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from slimjobs.client import AttentionItem
+from slimjobs.core.attention import AttentionKind
+
+MAX_UNFOLDED: Final = 3
+
+_MANY: Final[Mapping[str, str]] = {
+    AttentionKind.SCHEDULE_SKIPPED: "schedules were skipped",
+    AttentionKind.SCHEDULE_PAUSED: "schedules are paused",
+}
+
+
+class Folded(NamedTuple):
+    """An entry that stands for `total` entries of its job, kind and severity."""
+
+    entry: AttentionItem
+    total: int = 1
+
+
+def fold(entries: Sequence[AttentionItem]) -> Iterator[Folded]:
+    """The entries for a terminal. Of more than `MAX_UNFOLDED` similar ones, only the first remains."""
+    totals: dict[tuple[str | None, str, str], int] = {}
+    counted = Counter[tuple[str, str]]()  # the unlisted entries that the totals include
+    for (job, kind, severity), similar in _by_job_and_kind(entries).items():
+        total = similar[0].similar_count or len(similar)
+        if total > MAX_UNFOLDED:
+            totals[job, kind, severity] = total
+            counted[kind, severity] += total - len(similar)
+    shown = set()
+    for entry in entries:
+        key = entry.job, entry.kind, entry.severity
+        if key in totals:
+            if key not in shown:
+                shown.add(key)
+                yield Folded(entry, totals[key])
+        elif entry.job is None and entry.similar_count and entry.kind in _MANY:
+            unlisted = entry.similar_count - counted[entry.kind, entry.severity]
+            if unlisted > 0:
+                yield Folded(AttentionItem({**entry.raw, "Text": f"{unlisted:,} more {_MANY[entry.kind]}"}))
+        else:
+            yield Folded(entry)
+
+
+def _by_job_and_kind(entries: Sequence[AttentionItem]) -> dict[tuple[str, str, str], list[AttentionItem]]:
+    similar = defaultdict(list)
+    for entry in entries:
+        if entry.job is not None:
+            similar[entry.job, entry.kind, entry.severity].append(entry)
+    return similar
+
+
+def with_size(folded: Folded, text: str) -> str:
+    """The text of an entry, with its schedule's alias and the number of entries that it stands for."""
+    alias = folded.entry.alias
+    if folded.total > 1:
+        return f"{_many(folded.entry, folded.total)}, such as {alias or 'this one'}: {text}"
+    return text if alias is None else f"{alias}: {text}"
+
+
+def failing_text(entry: AttentionItem) -> str | None:
+    """None unless several schedules of the entry's job are failing."""
+    if entry.failing_schedules < 2:
+        return None
+    text = f"{entry.failing_schedules:,} schedules are failing"
+    return text if entry.newest_failing is None else f"{text}, the newest is {entry.newest_failing}"
+
+
+def make_up_text(command: str) -> str:
+    return f"to make up for all its schedules: {command}"
+
+
+def size_notes(faults: Sequence[AttentionItem]) -> list[str]:
+    """The counts and commands that the lines in a pipe lack."""
+    notes: list[str] = []
+    for fault in faults:
+        if failing := failing_text(fault):
+            notes.append(f"{fault.job}: {failing}")
+        if fault.job is not None and fault.similar_count > MAX_UNFOLDED:
+            notes.append(f"{fault.job}: {_many(fault, fault.similar_count)}")
+        if fault.make_up_command is not None:
+            notes.append(f"{fault.job}: {make_up_text(fault.make_up_command)}")
+    return list(dict.fromkeys(notes))
+
+
+def _many(entry: AttentionItem, total: int) -> str:
+    return f"{total:,} {_MANY.get(entry.kind, f'entries of the kind {entry.kind}')}"

@@ -1,0 +1,173 @@
+"""`GET /attention` and `slimjobs status` say how many schedules are in trouble, and how to make up for all."""
+
+import json
+from datetime import UTC, datetime
+
+import pytest
+
+from slimjobs.client import AttentionItem, Client
+from slimjobs.testing import AttemptOutcome, Simulation
+from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
+
+pytestmark = pytest.mark.slow
+
+HOUR = 3600
+JOB = {"Command": ["report"], "BackoffLimit": 0, "NumberParallelJob": 20, "Visibility": "Public"}
+JOBS = {"Configurations": dict.fromkeys(("report", "invoice", "Default"), JOB)}
+TOKENS = {"admin": "admin", "reader": "read invoice"}
+MONDAY = "slimjobs schedule run --from 2030-01-07 --to 2030-01-07"
+ADDED_FIELDS = ("Alias", "SimilarCount", "FailingSchedules", "NewestFailing", "MakeUpCommand")
+
+
+@pytest.fixture
+def simulation():
+    with Simulation(JOBS, start="2030-01-07T00:00Z", tokens=TOKENS) as running:
+        yield running
+
+
+@pytest.fixture
+def status(simulation, monkeypatch, capfd):
+    command = in_process(simulation.url, monkeypatch, capfd)
+    monkeypatch.setenv("SLIMJOBS_TOKEN", simulation.tokens["admin"])
+
+    def run(*options, on_terminal=False, code=1):
+        with monkeypatch.context() as patch:
+            patch.setattr("sys.stdout.isatty", lambda: on_terminal)
+            printed = command(" ".join(("status", *options)), code)
+        return printed.out.splitlines(), printed.err.splitlines()
+
+    return run
+
+
+def subscribe(simulation, job, count, cron="0 9 * * *"):
+    for number in range(count):
+        simulation.client.set_schedule(job, f"customer-{number}", cron.format(number))
+
+
+def fail_one_after_another(simulation, job="report", count=5):
+    subscribe(simulation, job, count, "{} 9 * * *")
+    simulation.job(job, behaviour=lambda _: AttemptOutcome(exit_code=3))
+    simulation.advance(10 * HOUR)
+
+
+def test_terminal_counts_the_failing_schedules(simulation, status):
+    fail_one_after_another(simulation)
+    lines, notes = status(on_terminal=True)
+    assert lines[0] == "report: 5 schedules are failing, the newest is customer-4"
+    assert lines[1].startswith("report: customer-4: last run failed at ")
+    assert lines[-2] == f"report: to make up for all its schedules: {MONDAY} report"
+    assert notes == []
+
+
+def test_pipe_keeps_its_lines_and_gets_the_count_on_stderr(simulation, status):
+    fail_one_after_another(simulation)
+    lines, notes = status()
+    assert len(lines) == 2
+    assert lines[0].startswith("report: last run failed at ")
+    assert notes == [
+        "slimjobs: report: 5 schedules are failing, the newest is customer-4",
+        f"slimjobs: report: to make up for all its schedules: {MONDAY} report",
+    ]
+    [document], json_notes = status("--json")
+    assert json.loads(document)["Jobs"] == {"report": [lines[0].removeprefix("report: ")]}
+    assert json_notes == notes
+
+
+def test_single_failing_schedule_and_healthy_ones_add_nothing_to_stderr(simulation, status):
+    subscribe(simulation, "invoice", 5)
+    assert status(code=0)[1] == []
+    fail_one_after_another(simulation, count=1)
+    assert status()[1] == []
+
+
+def test_alias_is_that_of_the_subject_even_if_another_schedule_is_the_newest(simulation):
+    subscribe(simulation, "report", 3, "{} 9 * * *")
+    simulation.job("report", exit_codes=[3, 3, 0])
+    simulation.advance(10 * HOUR)
+    [entry] = simulation.client.attention()
+    assert entry.failing_schedules == 2
+    assert entry.alias == "customer-0"
+    assert entry.newest_failing == "customer-1"
+
+
+def test_name_under_default_has_its_own_count_and_command(simulation):
+    fail_one_after_another(simulation, "acme")
+    [entry] = (each for each in simulation.client.attention() if each.failing_schedules)
+    assert entry.failing_schedules == 5
+    assert entry.make_up_command == f"{MONDAY} acme"
+
+
+def test_role_learns_nothing_about_the_schedules_of_other_jobs(simulation):
+    fail_one_after_another(simulation)
+    assert Client(simulation.url, token=simulation.tokens["reader"]).attention() == []
+
+
+def test_days_cover_each_owed_time_in_its_own_zone(simulation):
+    simulation.client.set_schedule("report", "west", "0 20 * * *", time_zone="America/Los_Angeles")
+    simulation.client.set_schedule("report", "east", "0 6 * * *", time_zone="Pacific/Auckland")
+    simulation.outage(20 * HOUR)
+    commands = {each.make_up_command for each in simulation.client.attention()}
+    assert commands == {"slimjobs schedule run --from 2030-01-06 --to 2030-01-08 report"}
+
+
+def test_command_makes_up_for_all_that_is_owed(simulation, status):
+    simulation.client.set_schedule("report", "west", "0 20 * * *", time_zone="America/Los_Angeles")
+    simulation.client.set_schedule("report", "east", "0 6 * * *", time_zone="Pacific/Auckland")
+    simulation.outage(44 * HOUR)
+    arguments = simulation.client.attention()[0].make_up_command.split()[1:]
+    token = simulation.tokens["admin"]
+    done = slimjobs_in_process(*arguments, "--yes", SLIMJOBS_URL=simulation.url, SLIMJOBS_TOKEN=token)
+    assert done.returncode == 0, done.stderr
+    simulation.advance(60)
+    assert len(simulation.attempts) == 4
+    assert status(code=0)[0][0] == "nothing needs attention"
+
+
+def test_paused_schedules_and_those_with_a_run_need_no_command(simulation):
+    subscribe(simulation, "report", 3)
+    simulation.outage(10 * HOUR)
+    simulation.client.pause_schedule("report", "customer-0")
+    assert [each.make_up_command for each in simulation.client.attention()] == [f"{MONDAY} report"] * 2
+    simulation.client.run_schedule("report", "customer-1", make_up_for=datetime(2030, 1, 7, 9, tzinfo=UTC))
+    assert [each.make_up_command for each in simulation.client.attention()] == [None]
+
+
+def test_counts_are_right_beyond_the_listed_entries_and_no_job_hides_another(simulation, status):
+    subscribe(simulation, "invoice", 120)
+    subscribe(simulation, "report", 4)
+    subscribe(simulation, "acme", 2)
+    simulation.outage(10 * HOUR)
+    lines, _ = status(on_terminal=True)
+    assert [line.partition(": its run for ")[0] for line in lines] == [
+        "1 more schedules were skipped; slimjobs schedule list",
+        "acme: customer-0",
+        f"acme: to make up for all its schedules: {MONDAY} acme",
+        "invoice: 120 schedules were skipped, such as customer-0",
+        f"invoice: to make up for all its schedules: {MONDAY} invoice",
+        "report: 4 schedules were skipped, such as customer-0",
+        f"report: to make up for all its schedules: {MONDAY} report",
+        "0 running, 0 queued",
+    ]
+    lines, notes = status()
+    assert len(lines) == 102
+    assert lines[0] == "26 more schedules were skipped; slimjobs schedule list"
+    assert "slimjobs: invoice: 120 schedules were skipped" in notes
+
+
+def test_three_entries_are_not_folded(simulation, status):
+    subscribe(simulation, "report", 3)
+    simulation.outage(10 * HOUR)
+    lines, _ = status(on_terminal=True)
+    assert [line.partition(": its run")[0] for line in lines[:3]] == [f"report: customer-{each}" for each in range(3)]
+
+
+def test_entries_of_an_older_node_are_folded_as_far_as_they_are_listed(simulation, status, monkeypatch):
+    subscribe(simulation, "report", 103)
+    simulation.outage(10 * HOUR)
+    rows = [{key: each.raw[key] for key in each.raw.keys() - ADDED_FIELDS} for each in simulation.client.attention()]
+    monkeypatch.setattr(Client, "attention", lambda _: [AttentionItem(each) for each in rows])
+    lines, _ = status(on_terminal=True)
+    assert lines[0].startswith("3 more schedules were skipped")
+    assert lines[1].startswith("report: 100 schedules were skipped, such as this one: its run for ")
+    assert len(lines) == 3
+    assert status()[1] == []

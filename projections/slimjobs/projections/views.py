@@ -168,7 +168,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
 
 @added(4, "added_by", optional=True)
 @added(8, "alias", "shown", optional=True)
-@added(9, "last_outcome", optional=True)
+@added(9, "last_outcome", "passed_over", optional=True)
 class ScheduleRow(msgspec.Struct, frozen=True, gc=False):
     """A schedule in a list. `next_due` is when it fires next, or would if it were not paused."""
 
@@ -185,6 +185,8 @@ class ScheduleRow(msgspec.Struct, frozen=True, gc=False):
     """The parameters whose values every role may see."""
     last_outcome: bytes | None = None
     """As `schedules.ledger` packs it, since a list may have 10,000 rows. None if the cluster keeps none yet."""
+    passed_over: int | None = None
+    """The instant that an edit has passed over."""
 
 
 class ScheduleList(msgspec.Struct, frozen=True, tag="ScheduleList"):

@@ -580,6 +580,15 @@ VIEWS = {
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),
     "ScheduleInForce": ScheduleInForce(replace(SCHEDULE_ROW, alias="customer-17", shown=("CUSTOMER",)), is_new=True),
     "ScheduleList/last-outcome": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, last_outcome=bytes(19)),)),
+    "ScheduleList/bounds": ScheduleList(
+        (
+            msgspec.structs.replace(
+                SCHEDULE_ROW,
+                plan=Plan("@daily", "UTC", not_before="2030-01-01", not_after="2030-01-31"),
+                passed_over=AT,
+            ),
+        )
+    ),
     "ScheduleList/added-by": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, added_by="ci"),)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),

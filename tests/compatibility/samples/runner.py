@@ -280,6 +280,13 @@ REPLIES = {
             ),
         )
     ),
+    "DefinitionsFound/bounds": DefinitionsFound(
+        (
+            FoundDefinition(
+                "fib", JOB_TEMPLATE, (replace(DECLARED[0], not_before="2030-01-01", not_after="2030-01-31"),)
+            ),
+        )
+    ),
     "DefinitionsFound/alerts": DefinitionsFound((FoundDefinition("fib", ALERTING),)),
     "DefinitionsFound/cancelled": DefinitionsFound((FoundDefinition("fib", CALLING_BACK),)),
     "DefinitionsFound/result": DefinitionsFound((FoundDefinition("fib", WITH_RESULT),)),

@@ -431,6 +431,21 @@ SMALL_LOGS = {
         *fired(1, 0, of=2),
         [RunSucceeded(run(1))],
     ],
+    "passed-over": [
+        *FOUNDING,
+        [LevelRaised(9), ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],
+        [
+            ScheduleAdded(
+                schedule(1),
+                "fib",
+                Source.API,
+                replace(DAILY, not_before="2023-01-01", not_after="2030-01-31T12:00:00Z"),
+                AT,
+                replaces=True,
+                passed_over=AT - 60_000,
+            )
+        ],
+    ],
     "newer-success": [
         *FOUNDING,
         [

@@ -15,8 +15,7 @@ from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.leader import scheduler
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.waiting_times import TRIES_PER_TURN
-from slimjobs.eventlog.events.aliases import id_of_alias
-from slimjobs.eventlog.events.definitions import Overrides, Parameter, ParameterValue
+from slimjobs.eventlog.events.definitions import Overrides, ParameterValue
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleMadeUp, ScheduleSkipped
 from slimjobs.projections.fold import apply_events
@@ -24,30 +23,8 @@ from slimjobs.projections.schedules.tables import CHANGES_KEPT, Schedules
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.work_scene import HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
-
-NINE = MIDNIGHT_MS + 9 * HOUR * 1000
-NEEDS_FORMAT = replace(JOB, parameters=(Parameter("FORMAT", required=True),))
-ACME = id_of_alias("dump", "acme")
-
-
-def report(customer="acme", expression="0 9 * * *", deadline=6 * HOUR, **fields):
-    return plan(expression, customer, starting_deadline_seconds=deadline, **fields)
-
-
-def subscribe(scene, wanted, job="dump", **fields):
-    alias = wanted.overrides.args[0]
-    return scene.send(commands.SetSchedule(id_of_alias(job, alias), job, wanted, internal=True, alias=alias, **fields))
-
-
-def deploy(scene, job, name="dump"):
-    scene.jobs = scene.jobs | {name: job}
-    scene.declare(scene.schedules)
-
-
-def events(scene, kind):
-    records = records_of(scene.world.disk.history.values())
-    return [each for record in records for each in record.events if isinstance(each, kind)]
+from tests.core.machine.support.subscriptions import ACME, NEEDS_FORMAT, NINE, deploy, events, report, subscribe
+from tests.core.machine.support.work_scene import HOUR, JOB, MINUTE, Scene
 
 
 def scheduled_runs(scene):

@@ -10,6 +10,7 @@ import re
 from typing import Final
 
 from slimjobs.core.configuration.cron import CronError, is_time_zone, parse_cron
+from slimjobs.core.configuration.cron.bounds import bound_complaint
 from slimjobs.core.configuration.cron.instants import LAST_SECOND
 from slimjobs.core.configuration.fields.job_fields import concurrency_key_error
 from slimjobs.core.configuration.names import dependency_name_error
@@ -117,6 +118,8 @@ def validate_plan(plan: Plan) -> str:
         parse_cron(plan.expression)
     except CronError as error:
         return f"a schedule with an invalid expression: {error}"
+    if any(bound is not None and bound_complaint(bound) for bound in (plan.not_before, plan.not_after)):
+        return "a schedule with an invalid start or end"
     return "" if is_time_zone(plan.time_zone) else "a schedule with an unknown time zone"
 
 

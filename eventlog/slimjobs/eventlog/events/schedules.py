@@ -25,6 +25,9 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 ScheduleId = NewType("ScheduleId", bytes)
 """10 bytes, shown like a run's id. Derived for a declared schedule and from an alias, otherwise random."""
 
+Timing = tuple[str, str, str | None, str | None]
+"""A plan's expression, time zone and bounds."""
+
 
 def schedule_id_text(schedule: ScheduleId) -> str:
     """The id as users see it, in the same form as a run's."""
@@ -62,12 +65,14 @@ class Author(enum.StrEnum):
 
 @event_part(
     archive=(
-        "expression time_zone overrides concurrency starting_deadline_seconds calendar_day catches_up range_to_sunday"
+        "expression time_zone overrides concurrency starting_deadline_seconds calendar_day catches_up range_to_sunday "
+        "not_before not_after"
     )
 )
 @added(2, "calendar_day", name="L and # in a schedule")
 @added(2, "catches_up", name="SlimFaas/UseCronJobSchedule with the policy Forbid")
 @added(3, "range_to_sunday", name="a range of weekdays that ends with SUN or 0 instead of 7")
+@added(9, "not_before", "not_after", name="NotBefore and NotAfter of a schedule", show_in_text=True)
 class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """When a schedule is due and what its runs override. `expression` is as written, `time_zone` is never empty.
 
@@ -85,12 +90,26 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
     calendar_day: str = ""
     catches_up: bool = False
     range_to_sunday: bool = False
+    not_before: str | None = None
+    """It is not due before this day in its zone, or before this time with an offset. The text is as written."""
+    not_after: str | None = None
+    """Likewise, it is not due after this day or time."""
+
+    @property
+    def recurrence(self) -> tuple[str, str]:
+        """Equal for plans that are due at the same times, apart from their bounds."""
+        return self.expression, self.time_zone
+
+    @property
+    def timing(self) -> Timing:
+        """Equal for plans that are due at the same times."""
+        return self.expression, self.time_zone, self.not_before, self.not_after
 
 
 @event(
     "ScheduleAdded",
     archive="schedule job source plan next_due last_fired paused_since unfinished>RunUnfinished author owner "
-    "administrator missed_at alias:secret replaces",
+    "administrator missed_at alias:secret replaces passed_over owed_from owed_until",
 )
 @added(2, "author", optional=True)
 @added(3, "owner", name="roles")
@@ -98,6 +117,7 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(5, "missed_at", optional=True)
 @added(8, "alias", name="the alias of a schedule", show_in_text=True)
 @added(8, "replaces", name="replacing a schedule", show_in_text=True)
+@added(9, "passed_over", "owed_from", "owed_until")
 class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=False):
     """A schedule is in force from here on.
 
@@ -126,6 +146,12 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     """See `aliases`."""
     replaces: bool = False
     """The schedule is in force already. It gets this plan, next instant, owner and alias, and keeps all else."""
+    passed_over: int | None = None
+    """An instant of this plan that an edit has left without a run. It is not owed, and does not run by itself."""
+    owed_from: int | None = None
+    """The time of an edited plan's `not_before`. Earlier times are no longer owed."""
+    owed_until: int | None = None
+    """The time of an edited plan's `not_after`. Later times are no longer owed."""
 
 
 def added_by(author: Author | None, owner: str, administrator: str) -> str:

@@ -22,7 +22,7 @@ def is_double(one: Plan, other: Plan) -> bool:
 
 def _times_and_input(plan: Plan) -> tuple[object, ...]:
     key = plan.overrides.concurrency_key  # it may be all that tells two customers apart
-    return plan.expression, plan.time_zone, effective_input(plan.overrides, _NO_DEFAULTS), key
+    return *plan.timing, effective_input(plan.overrides, _NO_DEFAULTS), key
 
 
 class DoubleIndex:

@@ -37,6 +37,7 @@ class LedgerOutcome(enum.IntEnum):
     PAUSED = 5
     REFUSED = 6
     MADE_UP = 7
+    PASSED_OVER = 8  # by an edit. The instant was never due
 
 
 SKIPS: Final[Mapping[schedules.SkipReason, LedgerOutcome]] = {
@@ -116,17 +117,47 @@ def rows(ledger: bytes) -> Iterator[LedgerRow]:
 
 
 def latest(ledger: bytes) -> tuple[LedgerOutcome | None, int]:
-    """The outcome and the time of the latest instant. Make-ups of earlier instants do not count."""
+    """The outcome and the time of the latest instant that was due. Make-ups of earlier instants do not count."""
     made_up = set()
     for start in reversed(range(_ROWS_START, len(ledger), _ROW.size)):
         low, high, _, outcome, tail = _ROW.unpack_from(ledger, start)
         if outcome == _PADDING:
             break
         instant = high << 32 | low if outcome in _WITH_RUN else int.from_bytes(tail)
-        if outcome != LedgerOutcome.MADE_UP:
+        if outcome == LedgerOutcome.MADE_UP:
+            made_up.add(instant)
+        elif outcome != LedgerOutcome.PASSED_OVER:
             return LedgerOutcome.MADE_UP if instant in made_up else LedgerOutcome(outcome), instant
-        made_up.add(instant)
     return None, NEVER
+
+
+def passed_over(ledger: bytes) -> int | None:
+    """The instant that an edit has passed over, until it is made up for or the schedule is due again."""
+    found = _find_passed_over(ledger)
+    return None if found is None else found[1]
+
+
+def with_passed_over(ledger: bytes, instant: int | None) -> bytes:
+    """Sets or withdraws the `passed_over` instant. Earlier ones stay among the rows."""
+    found = _find_passed_over(ledger)
+    if found is not None:
+        start = found[0]
+        ledger = ledger[:_ROWS_START] + _UNUSED[: _ROW.size] + ledger[_ROWS_START:start] + ledger[start + _ROW.size :]
+    if instant is not None:
+        return _with_rows(ledger, _pack_row(instant, instant, 1, LedgerOutcome.PASSED_OVER, _NO_RUN))
+    return b"" if ledger == _UNUSED else ledger
+
+
+def _find_passed_over(ledger: bytes) -> tuple[int, int] | None:
+    """The offset of the row of `passed_over`, and its instant."""
+    made_up = set()
+    for start in reversed(range(_ROWS_START, len(ledger), _ROW.size)):
+        low, high, _, outcome, _ = _ROW.unpack_from(ledger, start)
+        instant = high << 32 | low
+        if outcome != LedgerOutcome.MADE_UP:
+            return (start, instant) if outcome == LedgerOutcome.PASSED_OVER and instant not in made_up else None
+        made_up.add(instant)
+    return None
 
 
 def with_run(ledger: bytes, instant: int, run: RunId, outcome: LedgerOutcome, late_ms: int) -> bytes:
@@ -195,6 +226,7 @@ def unpack_last_outcome(packed: bytes) -> LastOutcome | None:
 
 def with_last_outcome(ledger: bytes, outcome: LastOutcome | None) -> bytes:
     if outcome is None:
-        return ledger and _UNUSED[:_ROWS_START] + ledger[_ROWS_START:]
+        without = _UNUSED[:_ROWS_START] + (ledger or _UNUSED)[_ROWS_START:]
+        return b"" if without == _UNUSED else without
     packed = _LAST_OUTCOME.pack(outcome.status, outcome.instant, outcome.run or _NO_RUN)
     return packed + (ledger or _UNUSED)[_ROWS_START:]

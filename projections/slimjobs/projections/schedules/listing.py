@@ -17,7 +17,9 @@ from slimjobs.projections.state import State
 from slimjobs.projections.views import Fire, FireList, FireOutcome, ScheduleList, ScheduleRow
 from slimjobs.projections.work.last_outcomes import LAST_OUTCOME_LEVEL
 
-_REASONS: Final = {outcome: reason.value for reason, outcome in SKIPS.items()}
+_REASONS: Final = {outcome: reason.value for reason, outcome in SKIPS.items()} | {
+    LedgerOutcome.PASSED_OVER: "PassedOver"
+}
 _OUTCOMES: Final = {LedgerOutcome.REPLACED: FireOutcome.REPLACED, LedgerOutcome.MADE_UP: FireOutcome.MADE_UP}
 
 
@@ -62,6 +64,7 @@ def schedule_row(schedule: Schedule, shown: tuple[str, ...], level: int) -> Sche
         schedule.alias,
         shown,
         packed_last_outcome(schedule.ledger) if level >= LAST_OUTCOME_LEVEL else None,
+        schedule.passed_over,
     )
 
 

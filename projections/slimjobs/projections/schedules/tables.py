@@ -114,6 +114,11 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
         return ledger.unpack_last_outcome(ledger.packed_last_outcome(self.ledger))
 
     @property
+    def passed_over(self) -> int | None:
+        """The instant that an edit has passed over, until it is made up for or the schedule is due again."""
+        return ledger.passed_over(self.ledger)
+
+    @property
     def skipped_at(self) -> int:
         """The latest instant, if it was skipped outside a pause and has not been run since; otherwise -1."""
         if self.missed_at != NEVER or self.was_run_by_hand:
@@ -169,6 +174,7 @@ def added_schedule(event: schedules.ScheduleAdded, at: int) -> Schedule:
         next_due=event.next_due,
         last_fired=event.last_fired,
         paused_since=event.paused_since,
+        ledger=ledger.with_passed_over(b"", event.passed_over),
         unfinished=event.unfinished,
         author=event.author,
         owner=event.owner,
@@ -181,12 +187,13 @@ def added_schedule(event: schedules.ScheduleAdded, at: int) -> Schedule:
 def replaced(schedule: Schedule, event: schedules.ScheduleAdded) -> Schedule:
     """The schedule after an event that `replaces` it."""
     plan = event.plan
-    has_same_times = (plan.expression, plan.time_zone) == (schedule.plan.expression, schedule.plan.time_zone)
+    has_same_times = plan.timing == schedule.plan.timing
     tracks_runs = plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
     return msgspec.structs.replace(
         schedule,
         plan=plan,
         next_due=event.next_due,
+        ledger=ledger.with_passed_over(schedule.ledger, event.passed_over),
         needs_retiming=False,
         author=event.author,
         owner=event.owner,
@@ -208,7 +215,15 @@ def _interned(plan: schedules.Plan) -> schedules.Plan:
     """An equal plan that shares its common parts with other plans, which saves up to 200 bytes."""
     overrides = _NO_OVERRIDES if plan.overrides == _NO_OVERRIDES else plan.overrides
     expression, time_zone = sys.intern(plan.expression), sys.intern(plan.time_zone)
-    return msgspec.structs.replace(plan, expression=expression, time_zone=time_zone, overrides=overrides)
+    not_before, not_after = (bound and sys.intern(bound) for bound in (plan.not_before, plan.not_after))
+    return msgspec.structs.replace(
+        plan,
+        expression=expression,
+        time_zone=time_zone,
+        overrides=overrides,
+        not_before=not_before,
+        not_after=not_after,
+    )
 
 
 class Schedules:
@@ -438,6 +453,8 @@ class Schedules:
             if schedule.missed_at > at:
                 with self._changing(schedule):
                     schedule.missed_at = NEVER
+            if (schedule.passed_over or NEVER) > at:
+                self._set_ledger(schedule, ledger.with_passed_over(schedule.ledger, None))
             if schedule.last_fired > at:
                 regular = (row for row in schedule.rows() if row.outcome is not LedgerOutcome.MADE_UP)
                 fired = (row.first for row in regular if row.run is not None and row.first <= at)

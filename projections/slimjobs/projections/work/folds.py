@@ -119,7 +119,11 @@ def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
 
 
 def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) -> None:
-    """Notes that a retry would repeat the old input, if an edit has changed it."""
+    """Drops the owed times outside new bounds, and notes if a retry would repeat the old input."""
+    if event.owed_from is not None:
+        state.owed.settle(event.schedule, through=event.owed_from - 1)
+    if event.owed_until is not None:
+        state.owed.settle_after(event.schedule, event.owed_until)
     if event.schedule in state.owed.by_id and input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
         state.undone.mark_outdated(event.job, event.schedule)

@@ -263,6 +263,13 @@ class OwedTable:
             owed.packed_pending = bytes(packed)
             self.drop_unmet(schedule, lambda each: each.instant <= through)
 
+    def settle_after(self, schedule: ScheduleId, last: int) -> None:
+        """Settles all times after this one."""
+        if (owed := self.by_id.get(schedule)) is not None:
+            rows = (each._replace(claim=Claim.SETTLED) if each.instant > last else each for each in owed.pending())
+            owed.packed_pending = b"".join(starmap(_PENDING.pack, rows))
+            self.drop_unmet(schedule, lambda each: each.instant > last)
+
     def dismiss(self, schedule: ScheduleId) -> None:
         """Settles all times. A run that fails afterwards makes its time unmet again."""
         if (owed := self.by_id.get(schedule)) is not None:

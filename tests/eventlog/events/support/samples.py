@@ -340,5 +340,15 @@ EVENTS: tuple[Event, ...] = (
     ),
     schedules.ScheduleMadeUp(SCHEDULE, AT, RUN, "fib", was_refused=True, replaced=(RUN,)),
     schedules.BackupRestored("c1", 50_000, 3, is_full=True),
+    schedules.ScheduleAdded(
+        SCHEDULE,
+        "fib",
+        Source.API,
+        schedules.Plan("0 8 * * *", "UTC", not_before="2030-01-01", not_after="2030-01-31T12:00:00Z"),
+        AT,
+        passed_over=AT - 1,
+        owed_from=AT - 2,
+        owed_until=AT + 2,
+    ),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

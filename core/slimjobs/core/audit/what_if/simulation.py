@@ -574,8 +574,7 @@ class WhatIfSimulation:
         if plan is None or schedule in self.state.schedules.by_id:
             return schedule
         declared = (each for each in self.state.schedules.of(job) if each.source is not Source.API)
-        timing = plan.expression, plan.time_zone
-        return next((e.schedule for e in declared if (e.plan.expression, e.plan.time_zone) == timing), schedule)
+        return next((each.schedule for each in declared if each.plan.recurrence == plan.recurrence), schedule)
 
     def _declare_cron_job_schedules(self, events: Sequence[Event]) -> None:
         state, plans = self.state, dict[str, list[Plan]]()

@@ -12,6 +12,7 @@ croniter finds the matching local times, as if there were no clock changes. It g
 
 from __future__ import annotations
 
+import copy
 from bisect import bisect_left
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
@@ -19,6 +20,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Final
 from zoneinfo import ZoneInfo
 
+from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.configuration.cron.grammar import LAST, CalendarDay, CronExpression, CronField
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 
@@ -33,6 +35,9 @@ DAY_SECONDS: Final = 86_400
 FULL_HOUR_RANGE_LEVEL: Final = 3
 """From this event level on, hours such as `0-23` are due twice when clocks go back, as `*` is."""
 
+_EARLIEST_MS: Final = -(1 << 62)
+_LATEST_MS: Final = 1 << 62
+
 # No zone changes its clocks twice within this time.
 _STEP_SECONDS: Final = 5 * DAY_SECONDS
 
@@ -41,21 +46,47 @@ class Timetable:
     """When an expression is due in a time zone. Instants are Unix ms, and whole minutes of local time.
 
     `level` is the cluster's event level: all its nodes must find the same instants, whichever release they run.
+    `first_ms` and `last_ms` are its bounds. No time outside them is an instant.
     """
 
     def __init__(self, expression: CronExpression, zone: str, level: int = EVENT_LEVEL) -> None:
-        self._expression = expression
+        self.expression = expression
         self._zone = ZoneInfo(zone)
         self._last_found = 0, 0
+        self.first_ms = _EARLIEST_MS
+        self.last_ms = _LATEST_MS
         hours = expression.hours
         self._repeats = hours.wildcard or hours.stepped or (len(hours.values) == 24 and level >= FULL_HOUR_RANGE_LEVEL)
 
     @cached_property
     def _croniter(self) -> croniter:
-        return _new_croniter(self._expression)  # slow, and `count` does without it
+        return _new_croniter(self.expression)  # slow, and `count` does without it
+
+    def between(self, not_before: str | None, not_after: str | None) -> Timetable:
+        """A timetable with only the instants within these valid `bounds`."""
+        if not_before is None and not_after is None:
+            return self
+        bounded = copy.copy(self)
+        bounded._croniter = self._croniter  # it is built once for all copies
+        if not_before is not None:
+            bounded.first_ms = self._start_ms(bounds.start_ms(not_before, self._zone), not_before)
+        if not_after is not None:
+            bounded.last_ms = self._start_ms(bounds.end_ms(not_after, self._zone) + 1, not_after) - 1
+        return bounded
+
+    def _start_ms(self, start_ms: int, bound: str) -> int:
+        """Where a day begins, an instant may still be for the day before: see `date_of`."""
+        if start_ms >= LAST_SECOND * 1000:
+            return LAST_SECOND * 1000
+        is_for_day_before = bounds.is_day(bound) and self.date_of(start_ms) < self.date_of(start_ms + 1000)
+        return start_ms + 1 if is_for_day_before else start_ms
 
     def next_after(self, instant_ms: int) -> int | None:
-        """The first instant after this one; None if there is none before the year 9000."""
+        """The first instant after this one; None if there is none before the end or the year 9000."""
+        found_ms = self._next_match(max(instant_ms, self.first_ms - 1))
+        return None if found_ms is None or found_ms > self.last_ms else found_ms
+
+    def _next_match(self, instant_ms: int) -> int | None:
         after_ms, found_ms = self._last_found
         if not after_ms <= instant_ms < found_ms:
             found = self._find(instant_ms // 1000)
@@ -88,6 +119,7 @@ class Timetable:
 
     def latest(self, until_ms: int, first_ms: int) -> int:
         """The last instant up to and including `until_ms`. `first_ms` is a known instant that is not later."""
+        until_ms = min(until_ms, self.last_ms)
         following = self.next_after(first_ms)
         if following is None or following > until_ms:
             return first_ms
@@ -116,6 +148,10 @@ class Timetable:
         """The number of instants from the first to the last, both included. Fast even if they are years apart."""
         if first_ms == last_ms:
             return 1
+        first_ms = max(first_ms, -(-self.first_ms // 1000) * 1000)
+        last_ms = min(last_ms, self.last_ms)
+        if first_ms > last_ms:
+            return 0
         at, last = first_ms // 1000 - 1, last_ms // 1000  # the first may be the moment of a clock change
         found, offset = 0, self._offset(at)
         while (change := self._next_change(at, last)) is not None:
@@ -153,16 +189,16 @@ class Timetable:
         if begin >= end:
             return 0
         days = range(begin // DAY_SECONDS, (end - 1) // DAY_SECONDS + 1)
-        found = sum(matches_day(self._expression, day) for day in days) * self._matches_before(DAY_SECONDS)
-        if matches_day(self._expression, days[0]):
+        found = sum(matches_day(self.expression, day) for day in days) * self._matches_before(DAY_SECONDS)
+        if matches_day(self.expression, days[0]):
             found -= self._matches_before(begin - days[0] * DAY_SECONDS)
-        if matches_day(self._expression, days[-1]):
+        if matches_day(self.expression, days[-1]):
             found -= self._matches_before(DAY_SECONDS) - self._matches_before(end - days[-1] * DAY_SECONDS)
         return found
 
     def _matches_before(self, second: int) -> int:
         """The number of matches before this second of a day that matches."""
-        hours, minutes = self._expression.hours.values, self._expression.minutes.values
+        hours, minutes = self.expression.hours.values, self.expression.minutes.values
         hour, rest = divmod(second, 3600)
         whole = bisect_left(hours, hour)
         is_on = whole < len(hours) and hours[whole] == hour

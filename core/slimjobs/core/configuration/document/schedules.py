@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import timedelta, timezone
 from typing import Annotated, Final
+from zoneinfo import ZoneInfo
 
 import msgspec
 
 from slimjobs.core.configuration import readers
-from slimjobs.core.configuration.cron import CronError, CronExpression, parse_cron, time_zone_complaint
-from slimjobs.core.configuration.fields.job_fields import RECURRING_FIELDS, read_overrides
+from slimjobs.core.configuration.cron import CronError, CronExpression, bounds, parse_cron, time_zone_complaint
+from slimjobs.core.configuration.fields.job_fields import RECURRING_FIELDS, read_fields
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
@@ -26,6 +28,16 @@ Cron = Annotated[
 TimeZone = Annotated[
     str, msgspec.Meta(description="An IANA time zone, such as Europe/Paris.", extra_json_schema={"format": "time-zone"})
 ]
+Bound = Annotated[
+    str,
+    msgspec.Meta(
+        description="A day in the schedule's time zone, or a time with an offset. It is included.",
+        extra_json_schema={"anyOf": [{"format": "date"}, {"format": "date-time"}]},
+    ),
+]
+
+_EASTERNMOST: Final = timezone(timedelta(hours=14))
+_WESTERNMOST: Final = timezone(timedelta(hours=-12))
 
 
 def _read_expression(location: JsonLocation) -> CronExpression | None:
@@ -43,11 +55,14 @@ _POLICY: Final = readers.Field(
     "ConcurrencyPolicy", readers.one_of(ConcurrencyPolicy), default=ConcurrencyPolicy.ALLOW, type=ConcurrencyPolicy
 )
 _DEADLINE: Final = readers.Field("StartingDeadlineSeconds", readers.IntegerReader(0), default=STARTING_DEADLINE_SECONDS)
-FIELDS: Final = (_EXPRESSION, _TIME_ZONE, _POLICY, _DEADLINE)
+_NOT_BEFORE: Final = readers.Field("NotBefore", readers.checked_string(bounds.bound_complaint), type=Bound)
+_NOT_AFTER: Final = readers.Field("NotAfter", readers.checked_string(bounds.bound_complaint), type=Bound)
+FIELDS: Final = (_EXPRESSION, _TIME_ZONE, _POLICY, _DEADLINE, _NOT_BEFORE, _NOT_AFTER)
 KEYS: Final = readers.known_keys(*(field.key for field in FIELDS), *(field.key for field in RECURRING_FIELDS))
 
 
 @added(2, "catches_up")
+@added(9, "not_before", "not_after", name="NotBefore and NotAfter of a schedule")
 class DeclaredSchedule(msgspec.Struct, frozen=True):
     """One entry under a job's name. Without `time_zone`, the setting JobDefaultTimeZone applies."""
 
@@ -57,6 +72,8 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
     concurrency_policy: ConcurrencyPolicy = ConcurrencyPolicy.ALLOW
     starting_deadline_seconds: int = STARTING_DEADLINE_SECONDS
     catches_up: bool = False
+    not_before: str | None = None
+    not_after: str | None = None
 
     def plan(self, time_zone: str) -> Plan:
         """The schedule as events contain it. `time_zone` is the default, used if the schedule has none."""
@@ -70,6 +87,8 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
             calendar_day="" if calendar_day is None else calendar_day.text,
             catches_up=self.catches_up,
             range_to_sunday=self.expression.range_to_sunday,
+            not_before=self.not_before,
+            not_after=self.not_after,
         )
 
 
@@ -80,16 +99,30 @@ def due_times(expression: CronExpression, time_zone: str) -> object:
     return [field.values for field in fields], expression.either_day, ordinal, time_zone.removeprefix("Etc/")
 
 
-def read_schedule(fields: readers.JsonObject) -> DeclaredSchedule | None:
+def read_schedule(fields: readers.JsonObject, default_time_zone: str | None = None) -> DeclaredSchedule | None:
     """The schedule in these members; None if its expression is missing or invalid."""
     expression = _EXPRESSION.value_in(fields)
     deadline = _DEADLINE.value_in(fields)
     time_zone = _TIME_ZONE.value_in(fields)
-    overrides = read_overrides(fields)
+    overrides = Overrides(**read_fields(fields, RECURRING_FIELDS))
     policy = _POLICY.value_in(fields)
     assert deadline is not None, "it has a default"
     assert policy is not None, "it has a default"
-    return None if expression is None else DeclaredSchedule(expression, overrides, time_zone, policy, deadline)
+    not_before = _NOT_BEFORE.value_in(fields)
+    not_after = _NOT_AFTER.value_in(fields)
+    if not_before and not_after and _ends_before_start(not_before, not_after, time_zone or default_time_zone):
+        fields.members[_NOT_AFTER.key].error(f"'{not_after}' is before NotBefore, '{not_before}'")
+    if expression is None:
+        return None
+    return DeclaredSchedule(
+        expression, overrides, time_zone, policy, deadline, not_before=not_before, not_after=not_after
+    )
+
+
+def _ends_before_start(not_before: str, not_after: str, time_zone: str | None) -> bool:
+    """A file is read without the node's default zone. Without a zone, the end must be earlier in every zone."""
+    zones = (_EASTERNMOST, _WESTERNMOST) if time_zone is None else (ZoneInfo(time_zone),)
+    return all(bounds.end_ms(not_after, zone) < bounds.start_ms(not_before, zone) for zone in zones)
 
 
 read_schedules: Final = readers.array_of(

@@ -268,7 +268,7 @@ OVERRIDE_FIELDS: Final = tuple(
     if each.name == name and Overrides in each.structs
 )
 RECURRING_FIELDS: Final = tuple(field for field in OVERRIDE_FIELDS if field.key != "NotBefore")
-"""The overrides that a schedule may have. `NotBefore` is one fixed time, which makes no sense for recurring runs."""
+"""The overrides that a schedule may have. A schedule's own `NotBefore` is its start, and delays no run."""
 
 DEFINITION_KEYS: Final = readers.known_keys(*(field.key for field in DEFINITION_FIELDS))
 OVERRIDE_KEYS: Final = readers.known_keys(*(field.key for field in OVERRIDE_FIELDS))

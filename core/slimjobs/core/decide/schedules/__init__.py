@@ -6,5 +6,5 @@ same instant create the same run.
 
 `addition` adds and replaces schedules, `management` pauses and removes them, and `firing` decides due instants.
 `make_up` runs a missed instant on request, and `waiting` has those that the leader runs by itself. `pairing` recognizes
-an edited schedule, and `restore` adds the schedules of a backup.
+an edited schedule, `edits` decides about its past times, and `restore` adds the schedules of a backup.
 """

@@ -18,8 +18,8 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs import trigger as run_trigger
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
+from slimjobs.core.decide.schedules.edits import with_past_times
 from slimjobs.core.decide.schedules.management import Calendar, may_undo_change, next_instant, skip_before_change
-from slimjobs.core.decide.schedules.pairing import timing
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import Right
@@ -136,9 +136,10 @@ def _decide_replacement(
         return full
     events = list(skip_before_change(known, calendar, at))
     # A restored schedule waits for its backup's time if that is ahead, so that no instant fires twice.
-    keeps_next_due = timing(new.plan) == timing(known.plan) and not known.needs_retiming and known.next_due > at
+    keeps_next_due = new.plan.timing == known.plan.timing and not known.needs_retiming and known.next_due > at
     next_due = known.next_due if keeps_next_due else new.next_due
     new = replace(new, next_due=next_due, paused_since=known.paused_since, replaces=True)
+    new = with_past_times(state, known, new, calendar, at, is_paused=known.is_paused or bool(command.paused))
     after = replaced(known, new)
     if is_edited:
         events.append(new)

@@ -103,7 +103,11 @@ def _invalid_instant(schedule: Schedule, timetable: Timetable, instant: int, at:
     following = timetable.next_after(instant - 1)
     if following == instant:
         return None
-    detail = f"'for' must be an instant of '{schedule.plan.expression}' in {schedule.plan.time_zone}"
+    plan = schedule.plan
+    if not timetable.first_ms <= instant <= timetable.last_ms:
+        bound = f"NotBefore {plan.not_before}" if instant < timetable.first_ms else f"NotAfter {plan.not_after}"
+        return Invalid((FieldError("", f"{utc_seconds(instant)} was never due: the schedule has {bound}"),))
+    detail = f"'for' must be an instant of '{plan.expression}' in {plan.time_zone}"
     hint = "" if following is None else f"; the first after {utc_seconds(instant)} is {utc_seconds(following)}"
     return Invalid((FieldError("", detail + hint),))
 

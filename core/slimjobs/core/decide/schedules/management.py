@@ -13,7 +13,8 @@ from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.decide import access, commands, errors
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs import trigger as run_trigger
-from slimjobs.core.decide.schedules.pairing import pair_schedules, timing
+from slimjobs.core.decide.schedules.edits import with_past_times
+from slimjobs.core.decide.schedules.pairing import pair_schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.record import Event
@@ -31,6 +32,7 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleRetimed,
     ScheduleSkipped,
     SkipReason,
+    Timing,
 )
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
@@ -39,8 +41,8 @@ from slimjobs.projections.work.outcomes import WORK_LEVEL
 Calendar = Callable[[Plan], Timetable]
 """The timetable of a plan. Timetables are cached, since many schedules share one."""
 
-KnownInstants = Mapping[tuple[str, str], int]
-"""The next instants that were found before a decision, by expression and time zone."""
+KnownInstants = Mapping[Timing, int]
+"""The next instants that were found before a decision, by `Plan.timing`."""
 
 NO_INSTANTS: Final[KnownInstants] = {}
 REMOVAL_DETAIL: Final = "removed or changed before the service saw that it was due"
@@ -188,13 +190,28 @@ def decide_declared(
     events = [event for each in removed for event in _removal(each, calendar, at, successors.get(each.schedule))]
     for schedule, (job, plan) in new.items():
         previous = _with_next_instant(known[predecessors[schedule]], calendar) if schedule in predecessors else None
-        if previous is None or previous.is_paused or timing(previous.plan) != timing(plan):
-            due = instants.get(timing(plan)) or next_instant(calendar(plan), at)
-        else:
-            due = previous.next_due
+        due = _continued_instant(previous, plan, calendar, at)
+        if due is None:
+            due = instants.get(plan.timing) or next_instant(calendar(plan), at)
         added = ScheduleAdded(schedule, job, source, plan, due)
-        events.append(added if previous is None else _continue_from(previous, added))
+        if previous is not None:
+            added = _continue_from(previous, added)
+            added = with_past_times(state, previous, added, calendar, at, is_paused=previous.is_paused)
+        events.append(added)
     return tuple(events)
+
+
+def _continued_instant(previous: Schedule | None, plan: Plan, calendar: Calendar, at: int) -> int | None:
+    """The next instant of an edited schedule, if that follows from its predecessor's. It may be overdue."""
+    if previous is None or previous.is_paused or previous.plan.recurrence != plan.recurrence:
+        return None
+    if previous.plan.timing == plan.timing:
+        return previous.next_due
+    if previous.next_due == NEVER or previous.next_due > at:
+        return None
+    # Only the bounds differ. Overdue instants that both plans have are still due.
+    due = next_instant(calendar(plan), previous.next_due - 1)
+    return due if due <= calendar(previous.plan).last_ms else None
 
 
 def _predecessors(
@@ -214,7 +231,7 @@ def _predecessors(
 # schedule, or it could not be made up for.
 def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
     tracks_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
-    has_same_times = timing(previous.plan) == timing(added.plan)
+    has_same_times = previous.plan.timing == added.plan.timing
     return msgspec.structs.replace(
         added,
         last_fired=previous.last_fired,

@@ -17,24 +17,22 @@ _New = TypeVar("_New")
 _Id = TypeVar("_Id")
 
 
-def timing(plan: Plan) -> tuple[str, str]:
-    """Equal for plans that are due at the same times."""
-    return plan.expression, plan.time_zone
-
-
 def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> dict[_New, _Old]:
     """Map each added schedule that is an edit of a removed one to that removed schedule.
 
     Schedules are matched by the same times and input, then by the same input, then by the same times. If one removed
     and one added schedule remain, they are paired too. Schedules with the same times are paired even if there are
-    several, so that the run which is due next is not lost.
+    several, so that the run which is due next is not lost. Times that differ only in their bounds come next
+    after equal ones.
     """
     pairs: dict[_New, _Old] = {}
     old, new = dict(removed), dict(added)
     likenesses: tuple[tuple[Callable[[Plan], Hashable], bool], ...] = (
-        (lambda plan: (timing(plan), encoded_input(plan.overrides)), False),
+        (lambda plan: (plan.timing, encoded_input(plan.overrides)), False),
+        (lambda plan: (plan.recurrence, encoded_input(plan.overrides)), False),
         (lambda plan: encoded_input(plan.overrides), True),
-        (timing, False),
+        (lambda plan: plan.timing, False),
+        (lambda plan: plan.recurrence, False),
         (lambda _: None, True),
     )
     for key, must_be_unique in likenesses:

@@ -11,6 +11,7 @@ from typing import Final
 from slimjobs.core.decide.commands import Configure
 from slimjobs.core.decide.schedules.management import Calendar, next_instant
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.schedules import Timing
 from slimjobs.projections.schedules.tables import NEVER
 from slimjobs.projections.state import State
 
@@ -19,10 +20,10 @@ MAX_INSTANTS_PER_TURN: Final = 10
 
 
 class FirstInstants:
-    """`found` has the next instant of each expression and time zone. It outlasts a request that times out."""
+    """`found` has the next instant for each `Plan.timing`. It outlasts a request that times out."""
 
     def __init__(self, calendar: Calendar) -> None:
-        self.found: dict[tuple[str, str], int] = {}
+        self.found: dict[Timing, int] = {}
         self._calendar = calendar
         self._at = self._level = 0
 
@@ -34,15 +35,15 @@ class FirstInstants:
             self.found.clear()
         self._at, self._level = at, state.level
         continued = {
-            (each.job, each.plan.expression, each.plan.time_zone)
+            (each.job, each.plan.timing)
             for each in state.schedules.by_id.values()
             if each.source is Source.CONFIGURATION and not each.is_paused
         }
         needed = {
-            (plan.expression, plan.time_zone): plan
+            plan.timing: plan
             for job, plans in command.schedules.items()
             for plan in plans
-            if (job, plan.expression, plan.time_zone) not in continued
+            if (job, plan.timing) not in continued
         }
         for times in [times for times, instant in self.found.items() if times not in needed or NEVER < instant <= at]:
             del self.found[times]

@@ -25,7 +25,7 @@ class TimetableCache:
         self._cache: dict[tuple[str, str, int], Timetable] = {}
 
     def __call__(self, plan: Plan) -> Timetable:
-        """The timetable of a plan, whose expression and time zone are already checked."""
+        """The timetable of a plan, whose expression, time zone and bounds are already checked."""
         level = self._level()
         key = plan.expression, plan.time_zone, level
         timetable = self._cache.pop(key, None)
@@ -35,4 +35,4 @@ class TimetableCache:
         self._cache[key] = timetable
         if len(self._cache) > CACHE_SIZE:
             del self._cache[next(iter(self._cache))]
-        return timetable
+        return timetable.between(plan.not_before, plan.not_after)

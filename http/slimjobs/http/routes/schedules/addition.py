@@ -9,11 +9,13 @@ from msgspec.structs import replace
 
 from slimjobs.core.configuration.advice.job_warnings import expression_warnings
 from slimjobs.core.configuration.cron import parse_cron
+from slimjobs.core.configuration.cron.bounds import end_warnings
 from slimjobs.core.decide import commands, errors
 from slimjobs.core.json.tree import printable
 from slimjobs.eventlog.events.aliases import ALIAS_RULE, is_alias, parse_schedule
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId, schedule_id_text
+from slimjobs.eventlog.utc import utc_offset_seconds, utc_seconds
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import refusal_response
 from slimjobs.http.rendering import ScheduleJson, schedule_json
@@ -132,7 +134,8 @@ async def set_schedule(api: ApiContext, context: RequestContext, arguments: Rout
         return replace(not_found(context, f"{reply.value.detail} {advice}"), index=reply.index)
     if not isinstance(reply.value, commands.ScheduleInForce):
         return api.failure(reply, context, "The schedule may or may not have been set. It is safe to send it again.")
-    row, warnings = reply.value.row, _plan_warnings(api, context, job, parsed.plan)
+    row = reply.value.row
+    warnings = (*_plan_warnings(api, context, job, parsed.plan), *_passed_over_warnings(job, text, row.passed_over))
     body = json_body(replace(schedule_json(row, context.rights), warnings=warnings or None))
     if reply.value.is_new:
         return HttpResponse(201, body, JSON, ((b"location", f"/job-schedules/{job}/{row.id}".encode()),), reply.index)
@@ -154,4 +157,13 @@ def _administrator(context: RequestContext) -> str:
 
 def _plan_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:
     of_expression = (each.text for each in expression_warnings(job, parse_cron(plan.expression)))
-    return (*of_expression, *run_warnings(api, context, [(job, plan.overrides)]))
+    of_end = end_warnings(plan, api.service.wall_ms)
+    return (*of_expression, *of_end, *run_warnings(api, context, [(job, plan.overrides)]))
+
+
+def _passed_over_warnings(job: str, schedule: str, instant: int | None) -> Iterator[str]:
+    if instant is not None:
+        yield (
+            f"the schedule's times were changed after {utc_offset_seconds(instant)}, so that time has no run. "
+            f"To make it up: slimjobs schedule run {job}/{schedule} --for {utc_seconds(instant)}"
+        )

@@ -40,7 +40,8 @@ REPLACEMENT_BODY: Final = _body("ScheduleToSet", f"{_DESCRIPTION} Without `Pause
 
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), PAUSED.key)
 _READ_ONLY_KEYS: Final = ("Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp", "Owner", "Alias")
-_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, "Warnings", "LastOutcome")
+_OPTIONAL_READ_ONLY_KEYS: Final = ("Warnings", "LastOutcome", "PassedOver", "Ended")
+_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, *_OPTIONAL_READ_ONLY_KEYS)
 """In an item of a list that is posted back, the keys that only the service sets are ignored."""
 
 
@@ -75,7 +76,7 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     if is_listed:
         fields.get("Environments", _report_masked_variables)
         fields.get("Parameters", _report_masked_parameters)
-    declared, paused = schedules.read_schedule(fields), PAUSED.value_in(fields)
+    declared, paused = schedules.read_schedule(fields, default_time_zone), PAUSED.value_in(fields)
     parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused, "id" in keys)]
     bodies.raise_errors(document, parsed)
     return parsed[0]

@@ -21,7 +21,7 @@ from slimjobs.core.audit.refused_schedules import RefusedSchedules, declared_sch
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.job_fields import DEFINITION_FIELDS, RECURRING_FIELDS
 from slimjobs.core.configuration.names import DEFAULT
-from slimjobs.core.decide.schedules.pairing import pair_schedules, timing
+from slimjobs.core.decide.schedules.pairing import pair_schedules
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.operations.diff.stored_inputs import has_hidden_values, stored_definition, stored_schedule
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -210,7 +210,7 @@ class ServiceDiff:
             for each in (each for each in removed if self._schedules[each]["Paused"]):
                 if (successor := successors.get(each)) is None:
                     yield each, _PAUSE_UNPAIRED if successors else _PAUSE_LOST
-                elif timing(successor) == timing(removed[each]):
+                elif successor.timing == removed[each].timing:
                     yield each, _PAUSE_KEPT
                 else:
                     yield each, _PAUSE_MOVED.format(successor.expression)
@@ -254,7 +254,7 @@ def _pair_by_times(removed: Mapping[Subject, Plan], added: Mapping[Subject, Plan
     """Pair each added schedule with a removed one that has the same times, as releases before event level 6 do."""
     pairs, left = {}, list(removed)
     for each, plan in added.items():
-        if (old := next((old for old in left if timing(removed[old]) == timing(plan)), None)) is not None:
+        if (old := next((old for old in left if removed[old].timing == plan.timing), None)) is not None:
             pairs[each] = old
             left.remove(old)
     return pairs

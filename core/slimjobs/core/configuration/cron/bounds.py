@@ -1,0 +1,73 @@
+"""The start and the end of a schedule, `NotBefore` and `NotAfter`. Both are included.
+
+A bound is kept as it was written, since a day depends on the zone's rules, and those can change. In Europe/Paris:
+
+    NotBefore: 2027-03-01                the first instant may be 2027-02-28 23:00 UTC
+    NotAfter: 2027-03-31                 the last one may be 2027-03-31 21:59 UTC
+    NotAfter: 2027-03-31T12:00:00Z       the last one may be exactly this time
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import date, datetime, time, timedelta, tzinfo
+from typing import Final
+from zoneinfo import ZoneInfo
+
+from slimjobs.core.json.tree import printable
+from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.eventlog.utc import EPOCH
+
+_FORMS: Final = 'a day, such as "2030-01-31", or a time with an offset, such as "2030-01-31T08:00:00Z"'
+_BOUND: Final = (
+    r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
+    r"(?P<time>[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,9})?)?(?P<offset>Z|[+-][0-9]{2}(:?[0-9]{2})?)?)?"
+)
+_DAY_LENGTH: Final = len("2030-01-31")
+_MILLISECOND: Final = timedelta(milliseconds=1)
+
+
+def bound_complaint(text: str) -> str | None:
+    """What is wrong with a bound; None if nothing is."""
+    match = re.fullmatch(_BOUND, text, re.IGNORECASE | re.ASCII)
+    if match is None:
+        return f"'{printable(text)}' is not {_FORMS}"
+    if match["time"] and not match["offset"]:
+        return f"'{text}' has no offset; it must be {_FORMS}"
+    try:
+        year = datetime.fromisoformat(text.upper()).year
+    except ValueError as error:
+        return f"'{text}' does not exist: {error}"
+    return f"'{text}' is before 1970" if year < EPOCH.year else None
+
+
+def is_day(bound: str) -> bool:
+    return len(bound) == _DAY_LENGTH
+
+
+def start_ms(bound: str, zone: tzinfo) -> int:
+    """The first time that a valid `NotBefore` includes (Unix ms)."""
+    if is_day(bound):
+        return _milliseconds(datetime.combine(date.fromisoformat(bound), time(), zone))
+    return _milliseconds(datetime.fromisoformat(bound.upper()))
+
+
+def end_ms(bound: str, zone: tzinfo) -> int:
+    """The last time that a valid `NotAfter` includes (Unix ms)."""
+    if not is_day(bound):
+        return start_ms(bound, zone)
+    day = date.fromisoformat(bound)
+    if day == date.max:  # applications write this for "never"
+        return _milliseconds(datetime.combine(day, time.max, zone))
+    return _milliseconds(datetime.combine(day + timedelta(days=1), time(), zone)) - 1
+
+
+def end_warnings(plan: Plan, now_ms: int) -> Iterator[str]:
+    """The warning for a schedule whose end has passed. It is no error, so that an application can keep sending it."""
+    if plan.not_after is not None and end_ms(plan.not_after, ZoneInfo(plan.time_zone)) < now_ms:
+        yield f"its NotAfter, {plan.not_after}, has passed, so the schedule has ended"
+
+
+def _milliseconds(moment: datetime) -> int:
+    return (moment - EPOCH) // _MILLISECOND

@@ -1,0 +1,55 @@
+"""What an edit means for the past times of a schedule. The fold has no calendar, so the event says it.
+
+An edit can pass over a time (see `cron.passed_over`). New bounds can exclude times that the schedule still owes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.configuration.cron.passed_over import passed_over_time
+from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded
+from slimjobs.projections.schedules.tables import NEVER, Schedule
+from slimjobs.projections.state import State
+
+PASSED_OVER_LEVEL: Final = 9
+"""The event level that added `ScheduleAdded.passed_over`."""
+
+
+def with_past_times(
+    state: State,
+    former: Schedule,
+    edited: ScheduleAdded,
+    calendar: Callable[[Plan], Timetable],
+    at: int,
+    *,
+    is_paused: bool,
+) -> ScheduleAdded:
+    """Completes the event that replaces a schedule, or adds its successor. `is_paused`: before or after the edit."""
+    if edited.plan.timing == former.plan.timing:
+        return replace(edited, passed_over=former.passed_over)
+    timetable = calendar(edited.plan)
+    if edited.plan.not_before is not None:
+        edited = replace(edited, owed_from=timetable.first_ms)
+    if edited.plan.not_after is not None:
+        edited = replace(edited, owed_until=timetable.last_ms)
+    if is_paused or state.level < PASSED_OVER_LEVEL:
+        return edited
+    passed_over = passed_over_time(
+        calendar(former.plan), timetable, at, last_run_for=_last_run_for(former), passed_before=former.passed_over
+    )
+    return replace(edited, passed_over=passed_over)
+
+
+def _last_run_for(schedule: Schedule) -> int | None:
+    """The latest instant that has fired or was made up for. A successor has only its predecessor's last outcome."""
+    instants = [schedule.last_fired, *(row.first for row in schedule.rows() if row.run is not None)]
+    outcome = schedule.last_outcome
+    if outcome is not None and outcome.run is not None:
+        instants.append(outcome.instant)
+    latest = max(instants)
+    return None if latest == NEVER else latest

@@ -1,0 +1,77 @@
+"""The start and end of a timetable, against the instants of the same timetable without them."""
+
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from slimjobs.core.configuration.cron import Timetable, parse_cron
+from slimjobs.core.configuration.cron.bounds import bound_complaint
+
+DAY_MS = 86_400_000
+
+
+def ms(text):
+    return int(datetime.fromisoformat(text).timestamp() * 1000)
+
+
+@pytest.mark.parametrize("expression", ["0 0 * * *", "59 23 * * *", "30 23 * * *", "30 0 * * *", "*/30 * * * *"])
+@pytest.mark.parametrize(
+    ("zone", "first", "last"),
+    [
+        ("UTC", "2026-03-01", "2026-03-01"),
+        ("Europe/Paris", "2026-03-27", "2026-03-29"),
+        ("Pacific/Kiritimati", "2026-03-27", "2026-03-29"),
+        ("America/Nuuk", "2026-03-26", "2026-03-28"),  # clocks jump from 23:00 on the 28th to midnight
+        ("America/Nuuk", "2026-03-29", "2026-03-30"),
+        ("America/Santiago", "2026-09-06", "2026-09-07"),  # the 6th begins at 01:00
+        ("America/Santiago", "2026-04-03", "2026-04-04"),  # the last hour of the 4th occurs twice
+    ],
+)
+def test_days_select_the_instants_with_these_scheduled_dates(expression, zone, first, last):
+    whole = Timetable(parse_cron(expression), zone)
+    start, end = ms(f"{first}T00:00Z") - 3 * DAY_MS, ms(f"{last}T00:00Z") + 3 * DAY_MS
+    expected = [each for each in whole.upto(start, end) if first <= whole.date_of(each) <= last]
+    bounded = whole.between(first, last)
+    assert list(bounded.upto(start, end)) == expected
+    assert bounded.latest(end, expected[0]) == expected[-1]
+    assert bounded.count(start, end) == len(expected)
+    assert bounded.next_after(expected[-1]) is None
+
+
+def test_times_are_included_whatever_their_offset():
+    hourly = Timetable(parse_cron("@hourly"), "Asia/Tokyo").between("2026-03-01T09:00+01:00", "2026-03-01t10:00:00z")
+    hours = [datetime.fromtimestamp(each / 1000, ZoneInfo("UTC")).hour for each in hourly.upto(0, 1 << 50)]
+    assert hours == [8, 9, 10]
+
+
+def test_bounds_do_not_change_the_shared_timetable():
+    whole = Timetable(parse_cron("@daily"), "UTC")
+    assert whole.between(None, "1970-01-01").next_after(0) is None
+    assert whole.next_after(0) == DAY_MS
+
+
+@pytest.mark.parametrize("zone", ["Pacific/Kiritimati", "Etc/GMT+12"])
+def test_first_and_last_possible_days_bound_nothing(zone):
+    whole = Timetable(parse_cron("@daily"), zone)
+    assert whole.between("1970-01-01", "9999-12-31").next_after(DAY_MS) == whole.next_after(DAY_MS)
+    assert whole.between("1970-01-01T00:00+14:00", "9999-12-31T23:59:59-12:00").next_after(0) == whole.next_after(0)
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("2026-03-01T09:00", "has no offset"),
+        ("2026-02-30", "does not exist"),
+        ("2026-03-01T25:00Z", "does not exist"),
+        ("2026-03-01T09:00+25:00", "does not exist"),
+        ("1969-12-31", "before 1970"),
+        ("20260301", "is not a day"),
+        ("2026-W09-7", "is not a day"),
+        ("1772323200000", "is not a day"),
+        ("2026-03-01\n", "is not a day"),
+        ("", "is not a day"),
+    ],
+)
+def test_invalid_bound_names_its_fault(text, cause):
+    assert cause in bound_complaint(text)

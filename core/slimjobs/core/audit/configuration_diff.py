@@ -91,6 +91,8 @@ def stored_declarations(configuration: Configuration, time_zone: str, viewer: Ri
         keys = {
             "Expression": plan.expression,
             "TimeZone": plan.time_zone,
+            "NotBefore": plan.not_before,
+            "NotAfter": plan.not_after,
             "Concurrency": plan.concurrency,
             "StartingDeadlineSeconds": plan.starting_deadline_seconds,
             **render_overrides(plan.overrides, viewer),

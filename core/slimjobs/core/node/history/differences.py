@@ -17,7 +17,7 @@ from slimjobs.projections.history.views import ChangeTopic
 
 _NOT_SETTINGS: Final = frozenset(
     {"Index", "At", "Cause", "Type", "Job", "Name", "Number", "Schedule", "Pool"}
-    | {"NextDue", "LastFired", "PausedSince", "Unfinished", "Replaces"}
+    | {"NextDue", "LastFired", "PausedSince", "Unfinished", "Replaces", "PassedOver", "OwedFrom", "OwedUntil"}
 )
 _UNWRAPPED: Final = ("Definition.", "Plan.Overrides.", "Plan.")
 

@@ -41,6 +41,8 @@ _PAUSE_UNPAIRED: Final = "it is paused, but no new schedule takes over the pause
 _SCHEDULE_FIELDS: Final = {
     "Schedule": "Expression",
     "TimeZone": "TimeZone",
+    "NotBefore": "NotBefore",
+    "NotAfter": "NotAfter",
     "ConcurrencyPolicy": "Concurrency",
     "StartingDeadlineSeconds": "StartingDeadlineSeconds",
     **{field.key: field.key for field in RECURRING_FIELDS},

@@ -7,13 +7,15 @@ from slimjobs.core.decide import commands
 from slimjobs.core.decide.recovery import recover
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides, Requeue
-from slimjobs.eventlog.events.runs import CANCELLED, RunStopping, RunSucceeded
+from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunStopping, RunSucceeded
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.schedules.ledger import LastOutcome, TimeStatus
 from slimjobs.projections.snapshot import restore, snapshot_frames
+from tests.core.machine.support.subscriptions import report, subscribe
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, Scene, plan
+from tests.support.work import lines_of
 
 NINE = MIDNIGHT_MS + 9 * HOUR * 1000
 NEXT_NINE = NINE + DAY * 1000
@@ -186,3 +188,28 @@ def test_run_that_fired_before_level_9_counts_when_it_ends():
     state = restore(snapshot_frames(scene.state))
     apply_events(state, (LevelRaised(9), RunSucceeded(run)))
     assert state.schedules.by_id[scene.schedule()].last_outcome == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)
+
+
+def test_retry_finds_its_schedule_without_a_search_of_all():
+    def lines_of_last_retry(customers):
+        scene = Scene(jobs={"dump": replace(JOB, number_parallel_job=customers)})
+        for number in range(customers):
+            subscribe(scene, report(f"customer-{number}"))
+        scene.wait(9 * HOUR)
+        for run in scene.active():
+            scene.fail(run)
+        state = restore(snapshot_frames(scene.state))
+        *_, schedule = state.schedules.of("dump")
+        again = RunEnqueued(
+            scene.new_id(),
+            "dump",
+            state.current["dump"],
+            schedule.plan.overrides,
+            retry_of=schedule.last_outcome.run,
+            scheduled_at=NINE,
+        )
+        lines = lines_of(lambda: apply_events(state, (again,)))
+        assert schedule.last_outcome == LastOutcome(TimeStatus.UNFINISHED, NINE, again.run)
+        return lines
+
+    assert lines_of_last_retry(80) <= lines_of_last_retry(10)

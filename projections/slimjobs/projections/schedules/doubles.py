@@ -7,12 +7,15 @@ from array import array
 from bisect import bisect_left, bisect_right
 from typing import Final
 
-from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.inputs import effective_input
 
 _NO_DEFAULTS: Final = Definition()
+_INPUT_MASK: Final = 0xFFFFF000
+"""These bits of a checksum depend only on the job and the input, so schedules with one input are neighbours."""
+_REST_MASK: Final = 0x00000FFF
 
 
 def is_double(one: Plan, other: Plan) -> bool:
@@ -50,6 +53,16 @@ class DoubleIndex:
         checksum = _checksum(job, added_by, plan)
         return self._schedules[bisect_left(self._checksums, checksum) : bisect_right(self._checksums, checksum)]
 
+    def with_input(self, job: str, overrides: Overrides) -> list[ScheduleId]:
+        """The job's schedules with this input, and rarely another one."""
+        first = _input_checksum(job, overrides)
+        return self._schedules[bisect_left(self._checksums, first) : bisect_right(self._checksums, first | _REST_MASK)]
+
 
 def _checksum(job: str, added_by: str, plan: Plan) -> int:
-    return zlib.crc32(encode((job, added_by, *_times_and_input(plan))))
+    rest = zlib.crc32(encode((added_by, *plan.timing, plan.overrides.concurrency_key)))
+    return _input_checksum(job, plan.overrides) | rest & _REST_MASK
+
+
+def _input_checksum(job: str, overrides: Overrides) -> int:
+    return zlib.crc32(encode((job, effective_input(overrides, _NO_DEFAULTS)))) & _INPUT_MASK

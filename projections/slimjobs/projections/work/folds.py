@@ -192,7 +192,7 @@ def _schedule_of_retry(
 ) -> ScheduleId | None:
     """The schedule of a retry's time, if that schedule owes a time or the retry can change its last outcome."""
     original = event.retry_of or event.run
-    own = state.schedules.with_run(event.job, original)
+    own = state.schedules.with_run(event.job, original, event.overrides)
     if own is not None and (own.schedule in state.owed.by_id or last_outcomes.awaits_success(state, own, instant)):
         return own.schedule
     for schedule, owed in owing(state, event.job):

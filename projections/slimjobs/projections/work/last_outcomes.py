@@ -94,7 +94,7 @@ def _note_success_despite_stop(state: State, run_id: RunId) -> None:
     run = state.active.get(run_id)
     if run is None or run.stop is None or run.scheduled_at is None:
         return
-    schedule = state.schedules.with_run(run.job, run_id)
+    schedule = state.schedules.with_run(run.job, run_id, state.with_input(run).overrides)
     if schedule is not None and awaits_success(state, schedule, run.scheduled_at):
         state.schedules.set_last_outcome(schedule, LastOutcome(TimeStatus.SUCCEEDED, run.scheduled_at, run_id))
 

@@ -108,3 +108,50 @@ def test_schedule_that_only_the_service_understands_is_named_and_stops_no_other(
     planned = plan(schedules=[schedule("odd", **keys), schedule()])
     assert list(planned.unreadable) == ["odd"]
     assert outcomes(planned) == ["Missed"]
+
+
+def edit(at=LATER, index=5, **former):
+    fields = [{"Field": field, "From": value, "To": "other"} for field, value in former.items()]
+    return change("Changed", at, index=index) | {"Fields": fields}
+
+
+@pytest.mark.parametrize(
+    ("bounds", "facts", "expected"),
+    [
+        ({"NotBefore": "2030-01-01T06:00Z"}, {}, ["Missed"]),
+        ({"NotBefore": "2030-01-01T06:01Z"}, {}, []),
+        ({"NotBefore": "2030-01-02"}, {"changes": [change("Added")]}, []),
+        ({"NotAfter": "2030-01-01"}, {}, ["Missed"]),
+        ({"NotAfter": "2030-01-01T05:59Z"}, {}, []),
+        ({"NotAfter": "2029-12-31"}, {"changes": [edit(NotAfter=None)]}, []),
+        ({"NotBefore": "2030-01-02"}, {"changes": [edit(NotBefore=None)]}, []),
+        ({}, {"changes": [edit(NotAfter="2029-12-31")]}, []),
+        ({}, {"changes": [edit(DUE - 1, NotAfter="2029-12-31")]}, ["Missed"]),
+        ({"NotAfter": "2030-06-30"}, {"changes": [edit(NotAfter=None)]}, [Doubt.FORMER_TIMES]),
+        ({"NotAfter": "2030-06-30"}, {"changes": [edit(NotAfter=None)], "runs": [run()]}, []),
+        ({}, {"changes": [change("Removed", name="gone", NotAfter="2029-12-31")]}, ["Missed"]),
+    ],
+)
+def test_only_times_within_the_former_and_the_present_bounds_were_due(bounds, facts, expected):
+    assert outcomes(plan(schedules=[schedule(**bounds)], **facts)) == expected
+
+
+@pytest.mark.parametrize(
+    ("former", "edited"),
+    [
+        ({}, {"NotAfter": "2030-06-30"}),
+        ({}, {"NotAfter": "2030-06-30", "Args": ["edited"]}),
+        ({"Expression": "0 6 * * *", "Args": ["a"]}, {"Args": ["a"], "MissedAt": DUE, "TimeZone": "Etc/UTC"}),
+    ],
+)
+def test_declared_schedules_that_are_edited_together_keep_their_own_runs(former, edited):
+    other = {"Expression": "0 7 * * *", "Args": ["b"]}
+    changes = [
+        change("Added", name="A", **edited),
+        change("Added", name="B", **edited | other),
+        change("Removed", name="a", **former),
+        change("Removed", name="b", **other),
+    ]
+    keys = {key: value for key, value in edited.items() if key in ("NotAfter", "TimeZone")}
+    planned = plan(changes, [run("a")], [schedule("A", **keys), schedule("B", Schedule="0 7 * * *", **keys)])
+    assert [(each.schedule.id, each.doubt) for each in planned.open_times] == [("B", Doubt.FORMER_TIMES)]

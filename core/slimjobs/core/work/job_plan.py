@@ -10,8 +10,8 @@
     otherwise                                               as for one schedule, see `make_up`
 
 The times are those that the schedule had then. So a customer who has moved a report from 08:00 to 09:00 is asked for
-yesterday's 08:00, which may have a success. A time before a gap in the history may have been in any state, and no
-pause is assumed for it.
+yesterday's 08:00, which may have a success. A time outside the bounds that the schedule had then, or has now, does not
+count as due. A time before a gap in the history may have been in any state, and no pause is assumed for it.
 
 There may be 10,000 schedules and a month of runs. Of a success, only its instant is kept.
 """
@@ -34,7 +34,7 @@ from slimjobs.core.configuration.cron import CronError, Timetable, parse_cron
 from slimjobs.core.work.job_service import JobService
 from slimjobs.core.work.make_up import InstantRun, PlannedInstant, plan_instant, scheduled_runs
 from slimjobs.core.work.pieces import PieceOutcome
-from slimjobs.core.work.schedule_past import TIME_FIELDS, Doubt, Row, SchedulePast, Span, Times, undo_changes
+from slimjobs.core.work.schedule_past import Doubt, Row, SchedulePast, Span, Times, undo_changes
 
 MAX_TIMES: Final = 1_000_000
 MAX_OPEN_TIMES: Final = 100_000
@@ -97,37 +97,42 @@ class _PeriodTimes(NamedTuple):
     instants: Sequence[int]
 
 
-def timetable_of(times: Times) -> tuple[Timetable, ZoneInfo]:
-    """Raises `CronError` or `ZoneInfoNotFoundError` if the service knows more than this program."""
-    values = dict(zip(TIME_FIELDS, times, strict=True))
-    return Timetable(parse_cron(values["Expression"]), values["TimeZone"]), ZoneInfo(values["TimeZone"])
-
-
 class _Period:
-    """The past instants of some days. Schedules with the same times share them."""
+    """The past instants of some days. Schedules with the same expression and zone share them, whatever their bounds."""
 
     def __init__(self, first: date, last: date, now: int) -> None:
         self._first = first
         self._last = last
         self._now = now
         self._computed = 0
-        self.of = cache(self._compute)
+        self._unbounded = cache(self._compute)
 
-    def _compute(self, times: Times) -> _PeriodTimes:
-        timetable, zone = timetable_of(times)
+    def _compute(self, expression: str, zone_name: str) -> tuple[Timetable, ZoneInfo, Sequence[int]]:
+        """Raises `CronError` or `ZoneInfoNotFoundError` if the service knows more than this program."""
+        timetable = Timetable(parse_cron(expression), zone_name)
+        zone = ZoneInfo(zone_name)
         start = _start_of(self._first, zone)
         end = min(_start_of(self._last + timedelta(days=1), zone) - 1, self._now)
         if start < end:
             self._computed += timetable.count(start, end)  # much faster than finding them
             _check_size(self._computed, MAX_TIMES, "scheduled times")
-        return _PeriodTimes(zone, array("q", timetable.upto(start - 1, end)))
+        return timetable, zone, array("q", timetable.upto(start - 1, end))
+
+    def _of(self, times: Times) -> tuple[Timetable, ZoneInfo, Sequence[int]]:
+        """The timetable with its bounds, the zone, and the period's instants regardless of the bounds."""
+        expression, zone_name, not_before, not_after = times
+        timetable, zone, instants = self._unbounded(expression, zone_name)
+        return timetable.between(not_before, not_after), zone, instants
 
     def by_span(self, spans: Sequence[Span]) -> Iterator[tuple[Span, _PeriodTimes]]:
         """The instants within each of these spans, which come newest first."""
         starts = chain((span.until for span in spans[1:]), [_BEFORE_ALL])
-        for span, after in zip(spans, starts, strict=True):
-            zone, instants = self.of(span.times)
-            yield span, _PeriodTimes(zone, instants[bisect_right(instants, after) : bisect_right(instants, span.until)])
+        present, _, _ = self._of(spans[0].times)
+        for span, start in zip(spans, starts, strict=True):
+            timetable, zone, instants = self._of(span.times)
+            after = max(start, timetable.first_ms - 1, present.first_ms - 1)
+            until = min(span.until, timetable.last_ms, present.last_ms)
+            yield span, _PeriodTimes(zone, instants[bisect_right(instants, after) : bisect_right(instants, until)])
 
 
 def _start_of(day: date, zone: tzinfo) -> int:

@@ -24,7 +24,12 @@ from typing import Any, Final, NamedTuple
 Row = Mapping[str, Any]
 """A schedule or a change, as JSON."""
 
-TIME_FIELDS: Final = {"Expression": "Schedule", "TimeZone": "TimeZone"}
+TIME_FIELDS: Final = {
+    "Expression": "Schedule",
+    "TimeZone": "TimeZone",
+    "NotBefore": "NotBefore",
+    "NotAfter": "NotAfter",
+}
 """The fields that say when a schedule is due: their names in a change, and in the list of schedules."""
 
 Times = tuple[Any, ...]
@@ -35,6 +40,7 @@ RESTORE_MS: Final = 60_000
 
 _FOREVER: Final = 1 << 62
 _POLICY_FIELDS: Final = ("Concurrency", "StartingDeadlineSeconds")
+_BOUND_FIELDS: Final = ("NotBefore", "NotAfter")
 _NOT_INPUT: Final = frozenset({*_POLICY_FIELDS, *TIME_FIELDS, "Alias", "Author", "Owner", "Administrator"})
 
 
@@ -134,7 +140,7 @@ def undo_changes(schedules: Iterable[SchedulePast], changes: Iterable[Row], rest
 
 
 def _values(change: Row, side: str) -> dict[str, Any]:
-    return {each["Field"]: each[side] for each in change["Fields"]}
+    return {each["Field"]: each[side] for each in change["Fields"] if each["Field"] != "MissedAt"}  # it is no setting
 
 
 def _is_known_removal(change: Row) -> bool:
@@ -144,7 +150,7 @@ def _is_known_removal(change: Row) -> bool:
 
 def _may_change_input(change: Row) -> bool:
     sees_all_fields = change["Caller"] is not None  # only administrators see the caller, and every value
-    return not sees_all_fields or any(each["Field"] not in _NOT_INPUT for each in change["Fields"])
+    return not sees_all_fields or not _NOT_INPUT.issuperset(_values(change, "To"))
 
 
 def _pair_edits(record: Sequence[Row]) -> tuple[dict[str, Row], set[str]]:
@@ -162,8 +168,10 @@ def _pair_edits(record: Sequence[Row]) -> tuple[dict[str, Row], set[str]]:
     pairs = {}
     likenesses: tuple[Callable[[Row], Hashable], ...] = (
         lambda values: _without(values, *_POLICY_FIELDS),
+        lambda values: _without(values, *_POLICY_FIELDS, *_BOUND_FIELDS),
         lambda values: _without(values, *_POLICY_FIELDS, *TIME_FIELDS),
         lambda values: tuple(map(values.get, TIME_FIELDS)),
+        lambda values: (values.get("Expression"), values.get("TimeZone")),
         lambda _: None,
     )
     for likeness in likenesses:

@@ -1,7 +1,7 @@
 """The client's methods for schedules and its filter by parameters, against a real node."""
 
 import hashlib
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta, timezone
 
 import pytest
 
@@ -198,6 +198,46 @@ def test_changes_are_repeated_without_a_key_after_a_lost_response(connect, clien
         unlucky.remove_schedule("report", alias)
     assert ["Idempotency-Key" in each for each in lossy.requests] == [False] * 8
     assert alias not in aliases(client, "report")
+
+
+@pytest.mark.parametrize(
+    ("given", "returned"),
+    [
+        (date(2000, 2, 29), date(2000, 2, 29)),
+        ("2000-02-29", date(2000, 2, 29)),
+        (datetime(2000, 2, 29, 9, tzinfo=timezone(timedelta(hours=9))), datetime(2000, 2, 29, tzinfo=UTC)),
+        ("2000-02-29 00:00z", datetime(2000, 2, 29, tzinfo=UTC)),
+    ],
+)
+def test_bounds_are_days_or_times(client, given, returned):
+    made = client.set_schedule("report", "trial", LEAP_DAY, not_before=given, not_after=given)
+    assert made.not_before == returned
+    assert made.not_after == returned
+    assert made.ended
+    assert made.next_at is None
+
+
+def test_schedule_that_is_set_without_its_bounds_has_none(client):
+    client.set_schedule("report", "extended", LEAP_DAY, not_before=date(2000, 1, 1), not_after=date(2000, 12, 31))
+    made = client.set_schedule("report", "extended", LEAP_DAY)
+    assert made.not_before is None
+    assert made.not_after is None
+    assert not made.ended
+    assert made.passed_over is None
+
+
+@pytest.mark.parametrize("name", ["not_before", "not_after"])
+@pytest.mark.parametrize(
+    ("bound", "reason"),
+    [
+        (datetime.fromisoformat("2030-01-01"), "needs a time zone"),
+        (timedelta(days=30), "must be a date"),
+        (0, "must be a date"),
+    ],
+)
+def test_bound_that_is_neither_a_day_nor_a_time_with_a_zone_is_refused(client, name, bound, reason):
+    with pytest.raises(InvalidArgument, match=f"{name} {reason}"):
+        client.set_schedule("report", "never-set", LEAP_DAY, **{name: bound})
 
 
 def test_lost_response_runs_a_schedule_once(connect, client, served):

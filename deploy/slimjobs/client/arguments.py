@@ -198,10 +198,14 @@ def _unix_ms(name: str, instant: object, clock: WallClock) -> object:
     if isinstance(instant, timedelta):
         return (clock() - EPOCH) // _MILLISECOND + instant // _MILLISECOND
     if isinstance(instant, datetime):
-        if instant.utcoffset() is None:
-            raise InvalidArgument(name, "needs a time zone: .astimezone() for local time, or tzinfo=UTC for UTC")
+        require_time_zone(name, instant)
         return (instant - EPOCH) // _MILLISECOND
     return instant
+
+
+def require_time_zone(name: str, instant: datetime) -> None:
+    if instant.utcoffset() is None:
+        raise InvalidArgument(name, "needs a time zone: .astimezone() for local time, or tzinfo=UTC for UTC")
 
 
 def one_value(name: str, value: object) -> object:

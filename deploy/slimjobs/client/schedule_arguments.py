@@ -2,23 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from datetime import date, datetime
 from typing import Final, TypedDict
 
 from . import arguments, values
 from .arguments import TriggerOptions
-from .errors import InvalidArgument
+from .errors import InvalidArgument, RequestInvalid, ServerTooOld
 from .transport import is_one_segment, quote_segment
 from .values import Seconds, Text
 
 ALIAS_RULE: Final = "an alias has up to 128 letters, digits and ._@+-:, and begins with a letter or digit"
 """The server's rule. The client refuses only the aliases that cannot be sent as one segment of a path."""
 
+_UNKNOWN_BOUNDS: Final = ("unknown key 'NotBefore'", "unknown key 'NotAfter'")
+
 
 class ScheduleOptions(TypedDict, total=False):
-    """What a schedule may set besides its times and arguments. `overrides` takes any other key of the REST body."""
+    """What a schedule may set besides its times and arguments. `overrides` takes any other key of the REST body.
+
+    `not_before` and `not_after` are its start and its end, both included. Each is a `date` in the schedule's zone, an
+    aware `datetime`, or one of these as ISO 8601 text.
+    """
 
     time_zone: str | None
+    not_before: date | str | None
+    not_after: date | str | None
     paused: bool | None
     concurrency_policy: str | None
     starting_deadline: Seconds | None
@@ -63,11 +73,34 @@ def schedule_body(
     fields = {
         "Schedule": values.to_text("cron", cron),
         "TimeZone": values.to_json("time_zone", options.get("time_zone")),
+        "NotBefore": _bound("not_before", options.get("not_before")),
+        "NotAfter": _bound("not_after", options.get("not_after")),
         "Paused": values.to_json("paused", options.get("paused")),
         "ConcurrencyPolicy": values.to_json("concurrency_policy", options.get("concurrency_policy")),
         "StartingDeadlineSeconds": _whole_seconds("starting_deadline", options.get("starting_deadline")),
     }
     return {**arguments.trigger_body(args, of_runs, warn, arguments.system_clock), **arguments.without_none(fields)}
+
+
+@contextmanager
+def explain_unknown_bounds(url: str) -> Iterator[None]:
+    """Raise `ServerTooOld` if a node before 0.9.0 refuses a start or an end. Its own error suggests a typo."""
+    try:
+        yield
+    except RequestInvalid as refused:
+        if any(error.detail.startswith(_UNKNOWN_BOUNDS) for error in refused.errors):
+            raise ServerTooOld(url, "give a schedule a start or an end") from None
+        raise
+
+
+def _bound(name: str, bound: object) -> str | None:
+    if bound is None or isinstance(bound, str):
+        return bound
+    if not isinstance(bound, date):
+        raise values.wrong_type(name, "a date, a datetime or a string", bound)
+    if isinstance(bound, datetime):
+        arguments.require_time_zone(name, bound)
+    return bound.isoformat()
 
 
 def _whole_seconds(name: str, duration: Seconds | None) -> int | None:

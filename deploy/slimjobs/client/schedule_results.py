@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import date, datetime
+
 from .results import JsonView, _Field, _number, _object, _optional, _optional_text, _text, _texts, _time
+
+
+def _day_or_time(text: str | None) -> date | None:
+    if text is None:
+        return None
+    return datetime.fromisoformat(text.upper()) if ":" in text else date.fromisoformat(text)
 
 
 class ScheduleOutcome(JsonView):
@@ -43,8 +51,20 @@ class JobSchedule(JsonView):
     paused = _Field("Paused", bool)
     """Whether it skips its runs."""
 
+    not_before = _Field("NotBefore", _day_or_time)
+    """Its start, as it was set: a `date` in `time_zone`, or a `datetime`. None if it has none."""
+
+    not_after = _Field("NotAfter", _day_or_time)
+    """Its end, in the same form."""
+
+    ended = _Field("Ended", bool)
+    """Whether no time is left before its end."""
+
+    passed_over = _time("PassedOver")
+    """The time that an edit has left without a run, or None. `run_schedule` takes it as `make_up_for`."""
+
     next_at = _time("NextExecutionTimestamp")
-    """When it is next due, also if it is paused."""
+    """When it is next due, also if it is paused. None if it has ended."""
 
     last_at = _time("LastExecutionTimestamp")
     """The scheduled time of its latest run; None if it has not had one."""

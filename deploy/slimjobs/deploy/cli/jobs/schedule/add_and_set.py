@@ -10,9 +10,10 @@ from typing import Final, Unpack
 import click
 
 from slimjobs.client import NotFound, ScheduleOptions
-from slimjobs.client.schedule_arguments import ALIAS_RULE, schedule_body, schedules_path
+from slimjobs.client.schedule_arguments import ALIAS_RULE, explain_unknown_bounds, schedule_body, schedules_path
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.client import connect, print_warning, print_warnings
+from slimjobs.deploy.cli.jobs.schedule.queued_runs import warn_of_queued_runs
 
 
 def _seconds(_context: click.Context, _option: click.Parameter, milliseconds: int | None) -> int | None:
@@ -25,6 +26,8 @@ _plan_options: Final = options.combine_options(
     click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]..."),
     options.parameters_option,
     click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC]."),
+    click.option("--not-before", metavar="DAY|TIME", help="Its first day in that zone, or a time with an offset."),
+    click.option("--not-after", metavar="DAY|TIME", help="Its last day in that zone, or a time with an offset."),
     click.option("--concurrency-key", metavar="KEY", help="What its runs work on, such as a customer."),
     click.option(
         "--concurrency-policy",
@@ -41,8 +44,11 @@ _plan_options: Final = options.combine_options(
 )
 """The options have the names of `ScheduleOptions`."""
 
-_KEYS_WITH_OPTIONS: Final = frozenset({"Parameters", "ConcurrencyKey", "Priority", "Owner"})
+_KEYS_WITH_OPTIONS: Final = frozenset({"Parameters", "ConcurrencyKey", "Priority", "NotBefore", "NotAfter"})
 """The optional keys of a schedule's JSON that `set` controls."""
+
+_KEYS_OF_THE_SERVICE: Final = frozenset({"Owner", "Ended", "PassedOver"})
+"""The optional keys that are no settings."""
 
 
 @click.command("add")
@@ -71,7 +77,9 @@ def add_schedule(
     """
     body = schedule_body(expression, arguments or None, plan, print_warning)
     headers = {"Idempotency-Key": key} if key is not None else {}
-    created = connect(url).request("POST", schedules_path(name), body, headers).body
+    client = connect(url)
+    with explain_unknown_bounds(client.transport.url):
+        created = client.request("POST", schedules_path(name), body, headers).body
     print_warnings(created)
     click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
 
@@ -105,6 +113,8 @@ def set_schedule(
     with suppress(NotFound):
         former_keys = set(client.get_schedule(name, alias).raw)
     stored = client.set_schedule(name, alias, expression, arguments or None, **plan)
-    if dropped := sorted(former_keys - stored.raw.keys() - _KEYS_WITH_OPTIONS):
+    if dropped := sorted(former_keys - stored.raw.keys() - _KEYS_WITH_OPTIONS - _KEYS_OF_THE_SERVICE):
         print_warning(f"the schedule no longer has {', '.join(dropped)}; only REST and the Python client can set that")
     click.echo(json.dumps(stored.raw) if as_json else f"{name}/{stored.id}")
+    if plan.get("paused"):
+        warn_of_queued_runs(client, [(name, stored.id)])

@@ -17,6 +17,7 @@ from slimjobs.deploy.cli.jobs.schedule.add_and_set import add_schedule, set_sche
 from slimjobs.deploy.cli.jobs.schedule.listing import list_schedules
 from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
 from slimjobs.deploy.cli.jobs.schedule.make_up_requests import RemoteSchedule, trigger_schedule
+from slimjobs.deploy.cli.jobs.schedule.queued_runs import warn_of_queued_runs
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.streams import print_stderr, printable
 
@@ -41,9 +42,13 @@ def _name_and_id(schedule: str) -> tuple[str, str]:
 
 
 def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_json: bool) -> None:
-    name, schedule_id = _name_and_id(schedule)
-    connect(url).request(method, schedule_path(name, schedule_id) + suffix)
-    click.echo(json.dumps({"Id": _id_of(name, schedule_id)}) if as_json else f"{schedule} is {outcome}")
+    name, id_or_alias = _name_and_id(schedule)
+    client = connect(url)
+    client.request(method, schedule_path(name, id_or_alias) + suffix)
+    schedule_id = _id_of(name, id_or_alias)
+    click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} is {outcome}")
+    if outcome != "resumed":
+        warn_of_queued_runs(client, [(name, schedule_id)])
 
 
 def _id_of(name: str, id_or_alias: str) -> str:
@@ -130,7 +135,10 @@ def _period(first: date | None, last: date | None, instant: int | None) -> tuple
 @click.argument("schedule", metavar="NAME/ID")
 @options.client_options
 def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
-    """Pause a schedule: it skips its runs until resumed."""
+    """Pause a schedule: it skips its runs until resumed.
+
+    A run that is already queued still starts. The command says how to cancel it.
+    """
     _change(url, schedule, "POST", "/pause", "paused", as_json)
 
 
@@ -150,6 +158,8 @@ def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
 def schedule_remove(schedule: str | None, owner: str | None, dry_run: bool, url: str, as_json: bool) -> None:
     """Remove a schedule that was added with `add`, `set` or over HTTP.
 
+    A run that is already queued still starts. The command says how to cancel it.
+
     Only administrators may use --owner. If it is interrupted, repeat it.
     """
     if schedule is not None and owner is None and not dry_run:
@@ -167,6 +177,8 @@ def schedule_remove(schedule: str | None, owner: str | None, dry_run: bool, url:
     else:
         for row in rows:
             click.echo(f"{row['Name']}/{row['Id']} {'would be' if dry_run else 'is'} removed")
+    if not dry_run:
+        warn_of_queued_runs(client, ((row["Name"], row["Id"]) for row in found))
 
 
 def _schedules_of_owner(client: Client, owner: str) -> list[Row]:

@@ -80,9 +80,9 @@ def _print(rows: Iterable[Row], nothing: str, as_json: bool, is_administrator: C
 def _for_scripts(row: Row, is_administrator: Callable[[], bool]) -> Row:
     """A row of the piped table, which scripts read, and which therefore stays as it was released.
 
-    It has no owner and no outcome. Roles see only the names of parameters in it, unless the schedule has an alias.
+    It has no owner, outcome, start or end. Roles see only the names of parameters, unless the schedule has an alias.
     """
-    piped = {key: value for key, value in row.items() if key not in ("Owner", "LastOutcome")}
+    piped = {key: value for key, value in row.items() if key not in ("Owner", "LastOutcome", "NotBefore", "NotAfter")}
     parameters = row.get("Parameters") or {}
     has_values = any(value is not None for value in parameters.values())
     if has_values and "Alias" not in row and not is_administrator():
@@ -94,11 +94,26 @@ def _columns(row: Row) -> tuple[str, ...]:
     name = f"{row['Name']}/{row['Id']}"
     if "Alias" in row:
         name += f" ({row['Alias']})"
-    when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
-    next_time = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
     arguments, priority = " ".join((*(row["Args"] or ()), *parameter_words(row))), str(row.get("Priority") or "")
     source = f"{row['Source']}: {row['Owner']}" if "Owner" in row else row["Source"]
-    return name, when, next_time, _last_time(row), source, arguments, priority
+    return name, _when(row), _next_time(row), _last_time(row), source, arguments, priority
+
+
+def _when(row: Row) -> str:
+    words = [row["Schedule"]]
+    if row["TimeZone"] != "UTC":
+        words.append(row["TimeZone"])
+    if "NotBefore" in row:
+        words.append(f"from {row['NotBefore']}")
+    if "NotAfter" in row:
+        words.append(f"through {row['NotAfter']}")
+    return " ".join(words)
+
+
+def _next_time(row: Row) -> str:
+    if row.get("Ended"):
+        return "ended"
+    return "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
 
 
 def _last_time(row: Row) -> str:

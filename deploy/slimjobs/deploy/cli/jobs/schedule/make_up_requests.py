@@ -56,9 +56,19 @@ def retry_run(client: Client, run: str) -> MakeUpOutcome:
         return MakeUpOutcome(error=None if refused.kind == "wrong-state" else str(refused))
 
 
-def preview(client: Client, expression: str, zone: str, after: int | None, count: int) -> list[int]:
+def preview(
+    client: Client,
+    expression: str,
+    zone: str,
+    after: int | None,
+    count: int,
+    *,
+    not_before: str | None = None,
+    not_after: str | None = None,
+) -> list[int]:
     """The next instants of an expression after a time, or after the service's present time."""
     query = {"schedule": expression, "timeZone": zone, "from": after, "count": count}
+    query |= {"notBefore": not_before, "notAfter": not_after}
     try:
         return list(client.request("GET", with_query("/schedule-preview", query)).body["Instants"])
     except RequestRefused as refused:
@@ -86,7 +96,7 @@ class RemoteSchedule:
 
     # The service finds the instants: its clock, its zone data and its event level decide which ones it accepts.
     def past_instants(self, first: date, last: date) -> list[int]:
-        """The instants of these days in the schedule's zone, up to now."""
+        """The instants of these days in the schedule's zone, up to now, and between its start and its end."""
         after, end = self._start_of(first) - 1, min([self._start_of(last + timedelta(days=1)), *self._preview(None)])
         instants: list[int] = []
         while found := [each for each in self._preview(after) if each < end]:
@@ -102,7 +112,8 @@ class RemoteSchedule:
         return int(datetime.combine(day, time(), self.zone).timestamp()) * 1000
 
     def _instant_after(self, moment: int) -> int | None:
-        return next(iter(self._preview(moment, count=1)), None)
+        """It ignores the schedule's bounds. A run from beyond them must not count for the nearest instant within."""
+        return next(iter(preview(self._client, self.row["Schedule"], self.zone.key, moment, count=1)), None)
 
     def _instant_before(self, instant: int) -> int | None:
         """The schedule's last instant before this one, if there is one.
@@ -114,8 +125,9 @@ class RemoteSchedule:
         position = bisect_left(minutes, instant, key=lambda minute: self._instant_after(minute) or instant)
         return self._instant_after(minutes[position - 1]) if position else None
 
-    def _preview(self, after: int | None, count: int = PREVIEW_COUNT) -> list[int]:
-        return preview(self._client, self.row["Schedule"], self.zone.key, after, count)
+    def _preview(self, after: int | None) -> list[int]:
+        bounds = {"not_before": self.row.get("NotBefore"), "not_after": self.row.get("NotAfter")}
+        return preview(self._client, self.row["Schedule"], self.zone.key, after, PREVIEW_COUNT, **bounds)
 
     def plan(self, instants: list[int]) -> list[PlannedInstant]:
         """The state of each of these instants, which are in order."""

@@ -1,0 +1,119 @@
+"""The commands for a schedule with a start or an end, and for an edit that passes over a time."""
+
+import json
+import re
+import sys
+
+import pytest
+
+from slimjobs.testing import Simulation
+from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
+from tests.support.builds import EIGHTH_CODE, FIRST_CODE, extract_release
+from tests.support.nodes import node
+
+pytestmark = pytest.mark.slow
+
+HOUR = 3600
+JOBS = {"report": {"Command": ["true"]}}
+
+
+@pytest.fixture
+def simulation():
+    with Simulation({"Configurations": JOBS}, start="2030-01-10T08:30Z") as running:
+        yield running
+
+
+@pytest.fixture
+def run(simulation, monkeypatch, capfd):
+    return in_process(simulation.url, monkeypatch, capfd)
+
+
+def days(simulation):
+    return [each.scheduled_at.day for each in simulation.attempts]
+
+
+@pytest.mark.parametrize("command", ["add report", "set report/trial"])
+def test_schedule_runs_only_within_its_bounds(simulation, run, command):
+    printed = run(f"schedule {command} @daily --not-before 2030-01-12 --not-after 2030-01-14T01:00+01:00")
+    assert printed.err == ""
+    simulation.advance(7 * 24 * HOUR)
+    assert days(simulation) == [12, 13, 14]
+
+
+@pytest.mark.parametrize("command", ["add report", "set report/trial"])
+def test_end_in_the_past_gets_one_warning(run, command):
+    assert run(f"schedule {command} @daily --not-after 2030-01-09").err.count("has ended") == 1
+
+
+@pytest.mark.parametrize(
+    ("bounds", "cause"),
+    [
+        ("--not-after=", "is not a day"),
+        ("--not-after 2030-02-01T08:00", "has no offset"),
+        ("--not-before 2030-02-02 --not-after 2030-02-01", "is before NotBefore"),
+    ],
+)
+def test_invalid_bound_adds_no_schedule(simulation, run, bounds, cause):
+    assert cause in run(f"schedule set report/trial @daily {bounds}", code=2).err
+    assert list(simulation.client.schedules("report")) == []
+
+
+def test_ended_schedule_is_extended_without_a_warning(simulation, run):
+    run("schedule set report/trial @daily --not-before 2030-01-01 --not-after 2030-01-05")
+    assert run("schedule set report/trial @daily").err == ""
+    simulation.advance(24 * HOUR)
+    assert days(simulation) == [11]
+
+
+def test_list_says_ended_and_shows_the_bounds_in_a_terminal(run, monkeypatch):
+    run("schedule set report/trial @daily --not-before 2030-01-01 --not-after 2030-01-05")
+    assert re.search(r"@daily +ended", run("schedule list").out)
+    monkeypatch.setenv("COLUMNS", "200")
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert re.search(r"@daily from 2030-01-01 through 2030-01-05 +ended", run("schedule list report").out)
+
+
+def test_period_of_an_ended_schedule_has_only_the_times_within_its_bounds(simulation, run):
+    run("schedule set report/trial @daily --not-before 2030-01-03 --not-after 2030-01-05")
+    run("schedule run report/trial --from 2030-01-01 --to 2030-01-31 --yes")
+    simulation.advance(HOUR)
+    assert days(simulation) == [3, 4, 5]
+
+
+def test_period_before_the_start_has_no_time(run):
+    run("schedule set report/trial @daily --not-before 2030-01-20")
+    assert "no scheduled time" in run("schedule run report/trial --from 2030-01-01 --to 2030-01-31 --yes").err
+
+
+def test_run_from_beyond_the_bounds_does_not_count_for_a_time_within(simulation, run):
+    run("schedule set report/trial @daily")
+    simulation.advance(24 * HOUR)
+    run("schedule set report/trial @daily --not-after 2030-01-09")
+    printed = run("schedule run report/trial --from 2030-01-09 --to 2030-01-31 --dry-run --json")
+    assert json.loads(printed.out)["State"] == "Missed"
+
+
+def test_set_prints_the_command_for_a_passed_over_time_once(simulation, run):
+    simulation.client.set_schedule("report", "acme", "0 9 * * *")
+    moved = slimjobs_in_process("schedule", "set", "report/acme", "0 8 * * *", SLIMJOBS_URL=simulation.url)
+    assert moved.returncode == 0
+    [warning] = moved.stderr.splitlines()
+    run(warning.rpartition(": slimjobs ")[2])
+    simulation.advance(HOUR)
+    assert [f"{each.scheduled_at:%d %H:%M}" for each in simulation.attempts] == ["10 08:00"]
+
+
+def test_moving_a_schedule_back_gets_no_warning(simulation):
+    simulation.client.set_schedule("report", "acme", "0 9 * * *")
+    simulation.client.set_schedule("report", "acme", "0 8 * * *")
+    assert slimjobs_in_process("schedule", "set", "report/acme", "0 9 * * *", SLIMJOBS_URL=simulation.url).stderr == ""
+
+
+@pytest.mark.parametrize("release", [pytest.param(FIRST_CODE, marks=pytest.mark.release_check), EIGHTH_CODE])
+def test_older_node_adds_no_schedule_without_its_bounds(tmp_path, monkeypatch, capfd, release):
+    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=release)) as old:
+        run = in_process(old.ready().url, monkeypatch, capfd)
+        for command in ("add report", "set report/trial"):
+            for option in ("--not-before", "--not-after"):
+                assert "too old" in run(f"schedule {command} @daily {option} 2030-01-01", code=1).err
+        assert old.get("/job-schedules/report") == []

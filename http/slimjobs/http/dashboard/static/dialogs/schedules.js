@@ -18,9 +18,10 @@ const POLICIES = [
   ["Replace", "Replace that run"],
 ];
 
-/** The next instants of an expression, as the service computes them. */
-export async function nextInstants(schedule, timeZone, count) {
-  return (await bodyOf(await request("GET", "schedule-preview", { query: { schedule, timeZone, count } }))).Instants;
+/** The next instants of a schedule, as the service computes them. */
+export async function nextInstants({ Schedule: schedule, TimeZone: timeZone, NotBefore, NotAfter }, count) {
+  const query = { schedule, timeZone, notBefore: NotBefore, notAfter: NotAfter, count };
+  return (await bodyOf(await request("GET", "schedule-preview", { query }))).Instants;
 }
 
 export const instantList = (instants) =>
@@ -37,19 +38,20 @@ export function openAddSchedule(job, definition) {
   const showPreview = async () => {
     const [own, errors] = [timer, {}];
     try {
-      const instants = expression.value.trim() && (await nextInstants(expression.value.trim(), zone.value.trim(), 5));
+      const times = Object.fromEntries(timeControls.map((control) => [control.name, control.value.trim()]));
+      const instants = times.Schedule && (await nextInstants(times, 5));
       if (own !== timer) return;
-      const words = () => h("strong", null, describeSchedule({ Schedule: expression.value, TimeZone: zone.value.trim() }));
+      const words = () => h("strong", null, describeSchedule(times));
       if (instants) render(preview, instants.length ? [words(), instantList(instants)] : "It would never fire.");
       else showHint();
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       if (own !== timer) return;
       for (const { pointer, detail } of error.errors) errors[pointer] = detail;
-      if (errors["/Schedule"] || errors["/TimeZone"]) showHint();
+      if (timeControls.some((control) => errors[`/${control.name}`])) showHint();
       else render(preview, quiet(error.message));
     }
-    for (const control of [expression, zone]) markField(control, errors[`/${control.name}`] ?? "");
+    for (const control of timeControls) markField(control, errors[`/${control.name}`] ?? "");
   };
   const on = {
     input() {
@@ -59,8 +61,12 @@ export function openAddSchedule(job, definition) {
   };
   const expression = input("Schedule", { class: "mono", placeholder: "30 6 * * MON-FRI", on });
   const zone = input("TimeZone", { value: ZONE, list: "zones", placeholder: "The service's default", on });
-  const submit = async ({ StartingDeadlineSeconds: deadline, ...values }) => {
+  const firstDay = input("NotBefore", { type: "date", on });
+  const lastDay = input("NotAfter", { type: "date", on });
+  const timeControls = [expression, zone, firstDay, lastDay];
+  const submit = async ({ StartingDeadlineSeconds: deadline, NotBefore: start, ...values }) => {
     const body = { ...overridesOf(values), Schedule: values.Schedule.trim() };
+    if (start) body.NotBefore = start; // `overridesOf` would read it as a trigger's time
     if (deadline.trim()) body.StartingDeadlineSeconds = numberOrText(deadline);
     const { Id, Warnings, remark } = await create(`job-schedules/${job}`, { body });
     warn(Warnings);
@@ -78,6 +84,7 @@ export function openAddSchedule(job, definition) {
   openDialog(
     { title: `Add a schedule to ${job}`, action: "Add schedule", submit },
     fieldRow(field("Schedule", expression, "Minute, hour, day, month, weekday; or @daily."), field("Time zone", zone)),
+    fieldRow(field("First day", firstDay, "Optional."), field("Last day", lastDay, "Optional. It is included.")),
     h(
       "datalist",
       { id: "zones" },

@@ -103,3 +103,7 @@ export function describeSchedule({ Schedule: expression, TimeZone: zone }) {
   }
   return zone ? `${text} (${zone})` : text;
 }
+
+/** "from 2027-03-01 through 2027-03-31"; empty for a schedule without a start and an end. */
+export const describeBounds = ({ NotBefore: start, NotAfter: end }) =>
+  [start && `from ${start}`, end && `through ${end}`].filter(Boolean).join(" ");

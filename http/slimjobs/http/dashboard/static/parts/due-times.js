@@ -30,7 +30,7 @@ import { runsWithIds } from "./run-ids.js";
  * @property {number} [tries] the number of runs up to that one
  *
  * @typedef {{Id: string, Name: string, Schedule: string, TimeZone: string, Paused: boolean,
- *   NextExecutionTimestamp: number}} Schedule
+ *   NextExecutionTimestamp: number, NotBefore?: string, NotAfter?: string, Ended?: boolean}} Schedule
  */
 
 /** Each further try costs a request. After so many, a due time shows the last try that was read. */

@@ -35,6 +35,7 @@ function containing(text) {
     const input = [...(each.Args ?? []), ...assignments(each)].join(" ");
     const texts = [each.Name, each.Alias, words.get(times), times, input, each.Owner, each.Id];
     if (each.Paused) texts.push("paused");
+    if (each.Ended) texts.push("ended");
     return texts.join("\n").toLowerCase().includes(wanted);
   };
 }

@@ -2,7 +2,7 @@
 
 import { DUE_TIMES_SHOWN, dueTimesStrip } from "../charts/due-times.js";
 import { instantList, nextInstants, runSchedule, scheduleButtons } from "../dialogs/schedules.js";
-import { describeSchedule } from "../lib/cron.js";
+import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { count, duration, fullTime } from "../lib/format.js";
 import { may } from "../lib/service.js";
@@ -32,6 +32,10 @@ const OUTCOMES = { Fired: "On time", MadeUp: "Made up" };
 /** Where a schedule comes from. */
 export const sourceName = ({ Source: source }) => (source === "Api" ? "API" : source);
 
+/** Says why a schedule starts no runs, if it starts none. */
+export const scheduleBadge = (schedule) =>
+  schedule.Ended ? badge("Ended") : schedule.Paused && badge("Paused", "waiting");
+
 /** The schedules, each with its latest `dueTimes`. That takes a request for each, and a few for the runs of all. */
 export async function withDueTimes(schedules) {
   const all = await Promise.all(
@@ -56,7 +60,8 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
         kind: "lead text",
         cell: (each) => [
           h("span", { "data-tip": each.Schedule }, scheduleLink(each.Name, each.Id, describeSchedule(each))),
-          each.Paused && badge("Paused", "waiting"),
+          describeBounds(each) && [" ", quiet(describeBounds(each))],
+          scheduleBadge(each),
         ],
       },
       { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
@@ -77,18 +82,15 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
 
 /** The next instants of a schedule, and its latest ones with the runs that they started. */
 export async function loadInstants(schedule, nextCount) {
-  const [next, fires] = await Promise.all([
-    nextInstants(schedule.Schedule, schedule.TimeZone, nextCount),
-    loadFires(schedule),
-  ]);
+  const [next, fires] = await Promise.all([nextInstants(schedule, nextCount), loadFires(schedule)]);
   await addRuns(fires);
   const failed = fires.filter(({ run }) => run && statusOf(run) === "Failed");
   return { schedule, next, fires, errors: await loadErrors(failed.map(({ run }) => run.Id)) };
 }
 
 export const nextList = ({ schedule, next }) => [
-  schedule.Paused && note("These are skipped while it is paused."),
-  instantList(next),
+  schedule.Paused && next.length > 0 && note("These are skipped while it is paused."),
+  schedule.NotAfter && !next.length ? note("None. The schedule has ended.") : instantList(next),
 ];
 
 function fireDetail(fire) {

@@ -1,6 +1,6 @@
 // A sentence for each type of event.
 
-import { describeSchedule } from "../lib/cron.js";
+import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { count, shortTime } from "../lib/format.js";
 import { callerName, joined, quiet, withLocalTimes } from "./widgets.js";
@@ -11,6 +11,7 @@ const REASONS = {
   Deadline: "it was too late to start",
   NoLeader: "the service was unavailable",
   Overlap: "an earlier run had not ended",
+  PassedOver: "an edit moved it into the past",
   Paused: "the schedule was paused",
   Refused: "its run was refused",
 };
@@ -33,6 +34,13 @@ function runFailed(event) {
   // "attempt 2 failed: Error" would say "failed" twice.
   const [, attempt, cause] = event.Detail?.match(/^(the only attempt|attempt \d+) failed(.*)/s) ?? [];
   return attempt ? `The run failed in ${attempt}${cause}` : `The run failed${why(event)}`;
+}
+
+function scheduleAdded({ Plan: plan, Replaces: replaces, PassedOver: passedOver }) {
+  const times = describeSchedule({ Schedule: plan.Expression, TimeZone: plan.TimeZone });
+  const bounds = describeBounds(plan);
+  const sentence = `A schedule was ${replaces ? "changed" : "added"}: ${times}${bounds && `, ${bounds}`}`;
+  return passedOver ? `${sentence}. Its time at ${shortTime(passedOver)} was passed over, and has no run` : sentence;
 }
 
 /** Each takes an event as `GET /events` has it. */
@@ -82,8 +90,7 @@ const SENTENCES = {
   PoolResumed: (event) => `The pool ${event.Pool} was resumed`,
   PoolRetired: (event) => `The pool ${event.Pool} is no longer declared, but still limits the jobs in it`,
 
-  ScheduleAdded: ({ Plan: plan, Replaces: replaces }) =>
-    `A schedule was ${replaces ? "changed" : "added"}: ${describeSchedule({ Schedule: plan.Expression, TimeZone: plan.TimeZone })}`,
+  ScheduleAdded: scheduleAdded,
   ScheduleRemoved: () => "A schedule was removed",
   SchedulePaused: () => "A schedule was paused",
   ScheduleResumed: () => "A schedule was resumed",

@@ -66,11 +66,13 @@ function when(schedules) {
   /** @param {Schedule} schedule */
   const inWords = (schedule) => {
     const input = inputOf(/** @type {any} */ (schedule), MAX_INPUT_CHARACTERS);
-    return [describeSchedule(schedule), input && [" with ", input], schedule.Paused && next >= 0 && " (paused)"];
+    const remark = schedule.Ended ? " (ended)" : schedule.Paused && " (paused)";
+    return [describeSchedule(schedule), input && [" with ", input], next >= 0 && remark];
   };
   const words =
     schedules.length > MAX_SCHEDULES_NAMED ? count(schedules.length, "schedule") : joined(schedules.map(inWords), "; ");
-  const isPaused = schedules.every((each) => each.Paused);
+  if (schedules.every((each) => each.Ended)) return [words, " ", badge("Ended")];
+  const isPaused = schedules.every((each) => each.Paused || each.Ended);
   return [words, " ", isPaused ? badge("Paused", "waiting") : next >= 0 && quiet("· next ", ago(next))];
 }
 

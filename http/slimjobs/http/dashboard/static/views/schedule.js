@@ -10,8 +10,8 @@ import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
 import { latestDueTimes } from "../parts/due-times.js";
 import { parameterValues } from "../parts/parameters.js";
-import { ledgerTable, loadInstants, nextList, sourceName } from "../parts/schedules.js";
-import { badge, card, columns, command, facts, jobLink, link, note, pageHeader, quiet } from "../parts/widgets.js";
+import { ledgerTable, loadInstants, nextList, scheduleBadge, sourceName } from "../parts/schedules.js";
+import { card, columns, command, facts, jobLink, link, note, pageHeader, quiet } from "../parts/widgets.js";
 
 export function scheduleView(_, job, id) {
   const source = new Source(async () => loadInstants(await getJson(`job-schedules/${job}/${id}`), 8));
@@ -25,6 +25,8 @@ export function scheduleView(_, job, id) {
       ["Alias", schedule.Alias && h("code", null, schedule.Alias)],
       ["Cron", h("code", null, schedule.Schedule)],
       ["Time zone", schedule.TimeZone],
+      ["Not before", schedule.NotBefore],
+      ["Not after", schedule.NotAfter],
       ["Arguments", command(schedule.Args, 4000)],
       ["Parameters", parameterValues(schedule.Parameters)],
       ["Image", schedule.Image],
@@ -39,7 +41,7 @@ export function scheduleView(_, job, id) {
     return [
       pageHeader(
         [jobLink(job), quiet(" / "), schedule.Alias && `${schedule.Alias}: `, describeSchedule(schedule)],
-        schedule.Paused && badge("Paused", "waiting"),
+        scheduleBadge(schedule),
         scheduleButtons(schedule),
       ),
       columns(card("Settings", null, settings), card("Next runs", null, nextList(source.value))),

@@ -317,7 +317,7 @@ def test_cli_page_lists_commands_and_exit_codes() -> None:
     [
         (("run failed with", "cause", "what to do"), REASONS | {CANCELLED}),
         (("`Kind` in `Why`", "cause"), WhyKind),
-        (("skipped with", "cause"), SkipReason),
+        (("skipped with", "cause"), {*SkipReason, "PassedOver"}),
     ],
     ids=["failed", "waiting", "skipped"],
 )

@@ -4,8 +4,9 @@ import os
 import re
 import subprocess
 from collections import Counter
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from types import SimpleNamespace
+from unittest import mock
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -87,6 +88,41 @@ def test_moved_report_is_sent_once_a_day(simulation, reports, tmp_path):
     simulation.advance(timedelta(hours=25))
     report = b"sent the report to 17\n"
     assert sent == [("2030-01-02", 0, report), ("2030-01-02", 0, b""), ("2030-01-03", 0, report)]
+
+
+def test_report_that_is_moved_into_the_past_is_made_up_once(simulation, reports):
+    reports.subscribe(17, 9, "UTC")
+    simulation.advance(timedelta(hours=8))
+    simulation.lose_responses(1)
+    reports.subscribe(17, 8, "UTC")
+    reports.subscribe(17, 8, "UTC")
+    simulation.advance(timedelta(days=1))
+    assert started(simulation) == [("17", "01 08:00"), ("17", "02 08:00")]
+
+
+@pytest.mark.parametrize(("pauses", "expected"), [(False, [("17", "01 08:00")]), (True, [])])
+def test_next_call_makes_up_what_a_crash_has_left_unless_the_customer_pauses(simulation, reports, pauses, expected):
+    reports.subscribe(17, 9, "UTC")
+    simulation.advance(timedelta(hours=8))
+    with mock.patch.object(reports.client, "run_schedule", side_effect=SystemExit), pytest.raises(SystemExit):
+        reports.subscribe(17, 8, "UTC")
+    if pauses:
+        reports.pause(17)
+    reports.subscribe(17, 8, "UTC")
+    simulation.advance(timedelta(hours=1))
+    assert started(simulation) == expected
+
+
+def test_subscription_that_is_cancelled_from_next_month_ends_and_can_be_renewed(simulation, reports):
+    reports.subscribe(17, 23, "America/New_York", last_day=date(2030, 1, 31))
+    simulation.advance(timedelta(days=40))
+    assert started(simulation)[-1] == ("17", "01 04:00")  # 31 January in New York
+    assert reports.client.get_schedule("report", "customer-17").ended
+    sent = len(simulation.attempts)
+    reports.subscribe(17, 23, "America/New_York", last_day=date(2030, 1, 31))
+    reports.subscribe(17, 23, "America/New_York")
+    simulation.advance(timedelta(days=1))
+    assert started(simulation)[sent:] == [("17", "10 04:00")]
 
 
 def test_extra_run_marks_no_day_as_sent(tmp_path):

@@ -187,3 +187,12 @@ def test_id_follows_an_edited_job_or_alias() -> None:
     assert moved.schedule == id_of_alias("shop", "acme")
     with pytest.raises(UnusableBackup, match=r"Schedules\[0\].Alias: .*an alias has up to 128"):
         read(read_head(written.replace(b'"acme"', b'"a/b"'), edited=True))
+
+
+@pytest.mark.parametrize("bound", [{"not_before": "2030-01-01"}, {"not_after": "2030-01-31T08:00:00+01:00"}])
+def test_only_a_schedule_with_bounds_needs_format_9(bound: dict[str, str]) -> None:
+    bounded = msgspec.structs.replace(PLAIN, plan=msgspec.structs.replace(PLAIN.plan, **bound))
+    backup = Backup("c1", 1, 2, (FULL, bounded))
+    assert head_of(backup).format == 9
+    assert read(read_head(document(head_of(backup)))) == backup
+    assert head_of(BACKUP).format == 1

@@ -86,7 +86,11 @@ def _is_missing(state: State, restriction: QueueRestriction, at: int) -> bool:
 
 def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:
     timetable = calendar(saved.plan)
-    due = NEVER if saved.next_due == NEVER else next_instant(timetable, saved.next_due - 1)
+    due = NEVER
+    if saved.next_due != NEVER:
+        due = next_instant(timetable, saved.next_due - 1)
+    elif saved.plan.not_after is not None:  # it had ended, but an edit of the backup may have extended it
+        due = next_instant(timetable, max(at, saved.last_fired))
     progress = saved.last_fired, saved.paused_since
     yield ScheduleAdded(
         saved.schedule,

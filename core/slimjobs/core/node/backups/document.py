@@ -31,7 +31,7 @@ from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.schedules.backups import RESTRICTIONS_LEVEL, Backup, BackupSchedule, QueueRestriction
 
-FORMAT: Final = 8
+FORMAT: Final = 9
 """The newest format. Format N has the additions of event level N; levels 5 to 7 have added nothing.
 
 A backup is written in the oldest format that can hold it.
@@ -328,6 +328,8 @@ def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
         **({"Alias": saved.alias} if saved.alias else {}),
         "Schedule": plan.expression,
         "TimeZone": plan.time_zone,
+        **({"NotBefore": plan.not_before} if plan.not_before else {}),
+        **({"NotAfter": plan.not_after} if plan.not_after else {}),
         "ConcurrencyPolicy": plan.concurrency,
         "StartingDeadlineSeconds": plan.starting_deadline_seconds,
         **{key: time for key, time in zip(_TIME_KEYS, times, strict=True) if time != NEVER},
@@ -341,7 +343,7 @@ def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
 def _read_schedule(location: JsonLocation) -> BackupSchedule | None:
     fields = readers.JsonObject(location, _KEYS)
     schedule, job = fields.require("Id", _read_id), fields.require("Job", readers.checked_string(job_name_error))
-    declared = read_schedule(fields)
+    declared = read_schedule(fields, "UTC")
     next_due, last_fired, paused_since = (
         fields.get_or(key, readers.IntegerReader(NEVER, MAX_TIME_MS), NEVER) for key in _TIME_KEYS
     )

@@ -185,7 +185,9 @@ def _print_dry_run(client: Client, backup: Backup, as_json: bool) -> None:
         )
         return
     for each in new:
-        click.echo(f"{each.job}/{_id(each)} {each.plan.expression} {each.plan.time_zone}")
+        start = f" from {each.plan.not_before}" if each.plan.not_before else ""
+        end = f" until {each.plan.not_after}" if each.plan.not_after else ""
+        click.echo(f"{each.job}/{_id(each)} {each.plan.expression} {each.plan.time_zone}{start}{end}")
     print_stderr(f"slimjobs: {len(new)} schedules would be restored; {known} already exist; nothing was changed")
 
 

@@ -8,6 +8,7 @@ from typing import Any, Final, Literal, TypeVar, cast, get_args
 import msgspec
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.configuration.cron.bounds import is_after_end
 from slimjobs.core.configuration.fields.job_fields import DEFINITION_FIELDS, OVERRIDE_FIELDS, JobField
 from slimjobs.core.configuration.fields.rendering import (
     SCHEDULE_OVERRIDE_FIELDS,
@@ -328,10 +329,10 @@ def run_json(detail: views.RunDetail, viewer: Rights) -> RunJson:
 _MakeArray = Callable[[Iterator[Any]], Sequence[Any]]
 
 
-def status_json(status: views.Status, viewer: Rights, array: _MakeArray = list) -> StatusJson:
+def status_json(status: views.Status, viewer: Rights, now_ms: int, array: _MakeArray = list) -> StatusJson:
     """All definitions, as this caller may see them. Problems may name any job, so only administrators get them."""
     return StatusJson(
-        array(_definition_status(each, viewer, array) for each in status.definitions),
+        array(_definition_status(each, viewer, now_ms, array) for each in status.definitions),
         status.problems if viewer.is_admin else (),
         [pool_json(each, viewer) for each in status.pools],
         harmless_problems=(viewer.is_admin and status.harmless_problems) or msgspec.UNSET,
@@ -349,8 +350,8 @@ def definition_json(definition: Definition, viewer: Rights) -> DefinitionJson:
     return DefinitionJson(*render_definition(definition, viewer).values())
 
 
-def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
-    """A schedule, as this caller may see it."""
+def schedule_json(row: views.ScheduleRow, viewer: Rights, now_ms: int) -> ScheduleJson:
+    """A schedule, as this caller may see it at this time."""
     plan = row.plan
     overrides = {_ATTRIBUTES[key]: value for key, value in render_overrides(plan.overrides, viewer, row.shown).items()}
     return ScheduleJson(
@@ -370,10 +371,16 @@ def schedule_json(row: views.ScheduleRow, viewer: Rights) -> ScheduleJson:
         last_outcome=_last_outcome_json(row.last_outcome, viewer),
         not_before=plan.not_before,
         not_after=plan.not_after,
-        ended=plan.not_after is not None and row.next_due == NEVER and not row.paused,
+        ended=_has_ended(row, now_ms),
         passed_over=row.passed_over,
         **overrides,
     )
+
+
+def _has_ended(row: views.ScheduleRow, now_ms: int) -> bool:
+    if row.paused:  # its next instant stands still
+        return is_after_end(row.plan, now_ms)
+    return row.plan.not_after is not None and row.next_due == NEVER
 
 
 # While the cluster keeps no outcomes, the key is left out: an older node would refuse a schedule that is posted back.
@@ -401,7 +408,9 @@ def _restriction_fields(each: views.Restriction, viewer: Rights) -> tuple[int, i
     return each.since, -1 if each.until is None else each.until, each.note if viewer.has_role else ""
 
 
-def _definition_status(status: views.DefinitionStatus, viewer: Rights, array: _MakeArray) -> DefinitionStatusJson:
+def _definition_status(
+    status: views.DefinitionStatus, viewer: Rights, now_ms: int, array: _MakeArray
+) -> DefinitionStatusJson:
     return DefinitionStatusJson(
         name=status.name,
         source=status.source,
@@ -411,7 +420,7 @@ def _definition_status(status: views.DefinitionStatus, viewer: Rights, array: _M
         occupied=status.occupied,
         queue=[row_json(row, viewer) for row in status.queue],
         active=[row_json(row, viewer) for row in status.active],
-        schedules=array(schedule_json(row, viewer) for row in status.schedules),
+        schedules=array(schedule_json(row, viewer, now_ms) for row in status.schedules),
         definition=definition_json(status.definition, viewer),
         removed=status.is_removed,
         last_ended=None if status.last_ended is None else row_json(status.last_ended, viewer),

@@ -3,11 +3,17 @@
 from msgspec.structs import replace
 
 from slimjobs.core.audit.schedules import ScheduleAudit
+from slimjobs.core.configuration.cron import parse_cron
+from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide import commands
+from slimjobs.core.decide.definitions import decide_discovery
 from slimjobs.core.decide.errors import Invalid, NotPossible
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.ports import FoundDefinition
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunEnqueued
-from slimjobs.eventlog.events.schedules import ScheduleSkipped
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleSkipped
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.tables import NEVER, Schedules
 from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.subscriptions import ACME, NEEDS_FORMAT, NINE, deploy, events, report, subscribe
@@ -139,3 +145,91 @@ def test_bounds_need_level_9():
     refusal = answer(scene, commands.SetSchedule(ACME, "dump", report(not_after="2023-12-31"), True, alias="acme"))
     assert isinstance(refusal, NotPossible)
     assert "NotBefore and NotAfter of a schedule" in refusal.detail
+
+
+def test_configuration_cron_job_and_backup_with_bounds_need_level_9():
+    scene = Scene(event_level=8)
+    bounded = report(not_before="2023-12-01")
+    needed = "level 9 is required for NotBefore and NotAfter of a schedule"
+    backup = Backup("old", 1, 1, (BackupSchedule(ACME, "dump", bounded, NINE),))
+    for command in commands.Configure({}, {"dump": (bounded,)}), commands.RestoreBackup(backup):
+        assert needed in answer(scene, command).detail
+    declared = DeclaredSchedule(parse_cron("0 9 * * *"), Overrides(), not_before="2023-12-01")
+    found = FoundDefinition("campaign", JOB, (declared,))
+    [refused] = decide_discovery(scene.state, [found], TimetableCache(), "UTC", NINE)
+    assert needed in refused.problems[0]
+
+
+def restore(scene, saved):
+    scene.send(commands.RestoreBackup(Backup("old", 1, NINE - DAY * 1000, (saved,))))
+
+
+def test_restore_after_the_end_skips_only_the_times_before_it():
+    scene = Scene()
+    scene.wait(5 * DAY)
+    restore(scene, BackupSchedule(ACME, "dump", report(not_after="2023-11-16"), nine_on(15)))
+    live(scene, 1)
+    assert audited(scene) == [(nine_on(15), 2, "Skipped")]
+    assert scene.state.schedules.by_id[ACME].has_ended
+    assert scene.faults() == []
+
+
+def test_ended_schedule_goes_on_only_if_its_backup_was_extended():
+    for not_after, expected in ("2023-11-14", []), ("2023-11-15", [nine_on(15)]):
+        scene = Scene()
+        restore(scene, BackupSchedule(ACME, "dump", report(not_after=not_after), NEVER, last_fired=nine_on(14)))
+        live(scene, 2)
+        assert times_with_a_run(scene) == expected
+
+
+def test_pause_is_no_longer_listed_after_the_end():
+    scene = Scene([report(not_after="2023-11-16")])
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), True, internal=True))
+    scene.wait(2 * DAY - MINUTE)
+    assert scene.notices() == [("SchedulePaused", "dump")]
+    scene.wait(2 * MINUTE)
+    assert scene.entries() == ()
+
+
+def test_changed_job_is_a_problem_only_until_the_end():
+    scene = Scene()
+    subscribe(scene, report(not_after="2023-11-15"))
+    live(scene, 1)
+    deploy(scene, NEEDS_FORMAT)
+    assert scene.entries() == ()
+    deploy(scene, JOB)
+    subscribe(scene, report(not_after="2023-11-30"))
+    deploy(scene, NEEDS_FORMAT)
+    [problem] = scene.entries()
+    assert "cannot fire" in problem.text
+
+
+def test_skipped_time_is_not_listed_once_it_is_outside_the_bounds():
+    scene = Scene()
+    subscribe(scene, report(concurrency=ConcurrencyPolicy.FORBID))
+    scene.wait(DAY + 10 * HOUR)
+    assert ("ScheduleSkipped", "dump") in scene.notices()
+    subscribe(scene, report(concurrency=ConcurrencyPolicy.FORBID, not_after="2023-11-15"))
+    assert ("ScheduleSkipped", "dump") not in scene.notices()
+
+
+def test_remedy_for_an_overdue_job_runs_no_ended_schedule():
+    scene = Scene(jobs={"dump": replace(JOB, expect_success_seconds=2 * DAY)})
+    subscribe(scene, report(not_after="2023-11-15"))
+    live(scene, 4)
+    [overdue] = scene.entries()
+    assert "slimjobs run dump" in overdue.remedy
+
+
+def test_times_after_the_end_do_not_shorten_the_grace_of_late_work():
+    def faults_with(**bounds):
+        scene = Scene()
+        subscribe(scene, report(expression="0 * * * *", concurrency=ConcurrencyPolicy.FORBID, **bounds))
+        for _ in range(10):
+            scene.wait(HOUR + 1)
+            scene.succeed()
+        scene.wait(7 * HOUR)
+        return scene.faults()
+
+    assert faults_with() == [("WorkLate", "dump")]
+    assert faults_with(not_after="2023-11-15T11:00Z") == []

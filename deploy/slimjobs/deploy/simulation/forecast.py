@@ -128,7 +128,7 @@ async def forecast(scenario: Scenario, seed: int, report: Callable[[int], None])
     check_time(period[-1])
     async with _configured_engine(scenario, seed) as engine:
         state = engine.node.state
-        active = (each for each in state.schedules.by_id.values() if not each.is_paused)
+        active = (each for each in state.schedules.by_id.values() if not each.is_paused and not each.has_ended)
         later = ", ".join(sorted({each.job for each in active if each.next_due not in period}))
         observer, runs_by_job, backlogs = await _simulate(engine, scenario, report)
         jobs = _job_forecasts(engine, observer.meter, runs_by_job, scenario)

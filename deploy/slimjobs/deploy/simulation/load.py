@@ -61,7 +61,7 @@ class Load(NamedTuple):
     """After this time, the schedule repeats."""
     schedule: ScheduleId
     may_be_discarded: bool
-    """Whether this work may be skipped, replaced or dropped, which depends on the other work."""
+    """Whether this work has ended, or may be skipped, replaced or dropped, which depends on the other work."""
 
 
 class _Cost(NamedTuple):
@@ -96,7 +96,8 @@ class LoadModel:
     def loads(self, schedule: Schedule, period_ms: int, replaced: Collection[str]) -> Iterator[Load]:
         """The loads of a schedule, including those of its items, follow-ups and receivers.
 
-        `replaced` are the jobs of which `Replace` has deleted a run.
+        `replaced` are the jobs of which `Replace` has deleted a run. A schedule that has ended within the period brings
+        no work in the long run.
         """
         job, plan = schedule.job, schedule.plan
         rate, cycle = _runs_per_ms(plan.expression), cycle_ms(plan.expression)
@@ -104,7 +105,7 @@ class LoadModel:
         # Within two cycles, `Forbid` and `Replace` show whether they discard work.
         may_discard = plan.concurrency is not ConcurrencyPolicy.ALLOW and period_ms < 2 * cycle
         is_replaced = plan.concurrency is ConcurrencyPolicy.REPLACE and job in replaced
-        is_discardable = bool(is_replaced or is_replaceable or may_discard)
+        is_discardable = bool(is_replaced or is_replaceable or may_discard or schedule.has_ended)
         pending = deque([(job, plan.overrides, rate, frozenset[Capacity]())])
         while pending:
             job, overrides, rate, upstream = pending.popleft()

@@ -98,6 +98,11 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
         return self.paused_since != NEVER
 
     @property
+    def has_ended(self) -> bool:
+        """Whether no instant is left before its `NotAfter`. During a pause, only the clock tells that."""
+        return self.next_due == NEVER and self.plan.not_after is not None
+
+    @property
     def latest_outcome(self) -> LedgerOutcome | None:
         """What happened at the latest instant; None if the ledger does not have it."""
         return ledger.latest(self.ledger)[0]

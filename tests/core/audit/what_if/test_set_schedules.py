@@ -44,3 +44,14 @@ def test_schedule_that_is_set_at_its_time_fires_ahead_of_the_others(first, remov
     scene.world.call_together([setting(first, wanted), removal])
     scene.wait(1)
     assert admissions_reproduced(scene) == 3
+
+
+def test_start_end_and_extension_are_reproduced():
+    scene = Scene(
+        [replace(NINE, not_before="2023-11-16", not_after="2023-11-16")], {"dump": replace(JOB, number_parallel_job=10)}
+    )
+    scene.send(setting("acme", replace(EIGHT, not_after="2023-11-15")))
+    scene.wait(3 * DAY)
+    scene.send(setting("acme", replace(EIGHT, not_after="2023-11-18")))
+    scene.wait(3 * DAY)
+    assert admissions_reproduced(scene) == 3

@@ -574,7 +574,9 @@ class WhatIfSimulation:
         if plan is None or schedule in self.state.schedules.by_id:
             return schedule
         declared = (each for each in self.state.schedules.of(job) if each.source is not Source.API)
-        return next((each.schedule for each in declared if each.plan.recurrence == plan.recurrence), schedule)
+        alike = [each for each in declared if each.plan.recurrence == plan.recurrence]
+        with_same_bounds = [each for each in alike if each.plan.timing == plan.timing]
+        return next((each.schedule for each in with_same_bounds or alike), schedule)
 
     def _declare_cron_job_schedules(self, events: Sequence[Event]) -> None:
         state, plans = self.state, dict[str, list[Plan]]()

@@ -10,11 +10,11 @@ A bound is kept as it was written, since a day depends on the zone's rules, and 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from datetime import date, datetime, time, timedelta, tzinfo
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Final
 from zoneinfo import ZoneInfo
 
+from slimjobs.core.configuration.cron.zones import is_time_zone
 from slimjobs.core.json.tree import printable
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.utc import EPOCH
@@ -63,10 +63,22 @@ def end_ms(bound: str, zone: tzinfo) -> int:
     return _milliseconds(datetime.combine(day + timedelta(days=1), time(), zone)) - 1
 
 
-def end_warnings(plan: Plan, now_ms: int) -> Iterator[str]:
-    """The warning for a schedule whose end has passed. It is no error, so that an application can keep sending it."""
-    if plan.not_after is not None and end_ms(plan.not_after, ZoneInfo(plan.time_zone)) < now_ms:
-        yield f"its NotAfter, {plan.not_after}, has passed, so the schedule has ended"
+def is_before_start(plan: Plan, at_ms: int) -> bool:
+    return plan.not_before is not None and at_ms < start_ms(plan.not_before, _zone_of(plan))
+
+
+def is_after_end(plan: Plan, at_ms: int) -> bool:
+    return plan.not_after is not None and at_ms > end_ms(plan.not_after, _zone_of(plan))
+
+
+def includes(plan: Plan, at_ms: int) -> bool:
+    """Whether a time is within the plan's bounds."""
+    return not is_before_start(plan, at_ms) and not is_after_end(plan, at_ms)
+
+
+def _zone_of(plan: Plan) -> tzinfo:
+    """A node may lack the zone of a schedule that another node has accepted. That is a problem of its own."""
+    return ZoneInfo(plan.time_zone) if is_time_zone(plan.time_zone) else UTC
 
 
 def _milliseconds(moment: datetime) -> int:

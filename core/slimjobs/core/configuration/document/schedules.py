@@ -100,7 +100,7 @@ def due_times(expression: CronExpression, time_zone: str) -> object:
 
 
 def read_schedule(fields: readers.JsonObject, default_time_zone: str | None = None) -> DeclaredSchedule | None:
-    """The schedule in these members; None if its expression is missing or invalid."""
+    """The schedule in these members; None if its expression is missing or invalid. The zone must be valid."""
     expression = _EXPRESSION.value_in(fields)
     deadline = _DEADLINE.value_in(fields)
     time_zone = _TIME_ZONE.value_in(fields)
@@ -110,8 +110,8 @@ def read_schedule(fields: readers.JsonObject, default_time_zone: str | None = No
     assert policy is not None, "it has a default"
     not_before = _NOT_BEFORE.value_in(fields)
     not_after = _NOT_AFTER.value_in(fields)
-    if not_before and not_after and _ends_before_start(not_before, not_after, time_zone or default_time_zone):
-        fields.members[_NOT_AFTER.key].error(f"'{not_after}' is before NotBefore, '{not_before}'")
+    if complaint := order_complaint(not_before, not_after, time_zone or default_time_zone):
+        fields.members[_NOT_AFTER.key].error(complaint)
     if expression is None:
         return None
     return DeclaredSchedule(
@@ -119,10 +119,18 @@ def read_schedule(fields: readers.JsonObject, default_time_zone: str | None = No
     )
 
 
-def _ends_before_start(not_before: str, not_after: str, time_zone: str | None) -> bool:
-    """A file is read without the node's default zone. Without a zone, the end must be earlier in every zone."""
+def order_complaint(not_before: str | None, not_after: str | None, time_zone: str | None) -> str | None:
+    """The error of a valid end that is before a valid start; None if there is none.
+
+    A file is read without the node's default zone. Without a zone, the end must be earlier in every zone. If it is
+    earlier only in some, `bound_warnings` says that the schedule is never due.
+    """
+    if not_before is None or not_after is None:
+        return None
     zones = (_EASTERNMOST, _WESTERNMOST) if time_zone is None else (ZoneInfo(time_zone),)
-    return all(bounds.end_ms(not_after, zone) < bounds.start_ms(not_before, zone) for zone in zones)
+    if all(bounds.end_ms(not_after, zone) < bounds.start_ms(not_before, zone) for zone in zones):
+        return f"'{not_after}' is before NotBefore, '{not_before}'"
+    return None
 
 
 read_schedules: Final = readers.array_of(

@@ -108,6 +108,8 @@ SCHEDULE_KEYS: Final = JOB_KEYS | {
     "Args": "Arguments that replace the job's Args.",
     "ConcurrencyKey": "What the runs work on, such as a customer.",
     "ConcurrencyPolicy": "What happens when a run is due while an earlier one has not ended.",
+    "NotAfter": "The last day, such as 2030-01-31, or the last time, such as 2030-01-31T08:00:00Z, of the schedule.",
+    "NotBefore": "The first day, such as 2030-01-01, or the first time, such as 2030-01-01T08:00:00Z, of the schedule.",
     "Parameters": "Values for the parameters of the job.",
     "Priority": "Runs with a higher priority leave the queue first.",
     "Schedule": "A cron expression with five fields, or a macro such as @hourly. In YAML, put it in quotes.",

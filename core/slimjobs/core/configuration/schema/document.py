@@ -74,7 +74,10 @@ def _simple(read: object, kind: object) -> _Schema:
 
 
 def _without_format(schema: _Schema) -> _Schema:
-    return {key: value for key, value in schema.items() if key != "format"}  # strict validators refuse unknown ones
+    """Strict validators refuse formats that they do not know."""
+    if any("format" in each for each in schema.get("anyOf", ())):
+        schema = {key: value for key, value in schema.items() if key != "anyOf"}
+    return {key: value for key, value in schema.items() if key != "format"}
 
 
 def _shapes() -> dict[str, _Schema]:

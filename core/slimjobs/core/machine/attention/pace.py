@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Final
 
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events.definitions import Definition
-from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.eventlog.events.schedules import Plan, Timing
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Queue, State
 from slimjobs.projections.work import usual_time
@@ -19,14 +19,19 @@ GRACE_INSTANTS: Final = 3
 _DEFAULTS: Final = Definition()
 
 
+def _count_instants(timetables: TimetableCache, timing: Timing, first_ms: int, last_ms: int) -> int:
+    expression, time_zone, not_before, not_after = timing
+    plan = Plan(expression, time_zone, not_before=not_before, not_after=not_after)
+    return timetables(plan).count(first_ms, last_ms)
+
+
 class Pace:
     """The usual times and graces in one state, which must not change while this is in use."""
 
     def __init__(self, state: State) -> None:
         self._state = state
         self._definitions = {each.name: each.definition for each in state.versions.values()}  # the latest of each
-        timetables = TimetableCache(lambda: state.level)
-        self._count = lru_cache(lambda expression, zone, *period: timetables(Plan(expression, zone)).count(*period))
+        self._count = lru_cache(partial(_count_instants, TimetableCache(lambda: state.level)))
 
     def definition(self, queue: Queue) -> Definition:
         return self._definitions.get(queue.name, _DEFAULTS)
@@ -52,10 +57,10 @@ class Pace:
         """Whether a grace is over at this time."""
         if schedule is None or not HOUR_MS <= at - began < DAY_MS or not self._state.work.of(queue.name).is_measured:
             return at - began >= DAY_MS
-        if 0 <= schedule.latest_instant <= began and at < schedule.next_due:
+        if 0 <= schedule.latest_instant <= began and (at < schedule.next_due or schedule.has_ended):
             return False  # it was not due since. Parsing 10,000 daily expressions would outlast an election timeout
         next_minute = began - began % 60_000 + 60_000
-        return self._count(schedule.plan.expression, schedule.plan.time_zone, next_minute, at) >= GRACE_INSTANTS
+        return self._count(schedule.plan.timing, next_minute, at) >= GRACE_INSTANTS
 
     def _measured_ms(self, queue: Queue, schedule: Schedule | None, since: int) -> int:
         work = self._state.work.of(queue.name)

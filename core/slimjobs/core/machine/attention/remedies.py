@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.decide import access
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
@@ -41,7 +42,8 @@ class Remedies(NamedTuple):
             return f"slimjobs show {job}/{run_id_text(min(pending).run)}"
         if unmet := [(each, owed.unmet()[-1]) for each, owed in rows]:
             return self.for_time(*max(unmet, key=lambda each: each[1].instant))
-        schedules = [each for each in state.schedules.of(job) if each.author is not Author.EXTERNAL]
+        trusted = (each for each in state.schedules.of(job) if each.author is not Author.EXTERNAL)
+        schedules = [each for each in trusted if bounds.includes(each.plan, state.at)]
         return _run_schedule(max(schedules, key=lambda each: each.last_fired)) if schedules else f"slimjobs run {job}"
 
 

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.late_times import skip_is_under_way
 from slimjobs.core.machine.attention.remedies import Remedies, make_up
@@ -62,10 +63,15 @@ def first_missed_at(state: State, schedule: ScheduleId) -> int | None:
     return next((each.instant for each in unmet if each.cause in MISSED), None)
 
 
-def schedule_items(state: State, schedules: Iterable[Schedule], remedies: Remedies) -> Iterator[AttentionItem]:
-    """At most one item for each of these schedules. The pause of one with an alias is its application's business."""
+def schedule_items(
+    state: State, schedules: Iterable[Schedule], remedies: Remedies, now_ms: int
+) -> Iterator[AttentionItem]:
+    """At most one item for each of these schedules.
+
+    The pause of one with an alias is its application's business. After a schedule's end, its pause stops nothing.
+    """
     for each in schedules:
-        if each.is_paused and not each.alias:
+        if each.is_paused and not each.alias and not bounds.is_after_end(each.plan, now_ms):
             kind, describe = AttentionKind.SCHEDULE_PAUSED, partial(_paused, each)
             yield AttentionItem(kind, False, each.job, each.paused_since, describe, each.schedule)
         elif (skip := _skip(state, each)) is not None:
@@ -100,6 +106,8 @@ def _skip(state: State, schedule: Schedule) -> Skip | None:
         return Skip(missed.instant, LedgerOutcome[missed.cause.name], is_fault=True)
     instant = schedule.skipped_at
     if instant == NEVER or NEVER < schedule.next_due <= instant:  # after a clock reset, it can be in the future again
+        return None
+    if not bounds.includes(schedule.plan, instant):  # an edit has moved the bounds since
         return None
     # An external caller could cause the other skips at will, with a short deadline or by filling the queue.
     outcome = schedule.latest_outcome

@@ -54,8 +54,10 @@ class StateEntries:
         pools = visible_pools(state, viewer, with_holders=False) if state.pools.pauses else ()
         yield from self.failures.items(from_history)
         yield from map(item_of, (*self.of_queues, *pool_entries(pools, viewer)))
-        yield from schedule_items(state, (each for each in schedules if each.job in with_schedules), self._remedies)
-        yield from map(item_of, lost_pauses(state, with_schedules, max(self._now_ms, state.at)))
+        now_ms = max(self._now_ms, state.at)
+        visible = (each for each in schedules if each.job in with_schedules)
+        yield from schedule_items(state, visible, self._remedies, now_ms)
+        yield from map(item_of, lost_pauses(state, with_schedules, now_ms))
         yield from self.late_work(holdups, of_service)
 
     def late_work(self, holdups: Holdups, of_service: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:

@@ -166,7 +166,8 @@ class StallFinder:
             added = (each for each in state.schedules.by_id.values() if each.source is Source.API)
             self._invalid = {each.schedule: each.plan for each in added if self._validate_schedule(state, each)}
         in_force = filter(None, map(state.schedules.by_id.get, self._invalid))
-        self._invalid = {each.schedule: each.plan for each in in_force if each.plan is self._invalid[each.schedule]}
+        still_due = (each for each in in_force if not each.has_ended)
+        self._invalid = {each.schedule: each.plan for each in still_due if each.plan is self._invalid[each.schedule]}
         return self._invalid
 
     def _validate_schedule(self, state: State, schedule: Schedule) -> str:

@@ -8,6 +8,7 @@ from typing import Final
 import structlog
 import trio
 
+from slimjobs.core.configuration.advice.bound_warnings import declared_bound_warnings, has_ends
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.decide.commands import Configure, Configured, DeclaredDefinition
 from slimjobs.core.decide.errors import NotPossible, Refusal
@@ -56,7 +57,7 @@ async def propose_forever(
     last_refusal: Refusal | None = None
     awaited_level: int | None = None  # from which the log takes an optional field that it has left out
     reloader = Reloader(node.memory, source)
-    _log_warnings(source)
+    await _log_warnings(source, time_zone, node.wall_ms)
     while True:
         configuration, level = source.configuration, node.event_level
         if awaited_level is not None and level >= awaited_level:
@@ -82,7 +83,7 @@ async def propose_forever(
         await trio.sleep(POLL_SECONDS)
         if source.file is not None and await reloader.reload():
             _report_problems(node, source, last_refusal)
-            _log_warnings(source)
+            await _log_warnings(source, time_zone, node.wall_ms)
             for problem in map(str, source.problems):
                 message = f"the changed configuration {_verdict(source)}; the previous one stays active"
                 _log.error(message, file=source.name, problem=problem)
@@ -114,8 +115,13 @@ def _verdict(source: ConfigurationSource) -> str:
     return "does not fit into memory" if source.lacks_memory else "is invalid"
 
 
-def _log_warnings(source: ConfigurationSource) -> None:
-    for text in (*source.advice, *(each.text for each in source.warnings)):
+async def _log_warnings(source: ConfigurationSource, time_zone: str, now_ms: int) -> None:
+    warnings = source.warnings
+    configuration = None if source.problems else source.configuration
+    if configuration is not None and has_ends(configuration):
+        # Searching the times of a thousand schedules would stall the node.
+        warnings += await trio.to_thread.run_sync(tuple, declared_bound_warnings(configuration, time_zone, now_ms))
+    for text in (*source.advice, *(each.text for each in warnings)):
         _log.warning("the configuration may not do what is meant", warning=text)
 
 

@@ -209,7 +209,8 @@ async def show_status(
     definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in page)
     status = msgspec.structs.replace(reply.value, definitions=definitions)
     link = next_link("/jobs/status", arguments, names[-1] if len(page) < len(reply.value.definitions) else None)
-    return long_json_response(lambda: status_json(status, caller.rights, lazy_array), reply.index, link)
+    now_ms = api.service.wall_ms
+    return long_json_response(lambda: status_json(status, caller.rights, now_ms, lazy_array), reply.index, link)
 
 
 def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> DefinitionStatus:

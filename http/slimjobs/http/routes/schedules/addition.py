@@ -7,9 +7,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from slimjobs.core.configuration.advice.bound_warnings import bound_warnings
 from slimjobs.core.configuration.advice.job_warnings import expression_warnings
 from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.cron.bounds import end_warnings
 from slimjobs.core.decide import commands, errors
 from slimjobs.core.json.tree import printable
 from slimjobs.eventlog.events.aliases import ALIAS_RULE, is_alias, parse_schedule
@@ -49,7 +49,7 @@ group: Final = RouteGroup("schedules", right=Right.OPERATE)
     ResponseSpec(
         201, "The schedule was added.", {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))}, REPLAYABLE, _LINKS
     ),
-    refusals=(*WRITE, errors.KeyReused, errors.QueueFull, errors.TooManyKeys),
+    refusals=(*WRITE, errors.KeyReused, errors.QueueFull, errors.TooManyKeys, errors.NotPossible),
     parameters=(JOB, KEY),
     body=ADDITION_BODY,
     ignores_query=True,
@@ -136,7 +136,7 @@ async def set_schedule(api: ApiContext, context: RequestContext, arguments: Rout
         return api.failure(reply, context, "The schedule may or may not have been set. It is safe to send it again.")
     row = reply.value.row
     warnings = (*_plan_warnings(api, context, job, parsed.plan), *_passed_over_warnings(job, text, row.passed_over))
-    body = json_body(replace(schedule_json(row, context.rights), warnings=warnings or None))
+    body = json_body(replace(schedule_json(row, context.rights, api.service.wall_ms), warnings=warnings or None))
     if reply.value.is_new:
         return HttpResponse(201, body, JSON, ((b"location", f"/job-schedules/{job}/{row.id}".encode()),), reply.index)
     return HttpResponse(200, body, JSON, index=reply.index)
@@ -157,8 +157,8 @@ def _administrator(context: RequestContext) -> str:
 
 def _plan_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:
     of_expression = (each.text for each in expression_warnings(job, parse_cron(plan.expression)))
-    of_end = end_warnings(plan, api.service.wall_ms)
-    return (*of_expression, *of_end, *run_warnings(api, context, [(job, plan.overrides)]))
+    of_bounds = (each.text for each in bound_warnings(job, plan, api.service.wall_ms))
+    return (*of_expression, *of_bounds, *run_warnings(api, context, [(job, plan.overrides)]))
 
 
 def _passed_over_warnings(job: str, schedule: str, instant: int | None) -> Iterator[str]:

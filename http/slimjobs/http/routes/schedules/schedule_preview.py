@@ -9,7 +9,9 @@ import msgspec
 import trio
 
 from slimjobs.core.configuration.cron import CronError, CronExpression, Timetable, parse_cron, time_zone_complaint
+from slimjobs.core.configuration.cron.bounds import bound_complaint
 from slimjobs.core.configuration.cron.instants import LAST_SECOND
+from slimjobs.core.configuration.document.schedules import order_complaint
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
@@ -40,6 +42,16 @@ TIME_ZONE: Final[Parameter[str | None]] = Parameter(
     default=None,
     expected="an IANA time zone such as Europe/Paris",
 )
+
+
+def _bound(name: str, example: str, key: str) -> Parameter[str | None]:
+    schema = {"type": "string", "anyOf": [{"format": "date"}, {"format": "date-time"}]}
+    description = f"A day in the time zone, or a time with an offset, as `{key}` of a schedule."
+    return Parameter(name, "query", schema, example, description, str, None)
+
+
+NOT_BEFORE: Final = _bound("notBefore", "2030-01-01", "NotBefore")
+NOT_AFTER: Final = _bound("notAfter", "2030-01-31", "NotAfter")
 COUNT: Final = integer("count", 1, 20, 5, 5, "The number of times.")
 AFTER: Final = instant("from", "Only times after this one; by default now.")
 
@@ -60,13 +72,16 @@ class PreviewJson(msgspec.Struct, frozen=True, rename="pascal"):
     "List the times at which a schedule would be due",
     json_spec(200, "The next times.", PreviewJson("Europe/Paris", [examples.AT])),
     refusals=(Invalid, 429),
-    parameters=(EXPRESSION, TIME_ZONE, COUNT, AFTER),
-    description="Errors have the pointers `/Schedule` and `/TimeZone`, as those of a request that adds a schedule.",
+    parameters=(EXPRESSION, TIME_ZONE, NOT_BEFORE, NOT_AFTER, COUNT, AFTER),
+    description="Errors have the pointers `/Schedule`, `/TimeZone`, `/NotBefore` and `/NotAfter`, as those of a "
+    "request that adds a schedule.",
 )
 async def preview(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     zone, after = arguments[TIME_ZONE], arguments[AFTER]
     zone = api.settings.default_time_zone if zone is None else zone
-    timetable = Timetable(_read_expression(arguments[EXPRESSION], zone), zone, api.service.event_level)
+    bounds = arguments[NOT_BEFORE], arguments[NOT_AFTER]
+    expression = _read_expression(arguments[EXPRESSION], _zone_and_bound_errors(zone, *bounds))
+    timetable = Timetable(expression, zone, api.service.event_level).between(*bounds)
     instants: list[int] = []
     at: int | None = api.service.wall_ms if after is None else min(after, LAST_SECOND * 1000)
     # One preview at a time, and one instant per turn of the event loop, so that many callers cannot stall the node.
@@ -78,9 +93,19 @@ async def preview(api: ApiContext, context: RequestContext, arguments: RouteArgu
     return json_response(200, PreviewJson(zone, instants), api.newest_index)
 
 
-def _read_expression(text: str, zone: str) -> CronExpression:
-    """Parse the expression. Raises BadRequest with its error and that of the zone."""
-    problems = [] if (complaint := time_zone_complaint(zone)) is None else [FieldError("/TimeZone", complaint)]
+def _zone_and_bound_errors(zone: str, not_before: str | None, not_after: str | None) -> list[FieldError]:
+    complaints = {
+        "/TimeZone": time_zone_complaint(zone),
+        "/NotBefore": None if not_before is None else bound_complaint(not_before),
+        "/NotAfter": None if not_after is None else bound_complaint(not_after),
+    }
+    if not any(complaints.values()):
+        complaints["/NotAfter"] = order_complaint(not_before, not_after, zone)
+    return [FieldError(pointer, complaint) for pointer, complaint in complaints.items() if complaint]
+
+
+def _read_expression(text: str, problems: Sequence[FieldError]) -> CronExpression:
+    """Parse the expression. Raises BadRequest with its error and the `problems` of the other parameters."""
     try:
         expression = parse_cron(text)
     except CronError as error:

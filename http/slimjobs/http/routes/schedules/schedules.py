@@ -96,7 +96,8 @@ async def list_of_owner(
     if not isinstance(reply.value, BackupView):
         return api.refusal(reply, context)
     rows = schedules_added_by(reply.value.backup, arguments[OWNER])
-    return json_array_response((schedule_json(row, context.rights) for row in rows), reply.index)
+    now_ms = api.service.wall_ms
+    return json_array_response((schedule_json(row, context.rights, now_ms) for row in rows), reply.index)
 
 
 @group.add(
@@ -116,7 +117,8 @@ async def list_schedules(
     reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return api.refusal(reply, context)
-    return json_array_response((schedule_json(row, context.rights) for row in reply.value.rows), reply.index)
+    now_ms = api.service.wall_ms
+    return json_array_response((schedule_json(row, context.rights, now_ms) for row in reply.value.rows), reply.index)
 
 
 @group.add(
@@ -136,7 +138,7 @@ async def show(api: ApiContext, context: RequestContext, arguments: RouteArgumen
     if not isinstance(reply.value, ScheduleList):
         return schedule_refusal(api, context, reply, text)
     [row] = reply.value.rows
-    return json_response(200, schedule_json(row, context.rights), reply.index)
+    return json_response(200, schedule_json(row, context.rights, api.service.wall_ms), reply.index)
 
 
 @group.add(

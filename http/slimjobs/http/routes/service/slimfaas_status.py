@@ -35,7 +35,7 @@ class SlimFaasRunJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 @schema_name("SlimFaasSchedule")
 class SlimFaasScheduleJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """A schedule and its overrides. `NextExecutionTimestamp` is null if it is paused or never due."""
+    """A schedule and its overrides. `NextExecutionTimestamp` is null if it is paused, has ended or is never due."""
 
     id: str
     schedule: str

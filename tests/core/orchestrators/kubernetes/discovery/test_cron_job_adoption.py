@@ -226,3 +226,9 @@ def test_failure_policy_cannot_match_a_stopped_sidecar(container, is_valid):
 def test_names_of_one_zone_give_one_schedule():
     text = '[{"Schedule": "0 3 * * *", "TimeZone": "UTC"}]'
     assert len(found(annotations=ADOPT | {"SlimFaas/Schedules": text}, spec={"timeZone": "Etc/UTC"}).schedules) == 1
+
+
+def test_annotation_gives_the_adopted_schedule_an_end():
+    text = '[{"Schedule": "0 3 * * *", "NotAfter": "2030-01-31"}]'
+    [schedule] = found(annotations=ADOPT | {"SlimFaas/Schedules": text}, spec=TOKYO).schedules
+    assert schedule.plan("UTC").timing == ("0 3 * * *", "Asia/Tokyo", None, "2030-01-31")

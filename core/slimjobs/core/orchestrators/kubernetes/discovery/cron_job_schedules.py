@@ -93,7 +93,8 @@ def adopted_schedules(
 ) -> tuple[DeclaredSchedule, ...]:
     """The schedules of an adopted CronJob: its own `spec.schedule`, and those in the annotation's `text`.
 
-    Its own is left out if a schedule in the annotation is due at the same times.
+    Its own is left out if a schedule in the annotation is due at the same times, apart from its bounds. That is how an
+    adopted schedule gets a start or an end.
     """
     prefix = _ZONE_PREFIX.match(timing.schedule)
     zone = prefix[1] if prefix else timing.time_zone or "UTC"

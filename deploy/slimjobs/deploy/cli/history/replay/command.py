@@ -98,9 +98,8 @@ def replay(
     match selection:
         case None:
             definitions = listing.status_of_definitions(state, lambda _: True, viewer=ADMINISTRATOR)
-            print_status(
-                JsonReader([msgspec.json.encode(status_json(Status(definitions, ()), ADMINISTRATOR))]), as_json
-            )
+            status = status_json(Status(definitions, ()), ADMINISTRATOR, state.at)
+            print_status(JsonReader([msgspec.json.encode(status)]), as_json)
         case (name, None):
             if as_json:
                 print_array(_runs(state, name))

@@ -25,7 +25,7 @@ def stored_schedules(directory: Path, name: str | None, parameters: Mapping[str,
     if error := filter_error(state, jobs, wanted, ADMINISTRATOR):
         raise CommandError(ExitCode.USAGE, error)
     lists = (schedules_of(state, each, wanted, ADMINISTRATOR) for each in jobs)
-    return (plain_json(schedule_json(row, ADMINISTRATOR)) for each in lists for row in each.rows)
+    return (plain_json(schedule_json(row, ADMINISTRATOR, state.at)) for each in lists for row in each.rows)
 
 
 def _checked_filter(parameters: Mapping[str, str]) -> ParameterFilter:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 import re
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.advice.bound_warnings import declared_bound_warnings, has_ends
 from slimjobs.core.configuration.advice.job_warnings import configuration_warnings
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.webhooks import WebhookFormat, http_webhooks, keys_unused_by_mail
@@ -61,6 +63,7 @@ def warnings_about(
         _doubtful_webhooks,
         _unusable_hooks,
         _retries_beyond_keys,
+        _schedules_outside_bounds,
     ):
         yield from check(configuration)
     is_enforced = orchestrator is OrchestratorKind.PROCESS and _enforces_resources()
@@ -79,6 +82,14 @@ def _local_settings() -> Settings | None:
 def _enforces_resources() -> bool:
     settings = _local_settings()
     return settings is not None and settings.enforce_resources
+
+
+def _schedules_outside_bounds(configuration: Configuration) -> Iterator[InputWarning]:
+    """Schedules that have ended or are never due, by the clock and the default time zone of this environment."""
+    if has_ends(configuration):
+        settings = _local_settings()
+        time_zone = "UTC" if settings is None else settings.job_default_time_zone
+        yield from declared_bound_warnings(configuration, time_zone, time.time_ns() // 1_000_000)
 
 
 def _output_beyond_history(configuration: Configuration) -> Iterator[InputWarning]:

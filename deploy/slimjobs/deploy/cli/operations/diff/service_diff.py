@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import cached_property
 from typing import Final
 
 import msgspec
@@ -18,10 +20,13 @@ from slimjobs.core.audit.configuration_diff import (
     stored_declarations,
 )
 from slimjobs.core.audit.refused_schedules import RefusedSchedules, declared_schedules, find_refused, mark_new
+from slimjobs.core.configuration.cron import is_time_zone
+from slimjobs.core.configuration.cron.passed_over import passed_over_time
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.fields.job_fields import DEFINITION_FIELDS, RECURRING_FIELDS
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide.schedules.pairing import pair_schedules
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.operations.diff.stored_inputs import has_hidden_values, stored_definition, stored_schedule
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -31,6 +36,7 @@ from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights, Role
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.eventlog.utc import utc_offset_seconds, utc_seconds
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 
@@ -38,6 +44,9 @@ _PAUSE_KEPT: Final = "it is paused, and the new schedule with the same times tak
 _PAUSE_LOST: Final = "it is paused, but a new schedule with other times will not be"
 _PAUSE_MOVED: Final = "it is paused, and the new schedule '{}' takes over the pause"
 _PAUSE_UNPAIRED: Final = "it is paused, but no new schedule takes over the pause"
+_PASSED_OVER: Final = (
+    "applied now, this passes over {}: that time gets no run, and the old time is no longer due. To make it up: {}"
+)
 _SCHEDULE_FIELDS: Final = {
     "Schedule": "Expression",
     "TimeZone": "TimeZone",
@@ -54,6 +63,7 @@ class ServiceDiff:
     """A service's state beside a configuration. The constructor reads the service, and raises the client's errors."""
 
     def __init__(self, client: Client, configuration: Configuration) -> None:
+        self._client = client
         self._configuration = configuration
         caller = client.request("GET", "/whoami").body
         self._viewer = _viewer(caller)
@@ -61,6 +71,7 @@ class ServiceDiff:
         level = caller.get("EventLevel", FIRST_LEVEL)  # a node without this field stores no optional key
         stored = msgspec.structs.replace(configuration, definitions=without_optional(configuration.definitions, level))
         self._pairs_other_times = level >= WORK_LEVEL  # below it, the leader may be of an older release
+        self._calendar = TimetableCache(lambda: level)
         self._proposed = stored_declarations(stored, time_zone, self._viewer)
         self._declared = declared_schedules(configuration, time_zone)
         status = client.request("GET", "/jobs/status?rows=0").body
@@ -109,7 +120,9 @@ class ServiceDiff:
             if job["Source"] == Source.ANNOTATION and not is_replaced:
                 subject = Subject("Definition", name, name)
                 proposed[subject] = current[subject]
-        pauses = dict(self._pause_notes(current, proposed))
+        successors = self._successors(current, proposed)
+        pauses = dict(self._pause_notes(current, proposed, successors))
+        passed_over = dict(self._passed_over_notes(current, proposed, successors))
         for each in compare_declarations(current, proposed):
             subject = Subject(each.kind, each.job, each.name)
             match each.action, each.kind:
@@ -119,6 +132,8 @@ class ServiceDiff:
                     each.consequences += self._after_pool(each.name)
                 case "Removed", "Schedule" if subject in pauses:
                     each.consequences.append(pauses[subject])
+                case "Added", "Schedule" if subject in passed_over:
+                    each.consequences.append(passed_over[subject])
             yield each
 
     def refused_schedules(self, changed: Collection[str]) -> list[RefusedSchedules]:
@@ -133,9 +148,10 @@ class ServiceDiff:
         current = [stored_schedule(row, self._viewer) for row in rows if row["Source"] == Source.CONFIGURATION]
         # A caller that sees no schedules cannot tell which of the declared ones are new.
         declared = self._declared if self._sees_only_jobs else mark_new(self._declared, current)
-        schedules = [each for each in declared if each.is_new or is_affected(each.job)]
+        ended = self._ended_declarations()
+        schedules = [each for each in declared if each.name not in ended and (each.is_new or is_affected(each.job))]
         for row in rows:
-            if row["Source"] == Source.CONFIGURATION or not is_affected(row["Name"]):
+            if row["Source"] == Source.CONFIGURATION or row.get("Ended") or not is_affected(row["Name"]):
                 continue
             schedule = stored_schedule(row, self._viewer)
             is_group = bool(after.get(schedule.job, after[DEFAULT]).group_of)
@@ -143,6 +159,18 @@ class ServiceDiff:
                 schedules.append(schedule)
         taken_over = self._returning_to_cron_jobs()
         return find_refused(before, after, [each for each in schedules if each.job not in taken_over])
+
+    def _ended_declarations(self) -> set[str]:
+        """The ids of the configuration's schedules that will not be due again."""
+        with_end = {subject.name: _plan(fields) for subject, fields in self._proposed.items() if fields.get("NotAfter")}
+        return {name for name, plan in with_end.items() if self._calendar(plan).next_after(self._now_ms) is None}
+
+    # No route tells the time itself, and a simulation has a clock of its own. Instants are whole minutes.
+    @cached_property
+    def _now_ms(self) -> int:
+        """The end of the present minute by the service's clock."""
+        path = "/schedule-preview?schedule=*+*+*+*+*&timeZone=UTC&count=1"
+        return int(self._client.request("GET", path).body["Instants"][0]) - 1
 
     def _definitions(self, changed: Collection[str]) -> tuple[dict[str, Definition], dict[str, Definition]]:
         """The definitions in force now, and those that would be."""
@@ -198,24 +226,59 @@ class ServiceDiff:
                 declared[subject] = {field: schedule.get(key) for key, field in _SCHEDULE_FIELDS.items()}
         return declared
 
-    def _pause_notes(self, current: Declarations, proposed: Declarations) -> Iterator[tuple[Subject, str]]:
-        """What becomes of the pause of each paused schedule that would be removed."""
+    def _successors(self, current: Declarations, proposed: Declarations) -> dict[Subject, Subject]:
+        """Map each schedule that would be edited to the new one that the leader would take for its successor."""
         # The order decides between equal candidates. The leader sorts the removed ones by id.
         gone = [each for each in current if each.kind == "Schedule" and each not in proposed]
         gone.sort(key=lambda each: parse_run_id(each.name) or b"")
         new = [each for each in proposed if each.kind == "Schedule" and each not in current]
-        for job in {each.job for each in gone if self._schedules[each]["Paused"]}:
-            removed = {each: _plan(current[each]) for each in gone if each.job == job}
-            added = {each: _plan(proposed[each]) for each in new if each.job == job}
-            pair = pair_schedules if self._pairs_other_times else _pair_by_times
-            successors = {old: added[each] for each, old in pair(removed, added).items()}
-            for each in (each for each in removed if self._schedules[each]["Paused"]):
-                if (successor := successors.get(each)) is None:
-                    yield each, _PAUSE_UNPAIRED if successors else _PAUSE_LOST
-                elif successor.timing == removed[each].timing:
-                    yield each, _PAUSE_KEPT
-                else:
-                    yield each, _PAUSE_MOVED.format(successor.expression)
+        added = _plans_by_job(new, proposed)
+        pair = pair_schedules if self._pairs_other_times else _pair_by_times
+        return {
+            old: successor
+            for job, removed in _plans_by_job(gone, current).items()
+            for successor, old in pair(removed, added.get(job, {})).items()
+        }
+
+    def _pause_notes(
+        self, current: Declarations, proposed: Declarations, successors: Mapping[Subject, Subject]
+    ) -> Iterator[tuple[Subject, str]]:
+        """What becomes of the pause of each paused schedule that would be removed."""
+        edited_jobs = {each.job for each in successors}
+        for subject in current.keys() - proposed.keys():
+            if subject.kind != "Schedule" or not self._schedules[subject]["Paused"]:
+                continue
+            if subject not in successors:
+                yield subject, _PAUSE_UNPAIRED if subject.job in edited_jobs else _PAUSE_LOST
+                continue
+            successor = _plan(proposed[successors[subject]])
+            if successor.timing == _plan(current[subject]).timing:
+                yield subject, _PAUSE_KEPT
+            else:
+                yield subject, _PAUSE_MOVED.format(successor.expression)
+
+    def _passed_over_notes(
+        self, current: Declarations, proposed: Declarations, successors: Mapping[Subject, Subject]
+    ) -> Iterator[tuple[Subject, str]]:
+        """For each new schedule, the time that the edit would pass over if it took effect now."""
+        for subject, successor in successors.items():
+            row = self._schedules[subject]
+            old = _plan(current[subject])
+            new = _plan(proposed[successor])
+            if row["Paused"] or old.timing == new.timing:
+                continue
+            if not is_time_zone(old.time_zone) or not is_time_zone(new.time_zone):
+                continue  # only the service knows the zone
+            instant = passed_over_time(
+                self._calendar(old),
+                self._calendar(new),
+                self._now_ms,
+                last_run_for=_last_run_for(row),
+                passed_before=row.get("PassedOver"),
+            )
+            if instant is not None:
+                command = f"slimjobs schedule run {successor.job}/{successor.name} --for {utc_seconds(instant)}"
+                yield successor, _PASSED_OVER.format(utc_offset_seconds(instant), command)
 
     def _after_job(self, name: str) -> Iterator[str]:
         job = self._jobs[name]
@@ -249,7 +312,29 @@ def _plan(fields: Row) -> Plan:
     Pairing only compares inputs. The service shows an input as JSON, so that JSON becomes the plan's only argument.
     """
     shown = [fields.get("Args"), *(fields.get(key) or None for key in ("Image", "Environments", "Parameters"))]
-    return Plan(fields["Expression"], fields["TimeZone"], Overrides(args=(json.dumps(shown),)))
+    return Plan(
+        fields["Expression"],
+        fields["TimeZone"],
+        Overrides(args=(json.dumps(shown),)),
+        not_before=fields.get("NotBefore"),
+        not_after=fields.get("NotAfter"),
+    )
+
+
+def _plans_by_job(subjects: Iterable[Subject], declared: Declarations) -> dict[str, dict[Subject, Plan]]:
+    plans = defaultdict[str, dict[Subject, Plan]](dict)
+    for subject in subjects:
+        plans[subject.job][subject] = _plan(declared[subject])
+    return plans
+
+
+def _last_run_for(schedule: Row) -> int | None:
+    """The latest instant that has fired or was made up for."""
+    latest: int = schedule["LastExecutionTimestamp"]
+    outcome = schedule.get("LastOutcome")
+    if outcome and outcome["Id"]:
+        latest = max(latest, outcome["ScheduledTimestamp"])
+    return None if latest < 0 else latest
 
 
 def _pair_by_times(removed: Mapping[Subject, Plan], added: Mapping[Subject, Plan]) -> dict[Subject, Subject]:

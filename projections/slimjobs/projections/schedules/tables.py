@@ -269,7 +269,7 @@ class Schedules:
         """The schedule of this job whose ledger has the run, which has these overrides."""
         of_job = self.by_job.get(job, {})
         likely = filter(of_job.__contains__, self.doubles.with_input(job, overrides))
-        return next((self.by_id[each] for each in chain(likely, of_job) if run in self.by_id[each].ledger), None)
+        return next((self.by_id[each] for each in chain(likely, of_job) if bytes(run) in self.by_id[each].ledger), None)
 
     def hide(self, job: str, private: bool) -> None:
         """Records the visibility of a removed definition for the schedules that it leaves behind.

@@ -324,6 +324,7 @@ REQUESTS = {
     "Configure/group": Configure({"all": DeclaredDefinition(Definition(group_of=("fib",)), Source.CONFIGURATION)}),
     "ResetClock": ResetClock(),
     "RunSchedule/for": RunSchedule("fib", SCHEDULE, RUN, internal=True, instant=AT),
+    "RunSchedule/instead_of": RunSchedule("fib", SCHEDULE, RUN, internal=True, instant=AT, instead_of=OTHER_RUN),
     "Trigger/declared": Trigger((RunRequest(RUN, "fib", declared=True),), internal=True),
     "Configure/job-template": Configure(
         {"a_b": DeclaredDefinition(Definition(job_metadata=b"{}", pod_failure_policy=b"{}"), Source.CONFIGURATION)},

@@ -25,6 +25,8 @@ from slimjobs.projections.schedules.tables import Schedules
 from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import HOUR, ID
 from tests.core.machine.support.requests import records_of
+from tests.core.machine.support.subscriptions import ACME, NINE, report, subscribe
+from tests.core.machine.support.work_scene import Scene
 from tests.core.machine.support.world_steps import FIRST
 from tests.simulation.engine.world import World, definition
 
@@ -147,3 +149,49 @@ def test_forwarded_request_with_an_impossible_instant_is_invalid():
         commands.Trigger((commands.RunRequest(run_of(1), "fib", scheduled_at=10**18),), True)
     )
     assert not validate_request(commands.RunSchedule("fib", ID, run_of(1), True, instant=FIRST))
+
+
+def failed_with_former_input():
+    """The report of 09:00 has failed, and the customer has changed its input since. Also returns that run."""
+    scene = Scene()
+    subscribe(scene, report())
+    scene.wait(9 * 3600 + 60)
+    [failed] = scene.active()
+    scene.fail()
+    subscribe(scene, msgspec.structs.replace(report(), overrides=Overrides(args=("acme", "new"))))
+    return scene, failed
+
+
+def run_again(scene, instead_of):
+    return scene.send(commands.RunSchedule("dump", ACME, scene.new_id(), True, instant=NINE, instead_of=instead_of))
+
+
+@pytest.mark.parametrize("names_run", [False, True])
+def test_new_run_after_a_failure_is_audited_as_a_make_up(names_run):
+    scene, failed = failed_with_former_input()
+    run_again(scene, failed if names_run else None)
+    assert audit(scene.world) == [(NINE, "Fired"), (NINE, "MadeUp")]
+
+
+@pytest.mark.parametrize("names_run", [False, True])
+def test_failed_run_is_followed_by_one_new_run(names_run):
+    scene, failed = failed_with_former_input()
+    first = run_again(scene, failed if names_run else None)
+    scene.wait(1)
+    scene.succeed()
+    assert run_again(scene, failed) == commands.RunsAccepted(first.runs, replayed=True)
+
+
+def test_no_new_run_beside_a_retry_of_the_failed_run():
+    scene, failed = failed_with_former_input()
+    retry = scene.new_id()
+    request = commands.RunRequest(retry, "dump", report().overrides, retry_of=failed, scheduled_at=NINE)
+    scene.send(commands.Trigger((request,), True))
+    assert run_again(scene, failed) == commands.RunsAccepted((retry,), replayed=True)
+
+
+def test_no_new_run_instead_of_one_that_has_not_failed():
+    scene, failed = failed_with_former_input()
+    [second] = run_again(scene, failed).runs
+    command = commands.RunSchedule("dump", ACME, scene.new_id(), True, instant=NINE, instead_of=second)
+    assert scene.world.request(command) == NotPossible(f"The run {run_id_text(second)} has not failed.")

@@ -169,6 +169,7 @@ class ScheduleAudit:
         self._part, self._limit, self._weight = part, limit, 0
         self._current: dict[schedules.ScheduleId, _Lifetime] = {}
         self._ended: list[_Lifetime] = []
+        self._after_failure: set[RunId] = set()  # make-ups that take the place of a failed run, and so are no doubles
         for each in initial.by_id.values():
             began = each.next_due if each.next_due != NEVER else max(each.added_at, self.at)
             self._begin(each.schedule, each.job, each.plan, began - 1, each.paused_since)
@@ -233,6 +234,8 @@ class ScheduleAudit:
                     if (lifetime := self._count(schedule, 1)).fired is not None:
                         lifetime.made_up = lifetime.made_up or FireTable()
                         lifetime.made_up.add(instant, record.at, run)
+                        if event.after_failure:
+                            self._after_failure.add(run)
                 case LevelRaised(level) if level >= FULL_HOUR_RANGE_LEVEL:
                     self._old_rule_until = min(self._old_rule_until, record.at)
                 case ClockReset(to_ms=at):
@@ -259,8 +262,7 @@ class ScheduleAudit:
             if lifetime.fired is not None:
                 first, last = max(from_ms, lifetime.begin + 1), min(to_ms, self.at)
                 yield from _lines(lifetime, lifetime.fired, last, self._expected(lifetime, first, last, calendar))
-                if lifetime.made_up is not None:
-                    yield from _made_up_lines(lifetime, lifetime.fired, lifetime.made_up, from_ms, to_ms)
+                yield from _made_up_lines(lifetime, lifetime.fired, self._after_failure, from_ms, to_ms)
 
     def has(self, selects: Selection) -> bool:
         """Whether any of the selected schedules was in force."""
@@ -361,12 +363,15 @@ def _lines(lifetime: _Lifetime, fired: FireTable, to_ms: int, expected: Iterator
 
 
 def _made_up_lines(
-    lifetime: _Lifetime, fired: FireTable, made_up: FireTable, from_ms: int, to_ms: int
+    lifetime: _Lifetime, fired: FireTable, after_failure: Collection[RunId], from_ms: int, to_ms: int
 ) -> Iterator[AuditLine]:
+    made_up = lifetime.made_up
+    if made_up is None:
+        return
     for instant in made_up.instants():
         if from_ms <= instant <= to_ms:
             for earlier, (at, run) in enumerate(made_up.of(instant), len(fired.of(instant))):
-                outcome = InstantOutcome.TWICE if earlier else InstantOutcome.MADE_UP
+                outcome = InstantOutcome.TWICE if earlier and run not in after_failure else InstantOutcome.MADE_UP
                 yield AuditLine(lifetime.schedule, lifetime.job, instant, instant, 1, outcome, at - instant, run=run)
 
 

@@ -281,6 +281,7 @@ class PauseSchedule(CarriesRights, Command, frozen=True, tag="PauseSchedule"):
 
 @added(2, "instant", name="making up for an instant")
 @added(3, "grant", name="roles")
+@added(9, "instead_of", optional=True)
 class RunSchedule(CarriesRights, Command, frozen=True, tag="RunSchedule"):
     """Trigger the run of a schedule now, in addition to its instants, or to make up for the past `instant`."""
 
@@ -292,6 +293,8 @@ class RunSchedule(CarriesRights, Command, frozen=True, tag="RunSchedule"):
     repeated: bool = False
     instant: int | None = None
     grant: Grant | None = None
+    instead_of: RunId | None = None
+    """The run with which the instant last fired or was made up for. The caller knows that its work has failed."""
 
     def new_runs(self) -> tuple[RunId, ...]:
         return (self.run,)

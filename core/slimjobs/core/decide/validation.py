@@ -102,6 +102,8 @@ def validate_alias(job: str, schedule: bytes, alias: str) -> str:
 def validate_schedule_run(command: commands.RunSchedule) -> str:
     if error := validate_schedule_id(command.job, command.schedule) or validate_run_id(command.job, command.run):
         return error
+    if command.instead_of is not None and (error := validate_run_id(command.job, command.instead_of)):
+        return error
     return "a request with an invalid instant" if (command.instant or 0) < 0 else _validate_key(command.key)
 
 

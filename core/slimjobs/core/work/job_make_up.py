@@ -59,7 +59,7 @@ def make_up_job(service: JobService, plan: JobPlan) -> Iterator[tuple[OpenTime, 
 
 def _order(time: OpenTime) -> RunOrder:
     run = time.planned.run
-    return RunOrder(time.schedule.id, time.planned.instant, None if run is None else run.id)
+    return RunOrder(time.schedule.id, time.planned.instant, None if run is None else run.id, time.instead_of)
 
 
 def _outcome(time: OpenTime, result: OrderResult) -> TimeOutcome:
@@ -89,6 +89,7 @@ class _News:
         self._newest_run = plan.newest_run
         self._changed: dict[str, TimeOutcome] = {}
         self._started: set[tuple[str, int | None]] = set()
+        self._retried: set[str] = set()
 
     def read(self) -> None:
         known_index = self._newest_index
@@ -102,9 +103,10 @@ class _News:
             if position == 0:
                 self._newest_run = run["Id"]
             self._started.add((run["Schedule"], run.get("ScheduledTimestamp")))
+            self._retried.add(run["RetryOf"])
 
     def outcome_of(self, time: OpenTime) -> TimeOutcome | None:
         """None if the time still needs its run."""
-        if (time.schedule.id, time.planned.instant) in self._started:
+        if (time.schedule.id, time.planned.instant) in self._started or not self._retried.isdisjoint(time.ended_runs):
             return TimeOutcome()
         return self._changed.get(time.schedule.id)

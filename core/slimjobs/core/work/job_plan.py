@@ -67,6 +67,8 @@ class OpenTime(NamedTuple):
     """Set if its state is unknown."""
     ended_runs: tuple[str, ...] = ()
     """If it is to get a new run: its runs that failed with the schedule's former input."""
+    instead_of: str | None = None
+    """The latest of these that is no try or retry."""
 
 
 @dataclass
@@ -277,5 +279,6 @@ def _open_time(
         return OpenTime(schedule, zone, PlannedInstant(instant, PieceOutcome.UNKNOWN, newest), doubt)
     if planned.state is PieceOutcome.UNKNOWN:
         return OpenTime(schedule, zone, planned, Doubt.HISTORY if planned.run is None else Doubt.LOST_OUTCOME)
-    ended_runs = tuple(run.id for run in runs) if planned.state is PieceOutcome.MISSED else ()
-    return OpenTime(schedule, zone, planned, None, ended_runs)
+    ended = sorted(runs) if planned.state is PieceOutcome.MISSED else []  # the newest first
+    instead_of = next((run.id for run in ended if not run.is_retry), None)
+    return OpenTime(schedule, zone, planned, None, tuple(run.id for run in ended), instead_of)

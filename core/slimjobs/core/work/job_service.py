@@ -14,6 +14,8 @@ class RunOrder(NamedTuple):
     schedule: str
     instant: int
     failed_run: str | None
+    instead_of: str | None = None
+    """For a new run: the instant's run that has failed with the schedule's former input."""
 
 
 class OrderResult(NamedTuple):

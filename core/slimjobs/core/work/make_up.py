@@ -47,6 +47,7 @@ class InstantRun(NamedTuple):
     ended_at: int
     accepted_at: int = 0
     """When its input was taken from the schedule. For a retry, that is the time of the original run."""
+    is_retry: bool = False
 
 
 class PlannedInstant(NamedTuple):
@@ -133,7 +134,10 @@ def scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
         if (instant := row.get("ScheduledTimestamp", -1)) < 0:
             continue
         runs = retries.pop(row["Id"], [])
-        runs.append(InstantRun(age, row["Id"], instant, "", outcome_of(row), row["FinishTimestamp"]))
+        state = outcome_of(row)
+        runs.append(
+            InstantRun(age, row["Id"], instant, "", state, row["FinishTimestamp"], is_retry=bool(row["RetryOf"]))
+        )
         if row["Schedule"]:
             yield from (run._replace(schedule=row["Schedule"], accepted_at=row["InQueueTimestamp"]) for run in runs)
         elif row["RetryOf"]:  # otherwise it is a follow-up or an item, which has only inherited its instant

@@ -221,11 +221,12 @@ class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=F
     job: str = ""
 
 
-@event("ScheduleMadeUp", archive="schedule instant run job was_refused replaced>RunReplaced")
+@event("ScheduleMadeUp", archive="schedule instant run job was_refused replaced>RunReplaced after_failure")
 @added(2, name="making up for an instant")
 @added(9, "was_refused", "replaced")
+@added(9, "after_failure", optional=True)
 class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=False):
-    """An instant that had not fired gets a run afterwards, which the same record enqueues.
+    """An instant that lacks its work gets a run afterwards, which the same record enqueues.
 
     A caller requested that, or the schedule `catches_up`, or the instant `was_refused`.
     """
@@ -238,6 +239,8 @@ class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=Fa
     """The leader makes up a refused instant by itself. The schedule's policy counts this run like one that fired."""
     replaced: tuple[RunId, ...] = ()
     """The runs that were deleted for it under the policy `Replace`."""
+    after_failure: bool = False
+    """The instant has had a run without success, and gets a new one instead of a retry."""
 
 
 @event("JobDismissed", archive="job intended reason")

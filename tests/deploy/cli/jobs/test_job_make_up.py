@@ -11,11 +11,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from slimjobs.client import Client
+from slimjobs.client import Client, RequestRefused
 from slimjobs.client.blocking.transport import HttpTransport
+from slimjobs.client.transport import with_query
 from slimjobs.core.work import job_plan
 from slimjobs.core.work.job_make_up import make_up_job
-from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests
+from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests, make_up_requests
 from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob
 from slimjobs.testing import AttemptOutcome, Simulation
 from tests.deploy.cli.support.commands import in_process
@@ -172,14 +173,68 @@ def test_failure_gets_the_new_input_or_a_retry_if_only_the_policy_was_replaced(a
     assert sorted(each.parameters["TO"] for each in app.simulation.attempts[2:]) == ["new", "old"]
 
 
-def test_failed_make_up_with_a_former_input_is_not_taken_for_done(app):
+def test_failed_make_up_with_a_former_input_gets_the_new_input(app):
     app.subscribe("edits")
     app.outage(7 * HOUR)
     app.fail("edits")
-    failed = json.loads(app.make_up("--yes --json").out)["QueuedAs"]
-    app.advance(600)
+    for address in ("new", "newer"):
+        app.make_up()
+        app.advance(600)
+        app.subscribe("edits", to=address)
+    app.fail()
+    assert app.states() == [("edits", 1, "Missed")]
+    assert app.served() == [("edits", 1)]
+    assert [each.parameters["TO"] for each in app.simulation.attempts] == ["old", "new", "newer"]
+
+
+def test_failures_that_a_later_success_has_settled_get_the_new_input(app):
+    app.subscribe("edits")
+    app.fail("edits")
+    app.advance(3 * DAY)
+    app.fail()
     app.subscribe("edits", to="new")
+    app.advance(DAY)
+    assert app.states(last=4) == [("edits", day, "Missed") for day in (1, 2, 3)]
+    assert app.served() == [("edits", day) for day in (1, 2, 3, 4)]
+    assert {each.parameters["TO"] for each in app.simulation.attempts[3:]} == {"new"}
+
+
+def test_failure_that_is_retried_by_hand_meanwhile_gets_no_new_run(app):
+    app.subscribe("edits")
+    app.fail("edits")
+    app.advance(7 * HOUR)
+    app.fail()
+    app.subscribe("edits", to="new")
+    job = RemoteJob(app.client, "report", {})
+    plan = job_plan.plan_job(job, date(2030, 1, 1), date(2030, 1, 1))
+    app.client.request("POST", f"/runs/{plan.open_times[0].ended_runs[0]}/retry")
+    app.advance(600)
+    assert [outcome.new_run for _, outcome in make_up_job(job, plan)] == [None]
+    assert app.served() == [("edits", 1)]
+
+
+def test_service_that_does_not_know_instead_of_gets_a_plain_make_up_or_names_the_retry(app, monkeypatch):
+    def with_unknown_name(path, query):
+        return with_query(path, {name.replace("insteadOf", "insteadOf2"): value for name, value in query.items()})
+
+    monkeypatch.setattr(make_up_requests, "with_query", with_unknown_name)
+    app.subscribe("edits")
+    app.subscribe("owed", "0 8 * * *")
+    app.outage(7 * HOUR)
+    app.fail("edits", "owed")
+    failed = json.loads(app.make_up("--yes --json").out)["QueuedAs"]
+    app.advance(2 * HOUR)
+    app.subscribe("edits", to="new")
+    app.subscribe("owed", "0 8 * * *", to="new")
+    app.fail()
     assert f"`slimjobs retry report/{failed}` repeats its run" in app.make_up(code=1).out
+    assert app.served() == [("owed", 1)]
+
+
+def test_instead_of_needs_for(app):
+    schedule = app.subscribe("edits")
+    with pytest.raises(RequestRefused, match="'insteadOf' needs 'for'"):
+        app.client.request("POST", f"/job-schedules/report/edits/run?insteadOf={schedule}")
 
 
 def test_times_that_forbid_skipped_are_left_out_even_if_the_policy_has_changed(app):

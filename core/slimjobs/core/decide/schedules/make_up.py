@@ -5,9 +5,10 @@
     made up before                                      the same run again
     skipped, or older than the schedule                 a new run
     owed, and no retry can settle it                    a new run, even if it fired or an edit has removed it
+    the caller names its latest run, which has failed   a new run, which has the schedule's present input
 
 A schedule remembers only a limited number of outcomes, and many requests in a row push out the earlier ones. So each
-instant that was made up for is also recorded as an idempotency key.
+instant that was made up for is also recorded as an idempotency key, together with the failed run if one was named.
 """
 
 from __future__ import annotations
@@ -28,9 +29,12 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleMadeUp
 from slimjobs.eventlog.utc import utc_seconds
+from slimjobs.projections.runs.listing import status_of
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.views import RunStatus
+from slimjobs.projections.work.owed import Unmet
 
 
 def decide_make_up(
@@ -54,29 +58,52 @@ def decide_make_up(
     if not isinstance(trigger, Trigger):
         return trigger
     schedule = state.schedules.by_id[command.schedule]
-    digest = hashlib.blake2b(command.schedule + instant.to_bytes(8), digest_size=DIGEST_BYTES).digest()
+    request = command.schedule + instant.to_bytes(8) + (command.instead_of or b"")
+    digest = hashlib.blake2b(request, digest_size=DIGEST_BYTES).digest()
     key, timetable = IdempotencyKey(digest, digest), calendar(schedule.plan)
     remembered, decision = previous_result(state, key, at), previous_outcome(state, trigger, at)
+    unmet = _unmet_without_other_remedy(state, schedule, instant, kept_since)
     if decision is None and isinstance(remembered, bytes):
         decision = _earlier_run(state, schedule, instant, remembered)
-    elif decision is None and not _has_no_other_remedy(state, schedule, instant, kept_since):
+    elif decision is None and command.instead_of is not None:
+        invalid = _invalid_instant(schedule, timetable, instant, at)
+        decision = invalid or _other_run(state, schedule, instant, command.instead_of)
+    elif decision is None and unmet is None:
         decision = _invalid_instant(schedule, timetable, instant, at) or _earlier_run(state, schedule, instant, None)
     decision = decision or decide_run(_with_date(trigger, timetable.date_of(instant)))
     if not isinstance(decision, Decision) or not decision.events:
         return decision
-    events: tuple[Event, ...] = (*decision.events, ScheduleMadeUp(command.schedule, instant, command.run, command.job))
+    after_failure = command.instead_of is not None or (unmet is not None and unmet.run is not None)
+    made_up = ScheduleMadeUp(command.schedule, instant, command.run, command.job, after_failure=after_failure)
+    events: tuple[Event, ...] = (*decision.events, made_up)
     definition = command.job if command.job in state.current else DEFAULT_DEFINITION
     if command.key is None and too_many_keys(state, definition, limits, wall_ms) is None:
         events += (key_used(state, key, command.run, definition, limits),)
     return Decision(decision.result, events)
 
 
-def _has_no_other_remedy(state: State, schedule: Schedule, instant: int, kept_since: int) -> bool:
-    """Whether the schedule owes the instant, and neither an unfinished run nor a retry can settle it."""
+def _unmet_without_other_remedy(state: State, schedule: Schedule, instant: int, kept_since: int) -> Unmet | None:
+    """The instant's row, if the schedule owes it, and neither an unfinished run nor a retry can settle it."""
     owed = state.owed.by_id.get(schedule.schedule)
     if owed is None or NEVER != schedule.next_due <= instant or any(each.instant == instant for each in owed.pending()):
-        return False
-    return any(each.instant == instant and each.run_to_retry(kept_since) is None for each in owed.unmet())
+        return None
+    rows = (each for each in owed.unmet() if each.instant == instant)
+    return next((each for each in rows if each.run_to_retry(kept_since) is None), None)
+
+
+# The state forgets how a run ended, and only the history has its tries and retries. So this trusts the caller, unless
+# the state knows better.
+def _other_run(state: State, schedule: Schedule, instant: int, failed: RunId) -> Decision | NotPossible | None:
+    """The result for an instant that must not get a new run instead of this one."""
+    if not schedule.is_paused and NEVER != schedule.next_due <= instant:
+        return NotPossible(f"{utc_seconds(instant)} has not been fired or skipped yet, so no run of it has failed.")
+    if status_of(state, failed) not in (None, RunStatus.FAILED):
+        return NotPossible(f"The run {run_id_text(failed)} has not failed.")
+    owed = state.owed.by_id.get(schedule.schedule)
+    unfinished = [] if owed is None else owed.runs_for(instant)
+    recorded = (row.run for row in schedule.rows() if row.first == instant and row.run is not None)
+    latest = unfinished[-1] if unfinished else next(recorded, failed)
+    return None if latest == failed else Decision(RunsAccepted((latest,), replayed=True))
 
 
 def with_owed_instant(

@@ -12,7 +12,7 @@ from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, UnknownSched
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules, ShowBackup
 from slimjobs.eventlog.events.aliases import parse_schedule
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.http.context import ApiContext, RequestContext
@@ -27,6 +27,7 @@ from slimjobs.http.routes.common.idempotency import idempotency_key, key_problem
 from slimjobs.http.routes.common.parameter_filter import PARAM
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import (
+    ID,
     JOB,
     KEY,
     STALE,
@@ -50,6 +51,17 @@ FROM: Final = integer("from", 0, MAX_MS, 0, 0, "Start of the period (Unix ms).")
 TO: Final = integer("to", 0, MAX_MS, MAX_MS, MAX_MS, "End of the period (Unix ms).")
 LIMIT: Final = integer("limit", 1, MAX_FIRES, MAX_FIRES, 10, "Maximum number, latest first.")
 FOR: Final = instant("for", "A past time at which the schedule skipped a run, to make up for. It needs `operate`.")
+INSTEAD_OF: Final[Parameter[RunId | None]] = Parameter(
+    name="insteadOf",
+    location="query",
+    schema={"type": "string", "pattern": ID},
+    example=examples.ID,
+    description="With `for`: the failed run with which that time last fired or was made up. The time then gets one new "
+    "run, with the schedule's present input.",
+    parse=parse_run_id,
+    default=None,
+    expected="the id of a run",
+)
 OWNER: Final[Parameter[str]] = Parameter(
     "owner", "query", {"type": "string", "minLength": 1}, "ci", "The `Owner` of the schedules.", str, "", required=True
 )
@@ -234,7 +246,7 @@ async def _set_paused(
     "Trigger a run of a schedule now, in addition to its regular ones or for a missed one",
     ENQUEUED,
     refusals=(*ENQUEUE, UnknownSchedule),
-    parameters=(JOB, SCHEDULE, FOR, KEY),
+    parameters=(JOB, SCHEDULE, FOR, INSTEAD_OF, KEY),
 )
 async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text, key = arguments[JOB], arguments[SCHEDULE], arguments[KEY]
@@ -245,12 +257,14 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
     [run] = api.service.new_run_ids(1)
     missed = arguments[FOR]
+    failed = arguments[INSTEAD_OF]
+    if failed is not None and missed is None:
+        raise bad_request("'insteadOf' needs 'for', the time of that run.")
     path = f"/job-schedules/{job}/{schedule_id_text(schedule)}/run"
-    digests = idempotency_key(key, path, context, () if missed is None else (missed,))
-    reply = await api.command(
-        commands.RunSchedule(job, schedule, run, key=digests, instant=missed, **context.rights.as_fields()),
-        context,
-    )
+    digests = idempotency_key(key, path, context, tuple(each for each in (missed, failed) if each is not None))
+    rights = context.rights.as_fields()
+    command = commands.RunSchedule(job, schedule, run, key=digests, instant=missed, instead_of=failed, **rights)
+    reply = await api.command(command, context)
     if isinstance(reply.value, commands.RunsAccepted):
         warnings = _owed_warnings(job, text, reply.value)
         return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index, warnings)

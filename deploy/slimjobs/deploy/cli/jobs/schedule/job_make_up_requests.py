@@ -106,8 +106,10 @@ class RemoteJob:
             outcome = retry_run(self._client, order.failed_run)
             return OrderResult(outcome.new_run, error=outcome.error)
         try:
-            created, is_new = trigger_schedule(self._client, self.job, order.schedule, order.instant)
+            created, is_new = trigger_schedule(self._client, self.job, order.schedule, order.instant, order.instead_of)
         except RequestRefused as refused:
+            if order.instead_of is not None and "insteadOf" in refused.detail:  # release 0.8.0 does not know it
+                return self._request(order._replace(instead_of=None))
             if refused.status not in REFUSALS_OF_ONE_RUN:
                 raise
             return OrderResult(error=str(refused))

@@ -40,9 +40,12 @@ class MakeUpOutcome(NamedTuple):
     error: str | None = None
 
 
-def trigger_schedule(client: Client, job: str, schedule: str, instant: int | None) -> tuple[Row, bool]:
+def trigger_schedule(
+    client: Client, job: str, schedule: str, instant: int | None, instead_of: str | None = None
+) -> tuple[Row, bool]:
     """Run a schedule now, or for a past instant. Returns the response, and whether its run is new."""
-    response = client.request("POST", with_query(f"{schedule_path(job, schedule)}/run", {"for": instant}))
+    query = {"for": instant, "insteadOf": instead_of}
+    response = client.request("POST", with_query(f"{schedule_path(job, schedule)}/run", query))
     return response.body, "idempotent-replayed" not in map(str.lower, response.headers)
 
 

@@ -213,3 +213,12 @@ def test_retry_finds_its_schedule_without_a_search_of_all():
         return lines
 
     assert lines_of_last_retry(80) <= lines_of_last_retry(10)
+
+
+def test_resume_keeps_the_outcome_of_a_time_that_was_made_up_during_the_pause():
+    scene = Scene([DAILY])
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), True, internal=True))
+    scene.wait(10 * HOUR)
+    run = scene.succeed(make_up(scene, NINE))
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), False, internal=True))
+    assert last(scene) == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)

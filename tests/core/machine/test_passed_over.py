@@ -6,10 +6,15 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
+from slimjobs.core.decide.schedules.management import decide_declared
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.requests.queries import ListFires
+from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.schedules import ScheduleAdded
 from tests.core.machine.support.subscriptions import ACME, events, report, subscribe
 from tests.core.machine.support.work_scene import DAY, HOUR, Scene
+from tests.support.work import lines_of
 
 
 def at(text):
@@ -164,3 +169,31 @@ def test_edit_is_accepted_below_level_9_and_records_nothing():
     scene, result = moved_to_eight(event_level=8)
     assert result.row.plan.expression == "0 8 * * *"
     assert passed_over(scene) is None
+
+
+@pytest.mark.parametrize(("hour", "expected"), [(8, "15 08:00"), (7, "15 07:00")])
+def test_extension_passes_over_no_time_of_the_days_without_a_schedule(hour, expected):
+    scene = Scene()
+    subscribe(scene, replace(timed("0 9 * * *"), not_after="2023-11-15"))
+    wait_until(scene, "15 08:30")
+    subscribe(scene, replace(timed("0 8 * * *"), not_after="2023-11-15"))
+    wait_until(scene, "25 08:30")
+    subscribe(scene, replace(timed(f"0 {hour} * * *"), not_after="2023-12-31"))
+    assert passed_over(scene) == at(expected)
+
+
+def test_edit_of_many_declared_schedules_searches_no_calendar():
+    """The search takes up to a millisecond, and the leader decides about all declared schedules in one turn."""
+    old = [report(f"customer-{minute}", f"{minute} 9 * * *") for minute in range(20)]
+    new = [replace(each, time_zone="Europe/Paris", not_after="2030-01-01") for each in old]
+    scene = Scene(old)
+    wait_until(scene, "15 08:30")
+    now = scene.world.now.wall_ms
+    found = {each.timing: now + 1 for each in new}
+
+    def decide():
+        return decide_declared(scene.state, Source.CONFIGURATION, {"dump": new}, TimetableCache(), now, found)
+
+    passed = [each.passed_over for each in decide() if isinstance(each, ScheduleAdded)]
+    assert passed == [at(f"15 08:{minute:02}") for minute in range(20)]
+    assert lines_of(decide, "croniter") == lines_of(decide)

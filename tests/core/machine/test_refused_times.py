@@ -15,8 +15,9 @@ from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.leader import scheduler
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.waiting_times import TRIES_PER_TURN
+from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides, ParameterValue
-from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.runs import RunEnqueued, RunSucceeded
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleMadeUp, ScheduleSkipped
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.schedules.tables import CHANGES_KEPT, Schedules
@@ -429,3 +430,36 @@ def test_invalid_times_are_tried_once_and_then_cost_nothing(count, tries_by_turn
     scene.trigger(overrides=Overrides(parameters=(ParameterValue("FORMAT", "pdf"),)))
     scene.wait(MINUTE)
     assert tries_by_turn == []
+
+
+def test_make_up_does_not_replace_a_newer_run_of_its_key():
+    scene = Scene(jobs={"dump": replace(JOB, replace_queued=True, max_queued_jobs=4)})
+    subscribe(scene, replace(report(), overrides=Overrides(args=("acme", "old"), concurrency_key="acme")))
+    for _ in range(5):
+        scene.trigger("other")
+    scene.wait(10 * HOUR)
+    scene.succeed()
+    newer = scene.trigger(overrides=Overrides(args=("acme", "new"), concurrency_key="acme"))
+    work_off(scene, 8)
+    assert scheduled_runs(scene) == {("acme", NINE): 1}
+    assert newer in [each.run for each in events(scene, RunSucceeded)]
+
+
+def test_time_that_was_refused_below_level_9_never_waits():
+    """A full backup from then may be restored after the former cluster has made the time up."""
+    scene = refused_by_deployment(event_level=8)
+    state = restore(snapshot_frames(scene.state))
+    apply_events(state, (LevelRaised(9),))
+    assert waiting_time(state, state.schedules.by_id[ACME], scene.world.now.wall_ms) is None
+
+
+def test_make_up_by_hand_gets_the_run_of_the_leader_after_an_edit_of_a_declared_schedule():
+    scene = Scene([report()], jobs={"dump": replace(JOB, max_queued_jobs=1)})
+    scene.trigger("other")
+    scene.trigger("other")
+    scene.wait(9 * HOUR + 2)
+    work_off(scene, 4)
+    [made_up] = events(scene, ScheduleMadeUp)
+    scene.declare([report(deadline=7 * HOUR)])
+    result = scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), internal=True, instant=NINE))
+    assert result == commands.RunsAccepted((made_up.run,), replayed=True)

@@ -15,6 +15,7 @@ from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleSkipped
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.tables import NEVER, Schedules
+from tests.core.machine.support.alert_scene import AlertScene
 from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.subscriptions import ACME, NEEDS_FORMAT, NINE, deploy, events, report, subscribe
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, Scene
@@ -233,3 +234,31 @@ def test_times_after_the_end_do_not_shorten_the_grace_of_late_work():
 
     assert faults_with() == [("WorkLate", "dump")]
     assert faults_with(not_after="2023-11-15T11:00Z") == []
+
+
+def test_end_within_an_outage_keeps_its_earlier_times_owed():
+    scene = Scene()
+    subscribe(scene, report())
+    scene.outage(5 * DAY)
+    subscribe(scene, report(not_after="2023-11-18"))
+    assert [each.instant for each in scene.state.owed.by_id[ACME].unmet()] == [nine_on(15), nine_on(18)]
+
+
+def test_later_start_drops_the_owed_times_before_it():
+    scene = Scene()
+    subscribe(scene, report())
+    scene.outage(2 * DAY)
+    subscribe(scene, report(not_before="2023-11-17"))
+    assert scene.faults() == []
+
+
+def test_alert_that_an_earlier_end_closes_says_so_and_has_no_remedy():
+    scene = AlertScene()
+    subscribe(scene, report(deadline=10))
+    scene.outage(10 * HOUR)
+    scene.wait(10 * MINUTE)
+    subscribe(scene, report(deadline=10, not_after="2023-11-14"))
+    [message] = scene.wait(2 * HOUR)
+    [ended] = message.data["Ended"]
+    assert "NotBefore or NotAfter was changed" in ended["Text"]
+    assert not ended.get("Remedy")

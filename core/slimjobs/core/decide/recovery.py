@@ -12,7 +12,7 @@ from typing import Final
 from slimjobs.core.decide.runs.follow_ups import due_follow_ups
 from slimjobs.core.decide.schedules.management import Calendar, next_instant
 from slimjobs.core.decide.schedules.restore import skip_until_restore
-from slimjobs.core.decide.schedules.waiting import REFUSED_WAIT_LEVEL, blocked_instant
+from slimjobs.core.decide.schedules.waiting import blocked_instant
 from slimjobs.eventlog.events.archives import ArchiveForgotten
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised, MemberDropped, MemberNamed
 from slimjobs.eventlog.events.definitions import Source
@@ -23,6 +23,7 @@ from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleAdded, Sc
 from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.last_outcomes import LAST_OUTCOME_LEVEL
 
 PAUSE_NOTE: Final = "restored from a backup; the queued runs may have run after it was written"
 
@@ -63,7 +64,7 @@ def hold_back(state: State, calendar: Calendar, at: int) -> Iterator[Event]:
         if not schedule.is_paused:
             yield from _past_instants(schedule, calendar, at)
     added = sum(each.source is Source.API for each in state.schedules.by_id.values())
-    yield BackupRestored(state.cluster, state.index, added, is_full=state.level >= REFUSED_WAIT_LEVEL)
+    yield BackupRestored(state.cluster, state.index, added, is_full=state.level >= LAST_OUTCOME_LEVEL)
 
 
 # A pause with an end would let the runs start before anybody has looked at them, so it is replaced.

@@ -151,7 +151,7 @@ class ScheduleAdded(msgspec.Struct, frozen=True, array_like=True, tag=40, gc=Fal
     owed_from: int | None = None
     """The time of an edited plan's `not_before`. Earlier times are no longer owed."""
     owed_until: int | None = None
-    """The time of an edited plan's `not_after`. Later times are no longer owed."""
+    """The time of an edited plan's `not_after`, or the last instant up to it. Later times are no longer owed."""
 
 
 def added_by(author: Author | None, owner: str, administrator: str) -> str:

@@ -51,10 +51,13 @@ def note_repeat(state: State, schedule: Schedule, instant: int, run: RunId) -> N
 
 
 def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
-    if state.level >= LAST_OUTCOME_LEVEL:
-        may_have_run = event.detail == schedules.RESTORE_DETAIL
-        outcome = None if may_have_run else LastOutcome(TimeStatus.SKIPPED, event.last)
-        state.schedules.set_last_outcome(state.schedules.by_id[event.schedule], outcome)
+    """The times of a pause are skipped at its end, so the last one may have been made up for already."""
+    schedule = state.schedules.by_id[event.schedule]
+    last = schedule.last_outcome
+    if state.level < LAST_OUTCOME_LEVEL or (last is not None and last.instant == event.last and last.run is not None):
+        return
+    may_have_run = event.detail == schedules.RESTORE_DETAIL
+    state.schedules.set_last_outcome(schedule, None if may_have_run else LastOutcome(TimeStatus.SKIPPED, event.last))
 
 
 def note_end(state: State, event: RunEnd) -> None:

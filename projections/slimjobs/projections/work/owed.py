@@ -264,11 +264,15 @@ class OwedTable:
             self.drop_unmet(schedule, lambda each: each.instant <= through)
 
     def settle_after(self, schedule: ScheduleId, last: int) -> None:
-        """Settles all times after this one."""
+        """Settles all times after this one. If it lies within a range of missed times, it now ends that range."""
         if (owed := self.by_id.get(schedule)) is not None:
             rows = (each._replace(claim=Claim.SETTLED) if each.instant > last else each for each in owed.pending())
             owed.packed_pending = b"".join(starmap(_PENDING.pack, rows))
+            missed = [each for each in owed.unmet() if each.cause in MISSED]
+            is_known = any(each.instant == last for each in owed.unmet())
             self.drop_unmet(schedule, lambda each: each.instant > last)
+            if missed and missed[0].instant < last < missed[-1].instant and not is_known:
+                self.put_unmet(schedule, Unmet(last, missed[0].cause))
 
     def dismiss(self, schedule: ScheduleId) -> None:
         """Settles all times. A run that fails afterwards makes its time unmet again."""

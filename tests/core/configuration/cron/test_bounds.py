@@ -1,6 +1,6 @@
 """The start and end of a timetable, against the instants of the same timetable without them."""
 
-from datetime import datetime
+from datetime import date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -75,3 +75,12 @@ def test_first_and_last_possible_days_bound_nothing(zone):
 )
 def test_invalid_bound_names_its_fault(text, cause):
     assert cause in bound_complaint(text)
+
+
+@pytest.mark.parametrize("expression", ["0 0 * * *", "30 23 * * *", "30 2 * * *", "30 0 * * SUN", "0 9 L * *"])
+@pytest.mark.parametrize("zone", ["UTC", "Europe/Paris", "America/Nuuk", "America/Santiago", "Australia/Lord_Howe"])
+def test_instant_of_each_day_is_the_one_that_the_search_finds(expression, zone):
+    timetable = Timetable(parse_cron(expression), zone).between("2026-02-01", "2026-11-30")
+    days = (date(2026, 1, 1) + timedelta(days=number) for number in range(365))
+    found = [instant for day in days if (instant := timetable.instant_on(day)) is not None]
+    assert found == list(timetable.upto(0, 1 << 50))

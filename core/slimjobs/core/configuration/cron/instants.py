@@ -15,14 +15,14 @@ from __future__ import annotations
 import copy
 from bisect import bisect_left
 from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta
-from functools import cached_property
+from datetime import UTC, date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Final
 from zoneinfo import ZoneInfo
 
 from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.configuration.cron.grammar import LAST, CalendarDay, CronExpression, CronField
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.utc import EPOCH
 
 if TYPE_CHECKING:
     from croniter import croniter
@@ -51,27 +51,29 @@ class Timetable:
 
     def __init__(self, expression: CronExpression, zone: str, level: int = EVENT_LEVEL) -> None:
         self.expression = expression
-        self._zone = ZoneInfo(zone)
+        self.zone = ZoneInfo(zone)
+        self._built_croniter: list[croniter] = []  # a list, so that the copies of `between` share it
         self._last_found = 0, 0
         self.first_ms = _EARLIEST_MS
         self.last_ms = _LATEST_MS
         hours = expression.hours
         self._repeats = hours.wildcard or hours.stepped or (len(hours.values) == 24 and level >= FULL_HOUR_RANGE_LEVEL)
 
-    @cached_property
+    @property
     def _croniter(self) -> croniter:
-        return _new_croniter(self.expression)  # slow, and `count` does without it
+        if not self._built_croniter:
+            self._built_croniter.append(_new_croniter(self.expression))  # slow, and some methods do without it
+        return self._built_croniter[0]
 
     def between(self, not_before: str | None, not_after: str | None) -> Timetable:
         """A timetable with only the instants within these valid `bounds`."""
         if not_before is None and not_after is None:
             return self
         bounded = copy.copy(self)
-        bounded._croniter = self._croniter  # it is built once for all copies
         if not_before is not None:
-            bounded.first_ms = self._start_ms(bounds.start_ms(not_before, self._zone), not_before)
+            bounded.first_ms = self._start_ms(bounds.start_ms(not_before, self.zone), not_before)
         if not_after is not None:
-            bounded.last_ms = self._start_ms(bounds.end_ms(not_after, self._zone) + 1, not_after) - 1
+            bounded.last_ms = self._start_ms(bounds.end_ms(not_after, self.zone) + 1, not_after) - 1
         return bounded
 
     def _start_ms(self, start_ms: int, bound: str) -> int:
@@ -173,6 +175,18 @@ class Timetable:
             yield due
             due = self.next_after(due)
 
+    def instant_on(self, day: date) -> int | None:
+        """The first instant that is for this local day. It is much faster than a search."""
+        number = (day - EPOCH.date()).days
+        if not matches_day(self.expression, number):
+            return None
+        local = datetime.combine(day, time(self.expression.hours.values[0], self.expression.minutes.values[0]))
+        wall = int(local.replace(tzinfo=UTC).timestamp())
+        at = int(local.replace(tzinfo=self.zone).timestamp())
+        if at + self._offset(at) != wall:  # clocks skip that local time
+            at = self._next_change(at - DAY_SECONDS, at) or at
+        return at * 1000 if self.first_ms <= at * 1000 <= self.last_ms else None
+
     def date_of(self, instant_ms: int) -> str:
         """The local day that an instant is for, such as `2026-03-29`.
 
@@ -226,7 +240,7 @@ class Timetable:
             return None
 
     def _local(self, at: int) -> datetime:
-        return datetime.fromtimestamp(at, self._zone)
+        return datetime.fromtimestamp(at, self.zone)
 
     def _offset(self, at: int) -> int:
         """How far local time is ahead of UTC at this instant, in seconds."""
@@ -284,12 +298,12 @@ def _list(field: CronField) -> str:
 
 def matches_day(expression: CronExpression, day: int) -> bool:
     """Whether the expression matches any time of this day, counted from 1 January 1970."""
-    date = datetime.fromtimestamp(day * DAY_SECONDS, UTC)
-    on_day, on_weekday = date.day in expression.days.values, date.isoweekday() % 7 in expression.weekdays.values
+    moment = datetime.fromtimestamp(day * DAY_SECONDS, UTC)
+    on_day, on_weekday = moment.day in expression.days.values, moment.isoweekday() % 7 in expression.weekdays.values
     on = (on_day or on_weekday) if expression.either_day else (on_day and on_weekday)
     if on and (calendar_day := expression.calendar_day) is not None:
         if calendar_day.ordinal == LAST:
-            on = (date + timedelta(days=1 if calendar_day is expression.days else 7)).month != date.month
+            on = (moment + timedelta(days=1 if calendar_day is expression.days else 7)).month != moment.month
         else:
-            on = (date.day + 6) // 7 == calendar_day.ordinal
-    return on and date.month in expression.months.values
+            on = (moment.day + 6) // 7 == calendar_day.ordinal
+    return on and moment.month in expression.months.values

@@ -10,14 +10,11 @@ Each time belongs to the day that its run would get as its scheduled date, in th
 from __future__ import annotations
 
 import enum
+from collections.abc import Iterator
 from datetime import date, timedelta
-from typing import Final
 
 from slimjobs.core.configuration.cron.grammar import CronExpression
-from slimjobs.core.configuration.cron.instants import DAY_SECONDS, Timetable
-
-_SEARCHED_MS: Final = 33 * DAY_SECONDS * 1000
-"""The present month began less than this long ago, in every zone."""
+from slimjobs.core.configuration.cron.instants import Timetable
 
 
 class _Period(enum.Enum):
@@ -27,12 +24,18 @@ class _Period(enum.Enum):
     WEEK = enum.auto()
     MONTH = enum.auto()
 
-    def first_day(self, timetable: Timetable, instant: int) -> date:
-        """The start of the period that has this instant. A week begins on Monday."""
-        day = date.fromisoformat(timetable.date_of(instant))
+    def first_day(self, day: date) -> date:
+        """The start of the period that has this day. A week begins on Monday."""
         if self is _Period.WEEK:
             return day - timedelta(days=day.weekday())
         return day.replace(day=1) if self is _Period.MONTH else day
+
+    def days_from(self, day: date) -> Iterator[date]:
+        """This day and the rest of its period."""
+        first = self.first_day(day)
+        while self.first_day(day) == first:
+            yield day
+            day += timedelta(days=1)
 
 
 def passed_over_time(
@@ -43,17 +46,31 @@ def passed_over_time(
     `last_run_for` is the latest instant that has a run. `passed_before` was passed over by an earlier edit, and still
     has no run.
     """
+    if (old.expression.text, old.zone) == (new.expression.text, new.zone):  # only the bounds differ
+        return passed_before if passed_before is not None and new.first_ms <= passed_before <= new.last_ms else None
     period = _period_of(old.expression)
     if period is None or period is not _period_of(new.expression):
         return None
-    awaited = old.next_after(at) if passed_before is None else passed_before
-    first = new.next_after(at - _SEARCHED_MS)
-    if awaited is None or first is None or first > at:
-        return None
-    passed = new.latest(at, first)
-    present = period.first_day(new, passed)
-    has_run = last_run_for is not None and period.first_day(old, last_run_for) >= present
-    return passed if period.first_day(old, awaited) <= present and not has_run else None
+    # After a change of zone, the two plans may be in different periods. The latest one is asked first.
+    days = [_day_of(old, at), _day_of(new, at), _day_of(old, passed_before or at)]
+    for present in sorted(set(map(period.first_day, days)), reverse=True):
+        if last_run_for is not None and period.first_day(_day_of(old, last_run_for)) >= present:
+            return None
+        instant = _instant_in(new, period, present)
+        awaited = _instant_in(old, period, present)
+        if instant is not None and instant <= at and awaited is not None and (awaited > at or awaited == passed_before):
+            return instant
+    return None
+
+
+def _day_of(timetable: Timetable, at: int) -> date:
+    return date.fromisoformat(timetable.date_of(at))
+
+
+def _instant_in(timetable: Timetable, period: _Period, first_day: date) -> int | None:
+    """The timetable's only instant in the period that begins with this day."""
+    instants = map(timetable.instant_on, period.days_from(first_day))
+    return next((each for each in instants if each is not None), None)
 
 
 def _period_of(expression: CronExpression) -> _Period | None:

@@ -36,13 +36,22 @@ def with_past_times(
     if edited.plan.not_before is not None:
         edited = replace(edited, owed_from=timetable.first_ms)
     if edited.plan.not_after is not None:
-        edited = replace(edited, owed_until=timetable.last_ms)
+        edited = replace(edited, owed_until=_last_time_until(state, former, calendar, timetable.last_ms, at))
     if is_paused or state.level < PASSED_OVER_LEVEL:
         return edited
     passed_over = passed_over_time(
         calendar(former.plan), timetable, at, last_run_for=_last_run_for(former), passed_before=former.passed_over
     )
     return replace(edited, passed_over=passed_over)
+
+
+def _last_time_until(state: State, former: Schedule, calendar: Callable[[Plan], Timetable], end: int, at: int) -> int:
+    """The last instant up to the new end, if the schedule may owe times on both sides of it; otherwise that end."""
+    owed = state.owed.by_id.get(former.schedule)
+    oldest = former.next_due if owed is None else owed.oldest
+    if oldest == NEVER or not oldest <= end < at:
+        return end
+    return calendar(former.plan).latest(end, oldest)
 
 
 def _last_run_for(schedule: Schedule) -> int | None:

@@ -30,7 +30,7 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleMadeUp
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.runs.listing import status_of
-from slimjobs.projections.schedules.ledger import LedgerOutcome
+from slimjobs.projections.schedules.ledger import LedgerOutcome, TimeStatus
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.views import RunStatus
@@ -153,6 +153,15 @@ def _earlier_run(state: State, schedule: Schedule, instant: int, remembered: obj
     if fired is None and state.run_state(regular) is not None:
         fired = regular
     if fired is None and instant != schedule.last_fired:
-        return None
+        return _make_up_of_predecessor(schedule, instant)
     run = "" if fired is None else f" as the run {run_id_text(fired)}"
     return NotPossible(f"{utc_seconds(instant)} was not missed: it fired{run}. To repeat that run, retry it.")
+
+
+def _make_up_of_predecessor(schedule: Schedule, instant: int) -> Decision | None:
+    """An edited declared schedule has a new ledger, but it takes over the last outcome."""
+    last = schedule.last_outcome
+    if last is None or last.run is None or last.instant != instant:
+        return None
+    is_without_success = last.status in (TimeStatus.FAILED, TimeStatus.CANCELLED)
+    return None if is_without_success else Decision(RunsAccepted((last.run,), replayed=True))

@@ -11,17 +11,14 @@ Only a schedule's latest time can wait, and only until its starting deadline.
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.schedules.firing import is_too_late
-from slimjobs.projections.schedules.ledger import LedgerOutcome
+from slimjobs.projections.schedules.ledger import LastOutcome, LedgerOutcome, TimeStatus
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.owed import Cause, Unmet
-
-REFUSED_WAIT_LEVEL: Final = 9
-"""The event level from which a refused time waits."""
 
 
 class WaitingTime(NamedTuple):
@@ -52,10 +49,11 @@ def blocked_instant(schedule: Schedule) -> int | None:
 
 
 # The folds clear `missed_at` at a dismissal, a change of the times, a make-up, a run by hand and a full restore.
+# Below event level 9 they keep no last outcome, so a time that was refused then never waits.
 def _is_refusal_owed(state: State, schedule: Schedule) -> bool:
     """Whether the latest instant was refused, is still owed, and has seen no pause since."""
     owed = state.owed.by_id.get(schedule.schedule)
-    if state.level < REFUSED_WAIT_LEVEL or owed is None or schedule.missed_at == NEVER:
+    if owed is None or schedule.last_outcome != LastOutcome(TimeStatus.SKIPPED, schedule.missed_at):
         return False
     if owed.last_pause is not None and owed.last_pause[1] >= schedule.missed_at:
         return False

@@ -8,6 +8,7 @@ from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionKind
+from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.machine.alerts.advice import failures_command, for_dropped_follow_up, for_removed_job, for_undone
 from slimjobs.core.machine.alerts.problems import alert_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
@@ -135,6 +136,8 @@ class Outcomes:
             return Closure("it is unknown whether all its work was done", failures_command(job, since))
         if not work.undone:
             return None
+        if all(map(self._is_out_of_bounds, work.undone)):
+            return Closure("its schedule's NotBefore or NotAfter was changed, so its work is no longer due", "")
         return Closure(self._reason(fault, work), self.remedy(fault) or f"wait for its run: slimjobs list {job}")
 
     def _reason(self, fault: AnyFault, work: UndoneList) -> str:
@@ -160,7 +163,10 @@ class Outcomes:
     def remedy(self, fault: AnyFault) -> str:
         """The commands for a fault's work. It is empty if that work is done, under way or unknown."""
         work = self._work(fault)
-        if work is None or not (undone := [each for each in work.undone if not self._is_under_way(each)]):
+        if work is None:
+            return ""
+        undone = [each for each in work.undone if not self._is_under_way(each) and not self._is_out_of_bounds(each)]
+        if not undone:
             return ""
         if self._is_removed(fault.job, work):
             return for_removed_job(undone[-1])
@@ -179,6 +185,11 @@ class Outcomes:
 
     def _schedule(self, undone: Undone) -> Schedule | None:
         return None if undone.schedule is None else self._state.schedules.by_id.get(undone.schedule)
+
+    def _is_out_of_bounds(self, undone: Undone) -> bool:
+        schedule = self._schedule(undone)
+        instant = undone.scheduled_at
+        return schedule is not None and instant is not None and not bounds.includes(schedule.plan, instant)
 
     def _is_removed(self, job: str, work: UndoneList) -> bool:
         return work.was_declared and job not in self._state.current

@@ -165,7 +165,7 @@ class Scheduler:
         is_blocked = schedule.plan.concurrency is ConcurrencyPolicy.FORBID and bool(schedule.unfinished)
         if time is None or is_blocked or not is_time_zone(schedule.plan.time_zone):
             return TryResult.DONE
-        decide_run = self._run_factory(schedule, now, stops_at_half=time.was_refused)
+        decide_run = self._run_factory(schedule, now, was_refused=time.was_refused)
         request = firing.run_request(schedule, self._timetables(schedule.plan), time.instant, context)
         cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=time.instant))
@@ -185,18 +185,28 @@ class Scheduler:
         position = self._journal.append((*decision.events, made_up), cause, now.wall_ms, new_work=True, actors=actors)
         return TryResult.NO_ROOM if position is None else TryResult.DONE
 
-    def _run_factory(self, schedule: Schedule, now: Now, *, stops_at_half: bool = False) -> firing.RunFactory:
+    def _run_factory(self, schedule: Schedule, now: Now, *, was_refused: bool = False) -> firing.RunFactory:
+        """A run that `was_refused` stops at half of each limit. It replaces no queued run, which would be newer."""
+
         def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
             trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
             state, settings = self._journal.state, self._settings
             if (forbidden := firing.forbid_fallback(state, schedule)) is not None:
                 return forbidden
-            if stops_at_half and waiting.is_half_full(state, schedule.job, limits):
+            if was_refused and waiting.is_half_full(state, schedule.job, limits):
                 return _HALF_FULL
             # Schedules from the API may not use the reserved tenth of the limits. For those of external callers,
             # `decide_trigger` deducts it.
             limits = limits.of(may_use_reserve=schedule.source is not Source.API) if trigger.rights.is_admin else limits
-            return decide_trigger(state, trigger, limits, settings.image_required, now.wall_ms, records_refusal=True)
+            return decide_trigger(
+                state,
+                trigger,
+                limits,
+                settings.image_required,
+                now.wall_ms,
+                replaces=not was_refused,
+                records_refusal=True,
+            )
 
         return lambda requested: self._memory.decide_new_work(lambda limits: decide(requested, limits))
 

@@ -155,3 +155,9 @@ def test_declared_schedules_that_are_edited_together_keep_their_own_runs(former,
     keys = {key: value for key, value in edited.items() if key in ("NotAfter", "TimeZone")}
     planned = plan(changes, [run("a")], [schedule("A", **keys), schedule("B", Schedule="0 7 * * *", **keys)])
     assert [(each.schedule.id, each.doubt) for each in planned.open_times] == [("B", Doubt.FORMER_TIMES)]
+
+
+def test_run_that_an_edit_has_fired_in_its_own_millisecond_has_the_former_input():
+    [time] = plan([edit(DUE, Args=["former"])], [run(status="Failed")]).open_times
+    assert time.planned.state == "Missed"
+    assert time.instead_of == "of own"

@@ -273,7 +273,8 @@ def _skip_reason(fires: Iterable[Row], instant: int) -> str | None:
 def _open_time(
     schedule: SchedulePast, zone: tzinfo, instant: int, runs: list[InstantRun], doubt: Doubt | None, complete_from: int
 ) -> OpenTime:
-    planned = plan_instant(instant, runs, schedule.id, schedule.replaced_at, complete_from)
+    # An edit first fires a time that is due. So a run from the edit's own millisecond may have the former input.
+    planned = plan_instant(instant, runs, schedule.id, schedule.replaced_at + 1, complete_from)
     if doubt is not None:
         newest = min(runs, key=lambda run: run.age, default=None)
         return OpenTime(schedule, zone, PlannedInstant(instant, PieceOutcome.UNKNOWN, newest), doubt)

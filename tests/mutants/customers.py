@@ -10,6 +10,7 @@ from tests.mutants.mutant import Mutant
 MODEL: Final = tuple(
     f"simulation/test_customers.py::test_model_agrees_with_log_audit_and_what_if[{seed}]" for seed in (269, 259, 119)
 )
+INCIDENTS: Final = ("simulation/test_incidents.py::test_each_due_time_is_done_once_after_the_incidents",)
 ADDITION: Final = "core/decide/schedules/addition.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -75,6 +76,41 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "state.schedules.by_id[event.schedule] if event.replaces else None",
         "None",
         MODEL,
+    ),
+    Mutant(
+        "times-of-a-pause-are-made-up",
+        "core/work/job_plan.py",
+        "if span.is_paused and instant >= complete_from:",
+        "if False:",
+        INCIDENTS,
+    ),
+    Mutant(
+        "plan-ignores-the-present-bounds",
+        "core/work/job_plan.py",
+        "min(span.until, timetable.last_ms, present.last_ms)",
+        "min(span.until, timetable.last_ms)",
+        INCIDENTS,
+    ),
+    Mutant(
+        "second-person-gets-a-second-run",
+        "core/decide/schedules/make_up.py",
+        "        decision = _earlier_run(state, schedule, instant, remembered)\n",
+        "        pass\n",
+        INCIDENTS,
+    ),
+    Mutant(
+        "waiting-misses-a-mended-deployment",
+        "core/machine/leader/waiting_times.py",
+        "state.clock.resets, state.next_version, ",
+        "state.clock.resets, ",
+        INCIDENTS,
+    ),
+    Mutant(
+        "last-outcome-ignores-a-retry",
+        "projections/work/last_outcomes.py",
+        '"""Notes a retry or a make-up."""\n    if awaits_success(state, schedule, instant):',
+        '"""Notes a retry or a make-up."""\n    if False:',
+        INCIDENTS,
     ),
     Mutant(
         "resume-restarts-the-waiting",

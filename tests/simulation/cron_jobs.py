@@ -16,7 +16,7 @@ from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.state import State
-from tests.simulation import renames
+from tests.simulation import customers, renames
 from tests.simulation.checkers.invariants import CheckCounter, Invariant
 from tests.simulation.engine.discovery import SimulatedDiscovery
 from tests.simulation.engine.world import definition
@@ -83,7 +83,7 @@ class CronJobs:
                     self._checked.count(Invariant.DECLARED)
                     ever = [each.definition for each in self._ever.get(name, ())]
                     assert declared in ever, f"no CronJob has declared {declared} as {name}"
-                case DefinitionRemoved(name) if not name.startswith(renames.PREFIX):
+                case DefinitionRemoved(name) if not name.startswith(renames.PREFIX) and name != customers.JOB:
                     self._checked.count(Invariant.DECLARED)
                     assert name in self._ever, f"{name} is removed, which no CronJob has ever declared"
 

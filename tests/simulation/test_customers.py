@@ -14,10 +14,13 @@ from tests.core.audit.what_if.support.reproduction import END_OF_TIME, periods
 from tests.simulation.customers import CASE_PREFIX
 from tests.simulation.faults import TABLE
 from tests.simulation.scenario import Scenario
-from tests.simulation.simulation import Simulation
+from tests.simulation.simulation import Simulation, play
 
 SEEDS = (119, 259, 269)
 """They have schedules, three nodes with their disks in memory, and one configuration."""
+
+TROUBLED_SEEDS = (940005, 940024)
+"""Their customers have trouble."""
 
 RATES = {"lose-forwarded-responses": 4, "transfer": 2, "crash": 1, "cut": 0.5}
 CASES = {
@@ -49,6 +52,7 @@ def played(seed):
     simulation = Simulation(Scenario(seed))
     simulation.table = {fault: RATES[fault.name] for fault in TABLE if fault.name in RATES}
     simulation.fault_interval_ns = simulation.load_ns = 15 * SECOND
+    simulation.customers.has_trouble = False
     simulation.world.plans = {}
     simulation.world.moves_ms = (500, 8000)
     simulation.run()
@@ -76,6 +80,14 @@ def test_model_agrees_with_log_audit_and_what_if(seed):
         assert all(arguments[run] == recorded[run] for run in fired.values())
         skipped = sum(each.count for each in own if isinstance(each, ScheduleSkipped))
         assert len(fired) + skipped == len(customer.outcomes)
+
+
+def test_ordinary_seeds_reach_bounds_and_refused_times():
+    results = [play(Scenario(seed, seconds=300)) for seed in TROUBLED_SEEDS]
+    assert [each.failure for each in results if each.failure] == []
+    counted = {name for each in results for name in each.fault_counts}
+    assert CASE_PREFIX + "refused times made up by the leader" in counted
+    assert CASE_PREFIX + "times outside the bounds" in counted
 
 
 def test_model_reaches_its_cases():

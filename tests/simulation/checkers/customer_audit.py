@@ -4,19 +4,26 @@ from slimjobs.core.audit.schedules import InstantOutcome, ScheduleAudit
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.projections.fold import apply
 from slimjobs.projections.state import State
-from tests.simulation.checkers.customer_checker import Report
+from tests.simulation.checkers.customer_model import Report
 
 END_OF_TIME = 1 << 60
 
 
 def check_audit(checker, records):
-    """The audit has each due time of a customer once, with the model's run or reason. `records` have their indices."""
+    """The audit has each due time of a customer once, with the model's run or reason, and each make-up.
+
+    `records` have their indices.
+    """
     audit = ScheduleAudit(State().schedules)
     for _, record in records:
         audit.read(record)
     found = {customer: [] for customer in checker.customers}
+    made_up = {customer: [] for customer in checker.customers}
     for line in audit.lines(0, END_OF_TIME, TimetableCache()):
         if (customer := checker.by_schedule.get(line.schedule)) is None:
+            continue
+        if line.outcome is InstantOutcome.MADE_UP:
+            made_up[customer].append((line.instant, line.run))
             continue
         assert line.outcome in (InstantOutcome.FIRED, InstantOutcome.LATE, InstantOutcome.SKIPPED), line
         instants = [each for each in customer.outcomes if line.instant <= each <= line.until]
@@ -24,6 +31,7 @@ def check_audit(checker, records):
         found[customer] += [(each, line.run or line.reason) for each in instants]
     for customer, audited in found.items():
         assert sorted(audited) == sorted(customer.outcomes.items()), f"the audit of {customer} has {audited}"
+        assert sorted(made_up[customer]) == sorted(customer.made_up), f"the audit has the make-ups {made_up[customer]}"
 
 
 def check_replay(checker, records):

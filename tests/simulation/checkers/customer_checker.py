@@ -1,88 +1,20 @@
 """What an application knows of its customers' schedules, compared with the log and with its responses.
 
 The model has its own calendar and rules. From the log it takes only which request took effect when, and what became of
-each due time.
+each due time and each run.
 """
 
-from bisect import bisect_right
-from dataclasses import dataclass, field
-from typing import NamedTuple
+from dataclasses import dataclass
 
 from slimjobs.core.decide import commands, errors
 from slimjobs.eventlog.events import runs, schedules
 from slimjobs.eventlog.events.cluster import ClockReset
 from tests.simulation.checkers.client_checker import NOT_APPLIED
+from tests.simulation.checkers.customer_model import Customer, Report, Run, Subscription
+from tests.simulation.checkers.customer_waits import WaitChecker
 from tests.simulation.checkers.invariants import Invariant
 
-MINUTE_MS = 60_000
-TIMES = {"* * * * *": (1, 0), "*/2 * * * *": (2, 0), "1-59/2 * * * *": (2, 1), "*/3 * * * *": (3, 0)}
-"""For each expression: a divisor, and the remainder of the minutes at which it is due."""
-
 CHANGES = (schedules.ScheduleAdded, schedules.ScheduleRemoved, schedules.SchedulePaused, schedules.ScheduleResumed)
-
-
-class Report(NamedTuple):
-    """What a customer has chosen."""
-
-    times: str
-    arguments: tuple
-    policy: str
-    deadline_seconds: int
-
-    @classmethod
-    def of(cls, plan):
-        return cls(plan.expression, plan.overrides.args, plan.concurrency, plan.starting_deadline_seconds)
-
-    def is_due(self, minute):
-        divisor, remainder = TIMES[self.times]
-        return minute % divisor == remainder
-
-
-class Subscription(NamedTuple):
-    """A schedule in force."""
-
-    report: Report
-    is_paused: bool
-
-
-@dataclass(eq=False)
-class Customer:
-    """Everything that is known of one alias of one job."""
-
-    job: str
-    alias: str
-    history: list = field(default_factory=lambda: [(0, None)])
-    """Its `Subscription`, or None, from each index of the log on."""
-    seen_until: int = 0
-    due: dict = field(default_factory=dict, repr=False)
-    """The times without an outcome yet, each with the `Subscription` that was in force then."""
-    outcomes: dict = field(default_factory=dict, repr=False)
-    """For each time, its run or the reason why it has none."""
-    unfinished: set = field(default_factory=set, repr=False)
-
-    def __str__(self):
-        return f"{self.job}/{self.alias}"
-
-    @property
-    def subscription(self):
-        return self.history[-1][1]
-
-    def subscription_at(self, index):
-        return self.history[bisect_right(self.history, index, key=lambda each: each[0]) - 1][1]
-
-    def advance(self, at):
-        """Note the times that have come by now."""
-        if self.subscription is not None:
-            for minute in range(self.seen_until // MINUTE_MS + 1, at // MINUTE_MS + 1):
-                if self.subscription.report.is_due(minute):
-                    self.due[minute * MINUTE_MS] = self.subscription
-        self.seen_until = at
-
-    def reset_clock(self, at):
-        """Later times have not come after all."""
-        self.seen_until = min(self.seen_until, at)
-        self.due = {instant: each for instant, each in self.due.items() if instant <= at}
-        self.outcomes = {instant: each for instant, each in self.outcomes.items() if instant <= at}
 
 
 @dataclass
@@ -120,7 +52,9 @@ class CustomerChecker:
         self.customers = customers
         self.requests = {}
         self.by_schedule = {}
+        self.waits = WaitChecker(checked, count_case)
         self._owners = {}
+        self._runs = {}
         self._checked, self._count_case = checked, count_case
 
     # The log ----------------------------------------------------------------------------------------------------------
@@ -133,7 +67,11 @@ class CustomerChecker:
         actor = record.actor_at(0)
         if actor is not None and actor.request_id in self.requests:
             self._read_request(self.requests[actor.request_id], index, record)
-            return
+        else:
+            self._read_events(record)
+        self.waits.read(self.customers, record)
+
+    def _read_events(self, record):
         for event in record.events:
             if (customer := self.by_schedule.get(getattr(event, "schedule", None))) is not None:
                 self._checked.count(Invariant.CUSTOMERS_APART)
@@ -141,6 +79,8 @@ class CustomerChecker:
                 self._read_outcome(customer, event, record)
             elif getattr(event, "run", None) in self._owners:
                 self._read_run(self._owners[event.run], event, record)
+            elif isinstance(event, runs.RunEnqueued) and event.retry_of in self._owners:
+                self._read_retry(event)
 
     def _read_request(self, request, index, record):
         customer = request.customer
@@ -161,7 +101,7 @@ class CustomerChecker:
         self._checked.count(Invariant.CUSTOMER_TIMES)
         assert not customer.due, f"{request} passes over the times {list(customer.due)}"
         self._count_change(request, before, after, record.at)
-        customer.history.append((index, after))
+        customer.change(index, after, record.at)
 
     def _count_change(self, request, before, after, at):
         customer = request.customer
@@ -183,30 +123,58 @@ class CustomerChecker:
         customer.advance(record.at)
         if isinstance(event, schedules.ScheduleFired):
             self._fired(customer, event, record)
+        elif isinstance(event, schedules.ScheduleMadeUp):
+            self._made_up(customer, event, record)
         elif isinstance(event, schedules.ScheduleSkipped):
             instants = [each for each in customer.due if event.first <= each <= event.last]
             assert len(instants) == event.count, f"{event} differs from the times of {customer}: {instants}"
             for instant in instants:
                 assert _is_good_reason(event.reason, customer, instant, record.at, request), f"{customer} loses {event}"
-                del customer.due[instant]
-                customer.outcomes[instant] = str(event.reason)
+                customer.decide(instant, str(event.reason))
                 self._count_case(f"times skipped as {event.reason}")
 
     def _fired(self, customer, event, record):
         assert event.instant in customer.due, f"{event} is not due for {customer}"
-        report, is_paused = customer.due.pop(event.instant)
+        report, is_paused = customer.due[event.instant]
         assert not is_paused, f"{event} fires while {customer} is paused"
+        customer.decide(event.instant, event.run)
+        self._read_new_run(customer, event, record, report)
+        self._count_case("times with a run")
+
+    def _made_up(self, customer, event, record):
+        self._checked.count(Invariant.CUSTOMER_MAKE_UPS)
+        time = customer.times.get(event.instant)
+        assert time is not None, f"{event} was never due for {customer}"
+        assert not time.subscription.is_paused, f"{event} is for a time during a pause of {customer}"
+        assert customer.outcomes[event.instant] != "Overlap", f"{event} is for a time that Forbid skipped"
+        assert time.state in ("Missed", "Failed"), f"{event} is for a time that is {time.state}"
+        assert event.after_failure == bool(time.runs), f"{event} is for a time with the runs {time.runs}"
+        assert customer.subscription.report.includes(event.instant), f"{event} is outside the bounds of {customer}"
+        if _is_by_schedule(record):
+            self.waits.check_make_up(customer, event.instant, record.at)
+        else:
+            self._count_case("new runs after a failure" if time.runs else "times made up by a command")
+        customer.made_up.append((event.instant, event.run))
+        self._read_new_run(customer, event, record, customer.subscription.report)
+
+    def _read_new_run(self, customer, event, record, report):
         [run] = (each for each in record.events if isinstance(each, runs.RunEnqueued))
         expected = event.run, customer.job, report.arguments, event.instant
         assert (run.run, run.job, run.overrides.args, run.scheduled_at) == expected, f"{run} is not {report}"
         assert run.run not in self._owners, f"{run} has the id of an earlier run"
-        customer.outcomes[event.instant] = run.run
-        self._own(customer, run.run)
-        self._count_case("times with a run")
+        assert bool(run.overrides.parameters) == report.has_format, f"{run} is not {report}"
+        self._own(customer, Run(run.run, customer.times[event.instant], record.at, _is_by_schedule(record)))
+
+    def _read_retry(self, event):
+        original = self._runs[event.retry_of]
+        is_by_schedule = original.is_by_schedule and bool(event.requeues)
+        self._own(self._owners[event.retry_of], Run(event.run, original.time, original.input_at, is_by_schedule))
 
     def _own(self, customer, run):
-        self._owners[run] = customer
-        customer.unfinished.add(run)
+        self._owners[run.id] = customer
+        self._runs[run.id] = run
+        run.time.runs.append(run)
+        customer.unfinished[run.id] = run
 
     def _read_run(self, customer, event, record):
         actor = record.actor_at(0)
@@ -215,10 +183,10 @@ class CustomerChecker:
             assert self.by_schedule.get(actor.schedule) is customer, f"another schedule deletes a run of {customer}"
             assert customer.subscription.report.policy == "Replace", f"{customer} has not asked for {event}"
             self._count_case("runs replaced")
-        if isinstance(event, runs.RunFailed) and event.requeued_as is not None:
-            self._own(customer, event.requeued_as)
-        if isinstance(event, runs.RunSucceeded | runs.RunFailed | runs.RunDeleted):
-            customer.unfinished.discard(event.run)
+        if isinstance(event, runs.RunStopping) and event.reason == "Cancelled":
+            self._runs[event.run].is_stopping = True
+        if isinstance(event, runs.RunSucceeded | runs.RunFailed | runs.RunDeleted) and event.run in customer.unfinished:
+            customer.unfinished.pop(event.run).state = _end_state(event)
 
     # Responses --------------------------------------------------------------------------------------------------------
 
@@ -251,6 +219,16 @@ class CustomerChecker:
             assert (row.job, row.alias, Report.of(row.plan), row.paused) == (customer.job, customer.alias, *found), row
             is_new = request.index == response.index and customer.subscription_at(response.index - 1) is None
             assert is_new or not response.value.is_new, f"{request} has added nothing"
+
+
+def _is_by_schedule(record):
+    return record.cause.startswith("schedule ")
+
+
+def _end_state(event):
+    if isinstance(event, runs.RunSucceeded):
+        return "Succeeded"
+    return "Failed" if isinstance(event, runs.RunFailed) and event.reason != "Cancelled" else "Cancelled"
 
 
 def _is_good_reason(reason, customer, instant, at, request):

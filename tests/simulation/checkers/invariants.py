@@ -36,6 +36,8 @@ class Invariant(enum.StrEnum):
     MADE_UP = "only a past instant without a run is made up for, and a scheduled run knows its instant"
     CUSTOMER_TIMES = "each due time of a customer has one run, with the plan that was in force then, or a good reason"
     CUSTOMER_REQUESTS = "a customer's request takes effect at most once, as its response says, and only for a change"
+    CUSTOMER_MAKE_UPS = "only a due time without a success or an unfinished run is made up for, within the bounds"
+    CUSTOMER_WAITS = "the leader makes up a refused time while it waits and would be accepted, and only then"
     CUSTOMERS_APART = "nothing that is done for one customer changes another's schedule or runs"
     CUSTOMERS_AUDITED = "the audit of schedules and a replay agree with the model of the customers"
     START_DEADLINE = "a run fails its start deadline only when that has passed and no attempt runs"

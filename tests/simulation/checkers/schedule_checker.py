@@ -214,7 +214,8 @@ class ScheduleChecker:
     def _made_up(self, event: schedules.ScheduleMadeUp, record: Record) -> None:
         self._knows_instant(event, record)
         assert _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant <= record.at
-        assert (event.schedule, event.instant) not in self.fired | self.made_up, f"{event} is a second run"
+        has_run = (event.schedule, event.instant) in self.fired | self.made_up
+        assert event.after_failure or not has_run, f"{event} is a second run"
         self.made_up.add((event.schedule, event.instant))
         expected = self.schedules[event.schedule]
         if record.cause.startswith(causes.SCHEDULE_PREFIX):
@@ -272,7 +273,7 @@ def _is_attempt(event: object) -> bool:
 
 
 def _timetable(plan: schedules.Plan) -> Timetable:
-    return Timetable(parse_cron(plan.expression), plan.time_zone)
+    return Timetable(parse_cron(plan.expression), plan.time_zone).between(plan.not_before, plan.not_after)
 
 
 def _next(timetable: Timetable, after: int) -> int:

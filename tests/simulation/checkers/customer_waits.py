@@ -1,0 +1,118 @@
+"""Checks that the leader makes up a customer's refused time when it should, and only then.
+
+A refused time waits until a dismissal, a pause, a removal, a change of the times, a run by hand, the next time or its
+deadline. Meanwhile it gets its run as soon as the job accepts its input, the queue is less than half full, and `Forbid`
+has no earlier run to wait for.
+"""
+
+from collections import Counter
+
+from slimjobs.eventlog.events import cluster, runs, schedules
+from tests.simulation.checkers.customer_model import MINUTE_MS
+from tests.simulation.checkers.invariants import Invariant
+
+PATIENCE_SECONDS = 3
+"""The leader tries again each second, and then needs a moment to commit."""
+
+
+class WaitChecker:
+    """Follows the definitions and the queues by the log."""
+
+    def __init__(self, checked, count_case):
+        self._checked = checked
+        self._count_case = count_case
+        self._definitions = {}
+        self._numbers = {}
+        self._queued = {}
+        """The name of the definition of each queued run."""
+        self._seconds_waited = Counter()
+
+    def read(self, customers, record):
+        """Call it after the customers have read the record."""
+        for event in record.events:
+            match event:
+                case cluster.DefinitionDeclared(number, name):
+                    self._definitions[name] = event.definition
+                    self._numbers[number] = name
+                case cluster.DefinitionRemoved():
+                    del self._definitions[event.name]
+                case runs.RunEnqueued():
+                    self._read_new_run(customers, event)
+                case runs.RunAdmitted() | runs.RunFailed() | runs.RunDeleted():
+                    self._queued.pop(event.run, None)
+                case schedules.JobDismissed(job):
+                    self._end_waits((each for each in customers if each.job == job), "a dismissal")
+        for customer in list(self._seconds_waited):
+            if self._obstacle(customer, record.at):
+                del self._seconds_waited[customer]
+
+    def _read_new_run(self, customers, event):
+        self._queued[event.run] = self._numbers[event.definition]
+        for customer in customers:
+            if customer.waiting is None:
+                continue
+            if customer.times[customer.waiting].runs:
+                customer.waiting = None
+            elif event.scheduled_at is None and event.retry_of is None and _has_input_of(customer, event):
+                self._end_waits([customer], "a run by hand")
+
+    def _end_waits(self, customers, cause):
+        for customer in customers:
+            if customer.waiting is not None:
+                customer.waiting = None
+                self._count_case(f"waits ended by {cause}")
+
+    def check_make_up(self, customer, instant, at):
+        """The leader makes up this time by itself."""
+        self._checked.count(Invariant.CUSTOMER_WAITS)
+        assert customer.waiting == instant, f"the leader makes up {instant} for {customer}, which does not wait"
+        obstacle = self._obstacle(customer, at, is_certain=True)
+        assert not obstacle, f"the leader makes up {instant} for {customer} despite {obstacle}"
+        self._count_case("refused times made up by the leader")
+
+    def check_second(self, customers, at, *, has_leader):
+        """Call it each second. `has_leader`: one leader was able to commit during all of that second."""
+        self._checked.count(Invariant.CUSTOMER_WAITS)
+        for customer in customers:
+            obstacle = self._obstacle(customer, at) if has_leader else "no leader"
+            if obstacle:
+                self._seconds_waited.pop(customer, None)
+            else:
+                self._seconds_waited[customer] += 1
+            if obstacle and customer.waiting is not None:
+                self._count_case(f"seconds without a make-up because of {obstacle}")
+            assert self._seconds_waited[customer] <= PATIENCE_SECONDS, f"{customer} gets no run for {customer.waiting}"
+
+    def _obstacle(self, customer, at, *, is_certain=False):
+        """Why the customer's time gets no run now; empty if it should get one.
+
+        A policy may not count the runs from before it was chosen. With `is_certain`, these are no obstacle.
+        """
+        if customer.waiting is None:
+            return "no waiting time"
+        report = customer.subscription.report
+        later = range(customer.waiting + MINUTE_MS, at + 1, MINUTE_MS)
+        if any(report.matches(each) and report.includes(each) for each in later):
+            return "the next time"
+        if at - customer.waiting > 1000 * report.deadline_seconds:
+            return "the deadline"
+        name = customer.job if customer.job in self._definitions else "default"
+        definition = self._definitions[name]
+        if any(each.required for each in definition.parameters) and not report.has_format:
+            return "a required parameter"
+        limit = definition.max_queued_jobs
+        if limit is not None and 2 * sum(each == name for each in self._queued.values()) >= limit:
+            return "a half-full queue"
+        earlier = [run for run in customer.unfinished.values() if run.is_by_schedule]
+        if is_certain:
+            earlier = [run for run in earlier if _was_always_forbid(customer, run)]
+        return "an earlier run" if report.policy == "Forbid" and earlier else ""
+
+
+def _has_input_of(customer, event):
+    given = event.overrides.args, bool(event.overrides.parameters)
+    return event.job == customer.job and given == customer.subscription.report.input
+
+
+def _was_always_forbid(customer, run):
+    return all(each is not None and each.report.policy == "Forbid" for each in customer.subscriptions_since(run.time))

@@ -55,3 +55,29 @@ def test_times_that_forbid_has_skipped_get_no_command():
     scene.wait(3 * DAY)
     assert ("JobOverdue", "dump") in scene.faults()
     assert {each.make_up_command for each in scene.entries()} == {""}
+
+
+def test_command_still_begins_with_the_outage_after_its_first_day_is_settled():
+    """The evening reports missed the 15th, and have succeeded since. The morning reports missed the 16th."""
+    plans = [plan(f"0 {hour} * * *", name) for hour in (9, 18) for name in "ab"]
+    scene = Scene(plans, WIDE)
+    scene.wait(9 * HOUR)
+    scene.succeed()
+    scene.succeed()
+    scene.outage(DAY + 7 * HOUR)
+    scene.wait(2 * HOUR)
+    scene.succeed()
+    scene.succeed()
+    advised = {each.make_up_command for each in scene.entries() if each.is_fault}
+    assert advised == {"slimjobs schedule run --from 2023-11-15 --to 2023-11-16 dump"}
+
+
+def test_command_does_not_reach_back_to_an_earlier_outage():
+    scene = Scene([plan("0 9 * * *", name) for name in "ab"], WIDE)
+    scene.outage(DAY)
+    for end in (scene.succeed, scene.succeed, scene.fail):
+        scene.wait(DAY)
+        end()
+        end()
+    [entry] = scene.entries()
+    assert entry.make_up_command == "slimjobs schedule run --from 2023-11-18 --to 2023-11-18 dump"

@@ -123,8 +123,8 @@ def edit(at=LATER, index=5, **former):
         ({"NotBefore": "2030-01-02"}, {"changes": [change("Added")]}, []),
         ({"NotAfter": "2030-01-01"}, {}, ["Missed"]),
         ({"NotAfter": "2030-01-01T05:59Z"}, {}, []),
-        ({"NotAfter": "2029-12-31"}, {"changes": [edit(NotAfter=None)]}, []),
-        ({"NotBefore": "2030-01-02"}, {"changes": [edit(NotBefore=None)]}, []),
+        ({"NotAfter": "2029-12-31"}, {"changes": [edit(NotAfter=None)]}, [LeftOut.OUT_OF_BOUNDS]),
+        ({"NotBefore": "2030-01-02"}, {"changes": [edit(NotBefore=None)]}, [LeftOut.OUT_OF_BOUNDS]),
         ({}, {"changes": [edit(NotAfter="2029-12-31")]}, []),
         ({}, {"changes": [edit(DUE - 1, NotAfter="2029-12-31")]}, ["Missed"]),
         ({"NotAfter": "2030-06-30"}, {"changes": [edit(NotAfter=None)]}, [Doubt.FORMER_TIMES]),
@@ -161,3 +161,13 @@ def test_run_that_an_edit_has_fired_in_its_own_millisecond_has_the_former_input(
     [time] = plan([edit(DUE, Args=["former"])], [run(status="Failed")]).open_times
     assert time.planned.state == "Missed"
     assert time.instead_of == "of own"
+
+
+@pytest.mark.parametrize(
+    ("runs", "expected", "succeeded"),
+    [([], [], 0), ([run(status="Failed", InQueueTimestamp=DUE + 2 * HOUR)], ["Failed"], 0), ([run()], [], 1)],
+)
+def test_passed_over_time_counts_once_it_has_a_run(runs, expected, succeeded):
+    planned = plan([edit(DUE + HOUR, Expression="0 9 * * *")], runs)
+    assert outcomes(planned) == expected
+    assert planned.succeeded == succeeded

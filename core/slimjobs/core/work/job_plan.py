@@ -2,6 +2,7 @@
 
     the schedule is paused or removed now                   left out
     the time is before its addition, or during a pause      left out
+    the time is outside the schedule's present bounds       left out
     a run of the time has succeeded                         nothing
     it has no run, and Forbid skipped it                    left out
     the schedule's times were changed since, or its past    unknown
@@ -10,8 +11,9 @@
     otherwise                                               as for one schedule, see `make_up`
 
 The times are those that the schedule had then. So a customer who has moved a report from 08:00 to 09:00 is asked for
-yesterday's 08:00, which may have a success. A time outside the bounds that the schedule had then, or has now, does not
-count as due. A time before a gap in the history may have been in any state, and no pause is assumed for it.
+yesterday's 08:00, which may have a success. Today's 08:00 may have been passed over by the reverse move. It was never
+due, but it counts once somebody has given it a run. A time before a gap in the history may have been in any state, and
+no pause is assumed for it.
 
 There may be 10,000 schedules and a month of runs. Of a success, only its instant is kept.
 """
@@ -54,6 +56,7 @@ class LeftOut(enum.Enum):
     REMOVED_SCHEDULE = enum.auto()
     BEFORE_ADDITION = enum.auto()
     DURING_PAUSE = enum.auto()
+    OUT_OF_BOUNDS = enum.auto()
     SKIPPED_BY_FORBID = enum.auto()
 
 
@@ -126,14 +129,21 @@ class _Period:
         timetable, zone, instants = self._unbounded(expression, zone_name)
         return timetable.between(not_before, not_after), zone, instants
 
+    def timetable_of(self, times: Times) -> Timetable:
+        return self._of(times)[0]
+
+    def all_of(self, times: Times) -> _PeriodTimes:
+        """The instants within the bounds, whenever the schedule had these times."""
+        timetable, zone, instants = self._of(times)
+        return _PeriodTimes(zone, [each for each in instants if timetable.first_ms <= each <= timetable.last_ms])
+
     def by_span(self, spans: Sequence[Span]) -> Iterator[tuple[Span, _PeriodTimes]]:
         """The instants within each of these spans, which come newest first."""
         starts = chain((span.until for span in spans[1:]), [_BEFORE_ALL])
-        present, _, _ = self._of(spans[0].times)
         for span, start in zip(spans, starts, strict=True):
             timetable, zone, instants = self._of(span.times)
-            after = max(start, timetable.first_ms - 1, present.first_ms - 1)
-            until = min(span.until, timetable.last_ms, present.last_ms)
+            after = max(start, timetable.first_ms - 1)
+            until = min(span.until, timetable.last_ms)
             yield span, _PeriodTimes(zone, instants[bisect_right(instants, after) : bisect_right(instants, until)])
 
 
@@ -240,11 +250,17 @@ def _plan_schedule(
     successes = set(runs.successes.pop(schedule.id, ()))
     complete_from = service.complete_from()
     fires = cache(partial(service.fires, schedule.id))
+    present = period.timetable_of(schedule.spans[0].times)
+    planned: set[int] = set()
     for span, (zone, instants) in period.by_span(schedule.spans):
+        planned.update(instants)
         if not span.is_added:
             plan.left_out[LeftOut.BEFORE_ADDITION] += len(instants)
             continue
         for instant in instants:
+            if not present.first_ms <= instant <= present.last_ms:
+                plan.left_out[LeftOut.OUT_OF_BOUNDS] += 1
+                continue
             if span.is_paused and instant >= complete_from:
                 plan.left_out[LeftOut.DURING_PAUSE] += 1
                 continue
@@ -263,6 +279,21 @@ def _plan_schedule(
                     doubt = doubt or Doubt.FORBID
             plan.open_times.append(_open_time(schedule, zone, instant, own, doubt, complete_from))
             _check_size(len(plan.open_times), MAX_OPEN_TIMES, "times without a success")
+    zone, instants = period.all_of(schedule.spans[0].times)
+    for instant in instants:
+        if instant in planned or not _was_active(schedule, instant):
+            continue
+        # The schedule had other times then, so an edit may have passed this one over.
+        if instant in successes:
+            plan.succeeded += 1
+        elif own := runs.others.pop((schedule.id, instant), []):
+            plan.open_times.append(_open_time(schedule, zone, instant, own, None, complete_from))
+
+
+def _was_active(schedule: SchedulePast, instant: int) -> bool:
+    """Whether the schedule had been added at this time, and was not paused."""
+    span = next((each for each in reversed(schedule.spans) if each.until >= instant), schedule.spans[0])
+    return span.is_added and not span.is_paused
 
 
 def _skip_reason(fires: Iterable[Row], instant: int) -> str | None:

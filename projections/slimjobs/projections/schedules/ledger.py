@@ -89,6 +89,8 @@ _PADDING: Final = 0xFF  # each unused byte. Any instant or run is possible, but 
 _ROWS_START: Final = _LAST_OUTCOME.size
 _ROWS_BYTES: Final = ROWS_KEPT * _ROW.size
 _WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value, LedgerOutcome.MADE_UP.value})
+_MISSED: Final = (LedgerOutcome.NO_LEADER.value, LedgerOutcome.DEADLINE.value, LedgerOutcome.REFUSED.value)
+_OUTCOME_OFFSET: Final = _ROW.size - RUN_ID_BYTES - 1
 _NO_RUN: Final = RunId(bytes(RUN_ID_BYTES))
 _UINT32_MAX: Final = (1 << 32) - 1
 
@@ -129,6 +131,16 @@ def latest(ledger: bytes) -> tuple[LedgerOutcome | None, int]:
         elif outcome != LedgerOutcome.PASSED_OVER:
             return LedgerOutcome.MADE_UP if instant in made_up else LedgerOutcome(outcome), instant
     return None, NEVER
+
+
+def latest_missed(ledger: bytes) -> tuple[int, int] | None:
+    """The first and last instant of the newest skip for an outage, a deadline or a refusal. It decodes no other row."""
+    outcomes = ledger[_ROWS_START + _OUTCOME_OFFSET :: _ROW.size]
+    number = max(map(outcomes.rfind, _MISSED))
+    if number < 0:
+        return None
+    low, high, _, _, last = _ROW.unpack_from(ledger, _ROWS_START + number * _ROW.size)
+    return high << 32 | low, int.from_bytes(last)
 
 
 def passed_over(ledger: bytes) -> int | None:

@@ -171,3 +171,27 @@ def test_entries_of_an_older_node_are_folded_as_far_as_they_are_listed(simulatio
     assert lines[1].startswith("report: 100 schedules were skipped, such as this one: its run for ")
     assert len(lines) == 3
     assert status()[1] == []
+
+
+def deploy_required_parameter(simulation):
+    subscribe(simulation, "invoice", 30)
+    strict = JOB | {"Parameters": {"FORMAT": {"Required": True}}}
+    simulation.reload({"Configurations": JOBS["Configurations"] | {"invoice": strict}})
+    simulation.advance(60)
+
+
+def test_terminal_shows_three_of_the_schedules_that_cannot_fire(simulation, status):
+    deploy_required_parameter(simulation)
+    lines, _ = status(on_terminal=True)
+    assert [line for line in lines if "cannot fire" in line] == lines[:3]
+    assert lines[3:-1] == ["27 more schedules do not fire"]
+    piped, _ = status()
+    assert sum("cannot fire" in line for line in piped) == 20
+    assert piped[-2] == "10 more schedules do not fire"
+
+
+def test_role_gets_the_number_of_schedules_that_cannot_fire(simulation, status, monkeypatch):
+    deploy_required_parameter(simulation)
+    monkeypatch.setenv("SLIMJOBS_TOKEN", simulation.tokens["reader"])
+    [line, _], _ = status(on_terminal=True)
+    assert line.startswith("invoice: 30 schedules do not fire, such as")

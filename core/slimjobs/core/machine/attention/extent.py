@@ -6,7 +6,7 @@ here adds the 37, and a command for the days that they owe.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from datetime import date, datetime
 from functools import lru_cache
 from typing import Final
@@ -22,6 +22,7 @@ from slimjobs.core.machine.attention.pace import DAY_MS
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
+from slimjobs.projections.schedules import ledger
 from slimjobs.projections.state import State
 from slimjobs.projections.work.folds import owing
 from slimjobs.projections.work.owed import Cause
@@ -50,8 +51,21 @@ def make_up_command(state: State, job: str) -> str:
         periods[schedule.plan.time_zone] = min(earliest, first), max(latest, last)
     if without_run < 2:
         return ""
+    for zone, instant in _settled_misses(state, job, min(first for first, _ in periods.values())):
+        earliest, latest = periods.get(zone, (instant, instant))
+        periods[zone] = min(earliest, instant), latest
     days = [day for zone, period in periods.items() for instant in period for day in _possible_days(instant, zone)]
     return f"slimjobs schedule run --from {min(days)} --to {max(days)} {job}"
+
+
+# A schedule's next success settles what it owed, although the missed day still has no run. Without these times, the
+# command would begin later and later while the schedules recover one after another.
+def _settled_misses(state: State, job: str, oldest_owed: int) -> Iterator[tuple[str, int]]:
+    """The zone and first time of each skip that ended less than a day before the oldest owed time, or after it."""
+    for schedule in state.schedules.of(job):
+        missed = ledger.latest_missed(schedule.ledger)
+        if missed is not None and missed[1] > oldest_owed - DAY_MS and not schedule.is_paused:
+            yield schedule.plan.time_zone, missed[0]
 
 
 def _possible_days(instant: int, zone: str) -> list[date]:

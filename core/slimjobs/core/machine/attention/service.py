@@ -55,7 +55,10 @@ def _problem_for_role(state: State, problem: Problem, viewer: Rights) -> Attenti
         return None
     name = f" ({problem.name})" if access.may_use_job(state, viewer, Right.READ, problem.job) else ""
     severity = AttentionSeverity.NOTICE if problem.by_stranger else AttentionSeverity.FAULT
-    return AttentionEntry(row.public_kind, severity, row.role_text.format(name=name), _ASK_ADMINISTRATOR, problem.job)
+    text = row.role_text.format(name=name)
+    return AttentionEntry(
+        row.public_kind, severity, text, _ASK_ADMINISTRATOR, problem.job, similar_count=problem.schedules_of_job
+    )
 
 
 def _finding_for_others(state: State, entry: AttentionEntry, viewer: Rights) -> AttentionEntry | None:

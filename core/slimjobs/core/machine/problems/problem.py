@@ -30,6 +30,10 @@ class Problem(msgspec.Struct, frozen=True, gc=False):
     """Identifies a problem whose text has a changing count or time, so that it is logged once."""
     by_stranger: bool = False
     """An external caller's own schedule may be the cause, so a role gets only a notice."""
+    schedules: int = 0
+    """If it is about one of several schedules that do not fire, their number."""
+    schedules_of_job: int = 0
+    """Likewise, the number of its job's schedules that are invalid."""
 
 
 def capped(entries: Iterable[Problem], summary: str) -> Iterator[Problem]:
@@ -55,7 +59,8 @@ def released_problems(entries: Iterable[Problem]) -> Iterator[AttentionEntry]:
     for entry in entries:
         if previous is None or entry.text != previous.text or entry == previous:
             subject = entry.subject and f"{entry.kind.name} {entry.subject}"
-            yield AttentionEntry(entry.kind.value.public_kind, AttentionSeverity.FAULT, entry.text, "", subject=subject)
+            kind, fault = entry.kind.value.public_kind, AttentionSeverity.FAULT
+            yield AttentionEntry(kind, fault, entry.text, "", subject=subject, similar_count=entry.schedules)
         previous = entry
 
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
+
+from msgspec.structs import replace
 
 from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import RunRequest
@@ -136,6 +138,12 @@ class StallFinder:
         by_id, since = state.schedules.by_id, max(self._now_ms, state.at) - REFUSAL_LISTED_MS
         failed = (by_id[each] for each in self._failed_schedules(state))
         stalled = [each for each in failed if each.schedule in self._invalid or each.refused_at > since]
+        invalid = Counter(each.job for each in stalled if each.schedule in self._invalid)
+        for problem in self._problems_of(state, stalled):
+            is_one = len(stalled) == 1
+            yield problem if is_one else replace(problem, schedules=len(stalled), schedules_of_job=invalid[problem.job])
+
+    def _problems_of(self, state: State, stalled: list[Schedule]) -> Iterator[Problem]:
         for schedule in stalled[:LISTED_PER_KIND]:
             name = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
             if reason := self._validate_schedule(state, schedule):

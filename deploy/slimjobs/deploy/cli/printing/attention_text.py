@@ -19,6 +19,7 @@ _MANY: Final[Mapping[str, str]] = {
     AttentionKind.SCHEDULE_SKIPPED: "schedules were skipped",
     AttentionKind.SCHEDULE_PAUSED: "schedules are paused",
 }
+_STALLED: Final = "schedules do not fire"
 
 
 class Folded(NamedTuple):
@@ -30,6 +31,7 @@ class Folded(NamedTuple):
 
 def fold(entries: Sequence[AttentionItem]) -> Iterator[Folded]:
     """The entries for a terminal. Of more than `MAX_UNFOLDED` similar ones, only the first remains."""
+    entries = list(_with_few_stalled_schedules(entries))
     totals: dict[tuple[str | None, str, str], int] = {}
     counted = Counter[tuple[str, str]]()  # the unlisted entries that the totals include
     for (job, kind, severity), similar in _by_job_and_kind(entries).items():
@@ -50,6 +52,25 @@ def fold(entries: Sequence[AttentionItem]) -> Iterator[Folded]:
                 yield Folded(AttentionItem({**entry.raw, "Text": f"{unlisted:,} more {_MANY[entry.kind]}"}))
         else:
             yield Folded(entry)
+
+
+# An administrator's problems have no job, and each has its own reason. So several of them remain.
+def _with_few_stalled_schedules(entries: Sequence[AttentionItem]) -> Iterator[AttentionItem]:
+    """Replaces all but the first `MAX_UNFOLDED` problems of schedules that do not fire with their number."""
+    seen = 0
+    for entry in entries:
+        if entry.job is not None or not _is_stalled_schedule(entry) or not entry.is_fault:
+            yield entry
+            continue
+        seen += 1
+        if seen <= MAX_UNFOLDED:
+            yield entry
+        elif seen == MAX_UNFOLDED + 1:
+            yield AttentionItem({**entry.raw, "Text": f"{entry.similar_count - MAX_UNFOLDED:,} more {_STALLED}"})
+
+
+def _is_stalled_schedule(entry: AttentionItem) -> bool:
+    return entry.kind == AttentionKind.PROBLEM and entry.similar_count > 0
 
 
 def _by_job_and_kind(entries: Sequence[AttentionItem]) -> dict[tuple[str, str, str], list[AttentionItem]]:
@@ -94,4 +115,6 @@ def size_notes(faults: Sequence[AttentionItem]) -> list[str]:
 
 
 def _many(entry: AttentionItem, total: int) -> str:
+    if _is_stalled_schedule(entry):
+        return f"{total:,} {_STALLED}"
     return f"{total:,} {_MANY.get(entry.kind, f'entries of the kind {entry.kind}')}"

@@ -28,6 +28,7 @@ _LEFT_OUT: Final = {
     LeftOut.REMOVED_SCHEDULE: ("removed schedule", ""),
     LeftOut.BEFORE_ADDITION: ("time", " before a schedule was added"),
     LeftOut.DURING_PAUSE: ("time", " during a pause"),
+    LeftOut.OUT_OF_BOUNDS: ("time", " outside a schedule's present NotBefore or NotAfter"),
     LeftOut.SKIPPED_BY_FORBID: ("time", " that Forbid skipped"),
 }
 _DOUBTS: Final = {
@@ -113,8 +114,8 @@ def _queue(job: RemoteJob, plan: JobPlan, needed: int, as_json: bool) -> tuple[i
             if has_bar:
                 show_bar(done, needed, f"{done:,} of {counted(needed)}")
     except (ClientError, KeyboardInterrupt):
-        if queued:
-            print_warning(f"stopped after queuing at least {counted(queued)}; repeat the command for the others")
+        progress = f"after queuing at least {counted(queued)}" if queued else "and may have queued some runs"
+        print_warning(f"stopped {progress}; repeat the command for the others")
         raise
     finally:
         streams.clear_progress()

@@ -112,7 +112,7 @@ class RemoteJob:
                 return self._request(order._replace(instead_of=None))
             if refused.status not in REFUSALS_OF_ONE_RUN:
                 raise
-            return OrderResult(error=str(refused))
+            return OrderResult(error=str(refused).partition("\n")[0])  # further lines repeat each field's error
         return OrderResult(created["Id"]) if is_new else OrderResult(earlier_run=created["Id"])
 
     def wait_for_room(self, reason: str) -> None:

@@ -132,7 +132,7 @@ async def test_refusals_name_the_allowed_range(client):
         (external, "/job/slow", {"Priority": 3}, 403, "from -9 to 2"),
         (external, "/job/slow", {"NotBefore": now + 3_600_000}, 403, "at most 60 s ahead"),
         (external, "/job/slow", {"Priority": 2, "NotBefore": now + 60_000}, 202, "Id"),
-        (client, "/job-schedules/slow", {"Schedule": "@yearly", "NotBefore": now}, 400, "only a trigger takes it"),
+        (client, "/job-schedules/slow", {"Schedule": "@yearly", "NotBefore": now}, 400, "or a time with an offset"),
         (external, "/job-schedules/slow", {"Schedule": "@yearly", "Priority": 3}, 403, "MaxPriority"),
     ):
         response = await caller.post(target, body(**keys))

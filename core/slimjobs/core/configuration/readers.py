@@ -31,11 +31,12 @@ MIN_INSTANT_MS: Final = 10**11  # March 1973. As seconds it would be the year 51
 MAX_INSTANT_MS: Final = 253_402_300_799_999  # the end of the year 9999
 
 _KEYS_OF_RUNS: Final = {
-    "notbefore": "; only a trigger takes it, since it delays a single run",
+    "notbefore": "; only a trigger or a schedule takes it",
+    "notafter": "; only a schedule takes it",
     "concurrencykey": "; only a trigger or a schedule takes it",
     "priority": "; only a trigger or a schedule takes it",
 }
-"""Hints for keys that are easily put into a definition or a schedule, where they have no meaning."""
+"""Hints for keys that are easily put into a definition, where they have no meaning."""
 
 _USUAL_NAMES: Final = {
     "ActiveDeadlineSeconds": "timeout timeoutseconds deadline",

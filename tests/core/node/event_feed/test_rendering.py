@@ -12,6 +12,7 @@ from slimjobs.core.node.event_feed.text import format_event
 from slimjobs.eventlog.events.actors import Actor, ActorKind, sole_actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDeleted
@@ -26,12 +27,20 @@ def json_of(event: Event, cause: str = "internal", *, viewer: Rights = ADMINISTR
     return format_event(render_event(HERE, Record(AT, cause, (event,)), event, "fib", viewer=viewer), as_json=True)
 
 
+def is_hidden(event: Event, field: str) -> bool:
+    """Whether scripts get this field only if it differs from its default."""
+    addition = addition_of(type(event), field)
+    return addition is not None and addition.is_hidden_at_default
+
+
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: type(event).__name__)
 def test_event_has_common_fields(event: Event) -> None:
     fields = json.loads(json_of(event))
     assert list(fields)[:5] == ["Index", "At", "Cause", "Type", "Job"]
     assert [fields[key] for key in ("Index", "At", "Cause", "Type")] == ["7.1", AT, "internal", type(event).__name__]
-    values = (getattr(event, name) for name in event.__struct_fields__[1:] if name not in ("declared", "requeues"))
+    flags = {"declared", "requeues"}
+    hidden = {name for name in event.__struct_fields__ if getattr(event, name) is False and is_hidden(event, name)}
+    values = (getattr(event, name) for name in event.__struct_fields__[1:] if name not in flags | hidden)
     assert len(fields) >= 5 + sum(value not in (None, "", (), "fib") for value in values)
     assert fields.get("Declared") == (getattr(event, "declared", False) or None)
     assert fields.get("Requeues") == (getattr(event, "requeues", 0) or None)

@@ -19,7 +19,7 @@ from slimjobs.core.json.tree import printable
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.utc import EPOCH
 
-_FORMS: Final = 'a day, such as "2030-01-31", or a time with an offset, such as "2030-01-31T08:00:00Z"'
+FORMS: Final = 'a day, such as "2030-01-31", or a time with an offset, such as "2030-01-31T08:00:00Z"'
 _BOUND: Final = (
     r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
     r"(?P<time>[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,9})?)?(?P<offset>Z|[+-][0-9]{2}(:?[0-9]{2})?)?)?"
@@ -32,9 +32,9 @@ def bound_complaint(text: str) -> str | None:
     """What is wrong with a bound; None if nothing is."""
     match = re.fullmatch(_BOUND, text, re.IGNORECASE | re.ASCII)
     if match is None:
-        return f"'{printable(text)}' is not {_FORMS}"
+        return f"'{printable(text)}' is not {FORMS}"
     if match["time"] and not match["offset"]:
-        return f"'{text}' has no offset; it must be {_FORMS}"
+        return f"'{text}' has no offset; it must be {FORMS}"
     try:
         year = datetime.fromisoformat(text.upper()).year
     except ValueError as error:

@@ -11,7 +11,7 @@ import msgspec
 from slimjobs.core.configuration import readers
 from slimjobs.core.configuration.cron import CronError, CronExpression, bounds, parse_cron, time_zone_complaint
 from slimjobs.core.configuration.fields.job_fields import RECURRING_FIELDS, read_fields
-from slimjobs.core.json.tree import JsonLocation
+from slimjobs.core.json.tree import JsonLocation, JsonNumber
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
@@ -49,14 +49,21 @@ def _read_expression(location: JsonLocation) -> CronExpression | None:
         return None
 
 
+def _read_bound(location: JsonLocation) -> str | None:
+    if not isinstance(location.value, str) or isinstance(location.value, JsonNumber):
+        location.expected(bounds.FORMS)
+        return None
+    return readers.checked_string(bounds.bound_complaint)(location)
+
+
 _EXPRESSION: Final = readers.Field("Schedule", _read_expression, required=True, type=Cron)
 _TIME_ZONE: Final = readers.Field("TimeZone", readers.checked_string(time_zone_complaint), type=TimeZone)
 _POLICY: Final = readers.Field(
     "ConcurrencyPolicy", readers.one_of(ConcurrencyPolicy), default=ConcurrencyPolicy.ALLOW, type=ConcurrencyPolicy
 )
 _DEADLINE: Final = readers.Field("StartingDeadlineSeconds", readers.IntegerReader(0), default=STARTING_DEADLINE_SECONDS)
-_NOT_BEFORE: Final = readers.Field("NotBefore", readers.checked_string(bounds.bound_complaint), type=Bound)
-_NOT_AFTER: Final = readers.Field("NotAfter", readers.checked_string(bounds.bound_complaint), type=Bound)
+_NOT_BEFORE: Final = readers.Field("NotBefore", _read_bound, type=Bound)
+_NOT_AFTER: Final = readers.Field("NotAfter", _read_bound, type=Bound)
 FIELDS: Final = (_EXPRESSION, _TIME_ZONE, _POLICY, _DEADLINE, _NOT_BEFORE, _NOT_AFTER)
 KEYS: Final = readers.known_keys(*(field.key for field in FIELDS), *(field.key for field in RECURRING_FIELDS))
 

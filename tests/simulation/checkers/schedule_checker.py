@@ -5,6 +5,8 @@ The checker calculates the instants itself, independently of the machine.
 
 from __future__ import annotations
 
+from collections import defaultdict
+
 import msgspec
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
@@ -49,6 +51,7 @@ class ScheduleChecker:
         self.fired: set[tuple[schedules.ScheduleId, int]] = set()
         self.made_up: set[tuple[schedules.ScheduleId, int]] = set()
         self.resets = 0
+        self._were_due: dict[schedules.ScheduleId, set[int]] = defaultdict(set)  # also before an edit, outside pauses
         self._finishing: set[RunId] = set()
         self._enqueued: dict[RunId, RunEnqueued] = {}
         self._not_awaited: set[RunId] = set()
@@ -71,6 +74,9 @@ class ScheduleChecker:
                 case schedules.ScheduleRemoved(schedule):
                     self._is_not_due(schedule, record.at)
                     del self.schedules[schedule]
+                    were_due = self._were_due.pop(schedule, set())
+                    if event.successor is not None:
+                        self._were_due[event.successor] = were_due
                 case schedules.SchedulePaused(schedule):
                     self._is_not_due(schedule, record.at)
                     assert not self.schedules[schedule].paused, "it is paused already"
@@ -195,6 +201,7 @@ class ScheduleChecker:
         assert (event.schedule, event.instant) not in self.made_up, "an instant fires that was made up for"
         assert event.run in enqueued, "a fire and its run are one record"
         self.fired.add((event.schedule, event.instant))
+        self._were_due[event.schedule].add(event.instant)
         self._checked.count(Invariant.OVERLAP)
         is_exclusive = expected.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
         assert not (is_exclusive and expected.runs), f"{event} fires beside {[run.hex() for run in expected.runs]}"
@@ -213,7 +220,10 @@ class ScheduleChecker:
 
     def _made_up(self, event: schedules.ScheduleMadeUp, record: Record) -> None:
         self._knows_instant(event, record)
-        assert _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant <= record.at
+        is_instant = _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant
+        may_be_owed = event.instant in self._were_due[event.schedule]
+        assert is_instant or may_be_owed, f"{event} is for a time that was never due"
+        assert event.instant <= record.at, f"{event} is for a time in the future"
         has_run = (event.schedule, event.instant) in self.fired | self.made_up
         assert event.after_failure or not has_run, f"{event} is a second run"
         self.made_up.add((event.schedule, event.instant))
@@ -244,6 +254,8 @@ class ScheduleChecker:
         assert event.last <= at, "it is skipped before its time"
         instants = list(expected.timetable.upto(event.first - 1, event.last))
         assert (instants[-1], len(instants)) == (event.last, event.count), f"{event} is miscounted"
+        if event.reason is not schedules.SkipReason.PAUSED:
+            self._were_due[event.schedule].update(instants)
         late_ms = at - event.last
         if event.reason in (schedules.SkipReason.DEADLINE, schedules.SkipReason.NO_LEADER):
             too_late = late_ms > 1000 * expected.plan.starting_deadline_seconds

@@ -225,3 +225,12 @@ async def test_only_roles_with_the_right_read_get_the_last_outcome(clients):
     assert (await put(clients.operate, PATH, LEAP_DAY)).json["LastOutcome"] is None
     assert "LastOutcome" in (await clients.read.get(PATH)).json
     assert "LastOutcome" not in (await clients.external.get(PATH)).json
+
+
+async def test_program_that_removes_the_read_only_keys_of_0_8_0_can_still_post_a_schedule_back(clients):
+    read = (await put(clients.admin, PATH, LEAP_DAY)).json | {"PassedOver": 0, "Ended": True}
+    read_only = {"Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp", "Owner", "Alias"}
+    body = {key: value for key, value in read.items() if key not in read_only}
+    assert "LastOutcome" in body
+    assert (await put(clients.admin, PATH, body)).status == 200
+    assert (await clients.admin.post(JOB, json.dumps(body).encode())).status == 201

@@ -3,7 +3,7 @@
 Take a report that is scheduled for 09:00, and may start six hours late:
 
     09:00  the queue is full          the time is skipped as refused. It is owed, and *waits*
-    09:02  the queue is half empty    the leader queues its run
+    09:02  the queue is under half    the leader queues its run
 
 A time waits for one of two reasons. Its trigger was refused, or `Forbid` skipped it in a schedule that `catches_up`.
 Only a schedule's latest time can wait, and only until its starting deadline.
@@ -24,6 +24,7 @@ from slimjobs.projections.work.owed import Cause, Unmet
 class WaitingTime(NamedTuple):
     instant: int
     was_refused: bool
+    """Otherwise `Forbid` has skipped it."""
 
 
 def may_wait(schedule: Schedule, at: int) -> bool:

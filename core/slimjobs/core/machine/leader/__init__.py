@@ -5,7 +5,7 @@ for the difference. None relies on what an earlier leader had in memory: a new l
 again. In the same way, a record that finds no disk space is usually just decided again in a later call.
 
 `leader` calls the parts in a fixed order: `reconciler` for runs and their objects (with `follow_ups`, `kept_output`,
-`followed_attempts`, `finishing_runs` and `predecessors`), `scheduler` for schedules, `services` for dependencies,
-`discovery` for CronJobs, and `alerts` and `notifier` (with `webhook_pace`) for webhooks. `transfer` gives up leadership
-when another node would serve better.
+`followed_attempts`, `finishing_runs` and `predecessors`), `scheduler` (with `waiting_times`) for schedules, `services`
+for dependencies, `discovery` for CronJobs, and `alerts` and `notifier` (with `webhook_pace`) for webhooks. `transfer`
+gives up leadership when another node would serve better.
 """

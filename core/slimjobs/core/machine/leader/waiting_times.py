@@ -39,12 +39,13 @@ class WaitingTimes:
     def __init__(self) -> None:
         self._by_definition: dict[str, list[ScheduleId]] = {}
         self._to_try: deque[str] = deque()  # the definitions whose lists are not waiting for room
-        self._searched_with: tuple[int, ...] = ()
+        self._searched_rules: tuple[int, ...] = ()  # the `_rules_version` when all schedules were last searched
         self._retried_at = 0
-        self._full_with: tuple[int, ...] | None = None  # the queues that were half full; None: try again anyway
+        self._tried_queue: tuple[int, ...] | None = None
+        """The `_queue_version` at the last retry. The next retry waits until it changes, unless this is None."""
 
     def on_elected(self) -> None:
-        self._searched_with = ()
+        self._searched_rules = ()
 
     def next_try_ms(self, state: State) -> int | None:
         """When `try_some` has something to do (Unix ms). That may be in the past."""
@@ -58,7 +59,7 @@ class WaitingTimes:
         if retry_ms is not None and retry_ms <= at and not self._to_try:
             self._to_try.extend(self._by_definition)
             self._retried_at = at
-            self._full_with = _queue_version(state)
+            self._tried_queue = _queue_version(state)
         for _ in range(TRIES_PER_TURN):
             if not self._to_try:
                 return
@@ -73,7 +74,7 @@ class WaitingTimes:
         first = candidates.pop(0)
         if result is TryResult.NO_ROOM:
             candidates.append(first)
-            self._full_with = None
+            self._tried_queue = None
         elif candidates:
             self._to_try.append(definition)
         else:
@@ -81,7 +82,7 @@ class WaitingTimes:
 
     # Retries are at whole seconds, so that a what-if simulation finds the same times.
     def _retry_ms(self, state: State) -> int | None:
-        if not self._by_definition or self._full_with == _queue_version(state):
+        if not self._by_definition or self._tried_queue == _queue_version(state):
             return None
         return (self._retried_at // RETRY_INTERVAL_MS + 1) * RETRY_INTERVAL_MS
 
@@ -89,9 +90,9 @@ class WaitingTimes:
         """Add the schedules that have changed. If the rules have changed, search all schedules again."""
         changed, by_id = state.schedules.changed, state.schedules.by_id
         rules = _rules_version(state)
-        if rules != self._searched_with or len(changed) == changed.maxlen:
+        if rules != self._searched_rules or len(changed) == changed.maxlen:
             self._search(state)
-            self._searched_with = rules
+            self._searched_rules = rules
         elif changed:
             self._add(state, (by_id[each] for each in changed if each in by_id))
             # A schedule is added each time that it changes, so a list that waits for long has duplicates.

@@ -40,9 +40,11 @@ REPLACEMENT_BODY: Final = _body("ScheduleToSet", f"{_DESCRIPTION} Without `Pause
 
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), PAUSED.key)
 _READ_ONLY_KEYS: Final = ("Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp", "Owner", "Alias")
-_OPTIONAL_READ_ONLY_KEYS: Final = ("Warnings", "LastOutcome", "PassedOver", "Ended")
-_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, *_OPTIONAL_READ_ONLY_KEYS)
+_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, "Warnings")
 """In an item of a list that is posted back, the keys that only the service sets are ignored."""
+
+_ALWAYS_IGNORED: Final = "(?i)(LastOutcome|PassedOver|Ended)$"
+"""An older program may remove `_READ_ONLY_KEYS` before it posts a schedule back. It does not know of these keys."""
 
 
 class DigestedSchedule(msgspec.Struct, frozen=True):
@@ -72,7 +74,7 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     root = bodies.root_object(document, body)
     keys = {key.lower() for key, _ in root.members()}
     is_listed = "id" in keys or "source" in keys
-    fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS)
+    fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS, ignored=_ALWAYS_IGNORED)
     if is_listed:
         fields.get("Environments", _report_masked_variables)
         fields.get("Parameters", _report_masked_parameters)

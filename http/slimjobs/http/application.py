@@ -154,7 +154,7 @@ class Application:
             caller,
             scope["path"],
             trace_of(headers),
-            has_left=client.has_left if client else bool,
+            has_left=client.has_input_ended if client else bool,
             arrived_at=math.inf if self._api.settings.simulation else started,
             is_late=state.get(IS_LATE, never_late),
         )

@@ -83,10 +83,6 @@ class ClientStream:
         """Whether the client has received a part of a response, but not all of it."""
         return any(each.is_responding for each in self.requests)
 
-    def has_left(self) -> bool:
-        """Whether `wait_disconnected` has seen the client close, at least its sending side."""
-        return self._has_left
-
     def has_input_ended(self) -> bool:
         """Whether the client has closed, at least its sending side. The kernel knows that before it has been read."""
         if self._has_left or self.socket.fileno() < 0:

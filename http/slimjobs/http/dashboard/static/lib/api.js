@@ -137,6 +137,23 @@ export async function getPage(path, query) {
   return { items: await bodyOf(response), next: next && decodeURIComponent(next), gaps: gapsOf(response) };
 }
 
+const OLDER_NODE =
+  "An older node has responded, which cannot show this. That is normal during an upgrade, and the page keeps trying.";
+
+/**
+ * A release that lacks a route or a parameter refuses the request. Another node may accept it, so the error that
+ * replaces the refusal is a temporary one: a source keeps its value, and reads again.
+ */
+function explainOlderNode(error) {
+  const lacksRoute = error.status === 405 || (error.status === 404 && error.message.includes("path does not exist"));
+  const lacksParameter = error.status === 400 && error.message.includes("unknown parameter '");
+  throw lacksRoute || lacksParameter ? new ApiError(503, OLDER_NODE) : error;
+}
+
+/** `getJson` and `getPage` for a route or a parameter that older nodes lack. */
+export const getNewJson = (path, query) => getJson(path, query).catch(explainOlderNode);
+export const getNewPage = (path, query) => getPage(path, query).catch(explainOlderNode);
+
 const write = (method, path, { query, body, headers } = {}) =>
   request(method, path, {
     query,

@@ -5,12 +5,13 @@ internal, and the node decides. So any node can serve any request, and a respons
 
     server/ -> application -> framework (Quart) -> routes/ -> context -> the node
                     |                                 ^
-                    +----------- triggers ------------+
+                    +----------- short_way -----------+
 
 `server` holds the connections. `application` identifies the caller and applies its limits, with the help of
-`middleware`. Triggers skip Quart, which would cost more than all their other work. A handler returns one of the
-`responses`; `rendering` has the JSON of runs, definitions and schedules, and `problems` that of refusals. `metrics`,
-`openapi` and `dashboard` each produce one page. `hooks` turns the webhooks of other services into triggers.
+`middleware`. Triggers, probes and most reads skip Quart, which would cost more than all their other work. A handler
+returns one of the `responses`, and the `responder` sends it. `rendering` has the JSON of runs, definitions and
+schedules, and `problems` that of refusals. `metrics`, `openapi` and `dashboard` each produce one page. `hooks` turns
+the webhooks of other services into triggers.
 `long_json` encodes large responses in chunks. `progress` reads how far a run has come from its output.
 
 Only this package imports Quart and Hypercorn. It may not import `deploy` or the Kubernetes orchestrator. A node uses

@@ -1,25 +1,21 @@
-"""The ASGI application: classifies callers, limits their rate, and handles triggers itself.
+"""The ASGI application: classifies callers, applies their limits, and chooses the way of each request.
 
-Triggers are the hot path, and Quart would cost more than all their other work. So they are dispatched here, and
-`framework` gets all other requests.
+Triggers, probes and most reads take the `short_way`. `framework` gets all other requests.
 """
 
 from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from typing import Final, Literal
-from urllib.parse import parse_qs
 
-import structlog
 import trio
 from hypercorn.typing import (
     ASGIFramework,
     ASGIReceiveCallable,
     ASGIReceiveEvent,
     ASGISendCallable,
-    ASGISendEvent,
     HTTPScope,
     Scope,
 )
@@ -28,30 +24,31 @@ from slimjobs.core.addresses import host_of
 from slimjobs.core.json.memory_cost import SMALL_COST
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.node.backups.api import BackupService
-from slimjobs.core.node.memory.reservations import Share, current_reservation
+from slimjobs.core.node.memory.reservations import Share
 from slimjobs.core.node.service import NodeService
 from slimjobs.core.ports import Authenticator, NullAuthenticator
 from slimjobs.core.rate_limit import KeyedRateLimiter
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext, never_late
-from slimjobs.http.framework import BODY_SECONDS, REQUEST_CONTEXT, QuartApp
+from slimjobs.http.framework import REQUEST_CONTEXT, QuartApp
 from slimjobs.http.metrics.process import EXTERNAL_REQUESTS, MEMORY, ProcessMetrics
 from slimjobs.http.middleware.cors import apply_cors
 from slimjobs.http.middleware.negotiation import reject_encoded
-from slimjobs.http.middleware.proxies import HiddenProxyDetector, with_prefix
+from slimjobs.http.middleware.proxies import HiddenProxyDetector
 from slimjobs.http.middleware.request_log import RequestLog
-from slimjobs.http.middleware.tracing import REQUEST_ID, trace_of
+from slimjobs.http.middleware.tracing import trace_of
 from slimjobs.http.middleware.trust import TrustPolicy
-from slimjobs.http.problems import DETAILS, plain_problem, revoked, too_large
+from slimjobs.http.problems import DETAILS, plain_problem, revoked
+from slimjobs.http.responder import Responder
 from slimjobs.http.responses import Header, HttpResponse
-from slimjobs.http.routes.declaration import WITH_BODY, Route
-from slimjobs.http.routes.parameters import RawRequest
+from slimjobs.http.routes.declaration import WITH_BODY
 from slimjobs.http.routes.schedules.references import with_whole_alias
 from slimjobs.http.routes.service.dashboard import FILES_PREFIX
 from slimjobs.http.routes.table import route_of
-from slimjobs.http.routes.triggers import hooks, triggers
+from slimjobs.http.routes.triggers import hooks
 from slimjobs.http.server.adapter import IS_LATE
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, BodyBudget, BufferedBody
 from slimjobs.http.server.client_stream import CLIENT_STREAM
+from slimjobs.http.short_way import ShortWay
 
 # Health checks come from any address, and are exempt from the rate limit.
 PROBES: Final = frozenset({"/health", "/ready"})
@@ -67,8 +64,6 @@ FILES_PER_SECOND, FILES_BURST = 50, 500
 # The header for a refused token. The status does not become 401: the token may be meant for a gateway, and public jobs
 # need none. A response with any status may have this header (RFC 9110 §11.6.1).
 _TOKEN_REFUSED: Final = (b"www-authenticate", b'Bearer error="invalid_token"')
-
-log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
 Headers = dict[bytes, bytes]
 _RequestKind = tuple[Literal["probe", "scrape", "cancellation", "other"], Share]
@@ -108,6 +103,7 @@ class Application:
         self._hidden_proxy = hidden_proxy
         self._api = api
         self._framework = QuartApp(api)
+        self._short_way = ShortWay(api, self._framework)
         self._request_log = RequestLog()
         settings = api.settings
         self._trust = TrustPolicy(
@@ -158,7 +154,7 @@ class Application:
             arrived_at=math.inf if self._api.settings.simulation else started,
             is_late=state.get(IS_LATE, never_late),
         )
-        responder = _Responder(send, self._api, context, added, self._trust.prefix(peer, headers))
+        responder = Responder(send, self._api, context, added, self._trust.prefix(peer, headers))
         try:
             if caller.credential is None or scope["method"] != "GET":  # a command must get its response
                 await self._dispatch(scope, headers, context, receive, responder)
@@ -182,7 +178,7 @@ class Application:
         headers: Headers,
         context: RequestContext,
         receive: ASGIReceiveCallable,
-        responder: _Responder,
+        responder: Responder,
     ) -> None:
         _, share = kind = _kind_of(scope["method"], context)
         refusal = self._check_rate(context) or self._check_memory(kind, context)
@@ -195,10 +191,9 @@ class Application:
         self._in_progress[kind] += 1
         try:
             with self._api.metrics.memory.reservation(share) as reservation:
-                if scope["method"] == "POST" and (trigger := triggers.match(context.path) or hooks.match(context.path)):
-                    response = await self._trigger(*trigger, scope["query_string"], headers, context, body)
-                    if response is not None:
-                        await responder.send_response(response)
+                request = self._short_way.match(scope["method"], context.path, scope["query_string"])
+                if request is not None:
+                    await self._short_way.serve(request, headers, context, body, responder)
                 else:
                     whole = _WholeBody(body, self._framework.max_body_bytes)
                     previous = REQUEST_CONTEXT.set((context, headers))
@@ -237,37 +232,6 @@ class Application:
         self._api.metrics.refusals[EXTERNAL_REQUESTS] += 1
         return plain_problem(429, DETAILS[429], context.path, ((b"retry-after", b"1"),))
 
-    async def _trigger(
-        self,
-        route: Route,
-        path_values: dict[str, str],
-        query_string: bytes,
-        headers: Headers,
-        context: RequestContext,
-        buffered: BufferedBody,
-    ) -> HttpResponse | None:
-        """Read the body of a trigger and call its route. None if the client left before the body was complete."""
-        assert route.body is not None
-        limit, content_length = route.body_limit(self._api.settings), headers.get(b"content-length", b"")
-        if triggers.takes_items(self._api, context, path_values.get("name", "")):
-            limit = self._framework.max_body_bytes
-        if content_length.isdigit() and int(content_length) > limit:
-            return too_large(limit, context.path)
-        body = await buffered.read(limit, route.body.memory_needed, BODY_SECONDS)
-        if body is None:
-            return plain_problem(408, DETAILS[408], context.path) if buffered.has_timed_out else None
-        if len(body) > limit:
-            return too_large(limit, context.path)
-        query = parse_qs(query_string.decode("latin-1"), keep_blank_values=True) if query_string else {}
-        request = RawRequest("POST", path_values, query, headers, body)
-        try:
-            response = await route.respond(self._api, context, request)
-            assert isinstance(response, HttpResponse)
-            return response
-        except Exception:  # the client must get a response after any error
-            log.exception("a trigger failed", path=context.path)
-            return plain_problem(500, DETAILS[500], context.path)
-
 
 def _kind_of(method: str, context: RequestContext) -> _RequestKind:
     """The kind of a request, and the share of memory from which it reserves.
@@ -281,49 +245,6 @@ def _kind_of(method: str, context: RequestContext) -> _RequestKind:
     if method in WITH_BODY:
         return "other", share
     return "probe" if path in PROBES else "scrape" if path == "/metrics" else "other", share
-
-
-class _Responder:
-    """Sends a response, and keeps its status, its log index and an error's body for the request log.
-
-    A client may take long to read, so the request's reservation is released before each part.
-    """
-
-    def __init__(
-        self, send: ASGISendCallable, api: ApiContext, context: RequestContext, added: Sequence[Header], prefix: bytes
-    ) -> None:
-        self._send = send
-        self._api = api
-        self._headers = (REQUEST_ID, context.trace.request.encode()), *added
-        self._prefix = prefix
-        self.error: HttpResponse | None = None
-        self.status = 0
-        self.index = 0
-        self.problem = b""
-
-    async def send_response(self, response: HttpResponse) -> None:
-        """Send a complete response."""
-        current_reservation().release()
-        self.status, newest = response.status, self._api.newest_index
-        self.index = newest if response.index is None else response.index
-        self.problem = response.body if response.status >= 400 else b""
-        self.error = response if self.problem else None
-        headers = self._complete(response.header_list(newest))
-        await self._send({"type": "http.response.start", "status": response.status, "headers": headers})
-        await self._send({"type": "http.response.body", "body": response.body, "more_body": False})
-
-    async def forward(self, event: ASGISendEvent) -> None:
-        """Send a part of a response that comes from the framework."""
-        current_reservation().release()
-        if event["type"] == "http.response.start":
-            self.status, self.index = event["status"], self._api.newest_index
-            event = {**event, "headers": self._complete(event["headers"])}
-        elif event["type"] == "http.response.body" and self.status >= 400 and not self.problem:
-            self.problem = event["body"]
-        await self._send(event)
-
-    def _complete(self, headers: Iterable[Header]) -> list[Header]:
-        return [*(with_prefix(headers, self._prefix) if self._prefix else headers), *self._headers]
 
 
 class _WholeBody:

@@ -1,8 +1,8 @@
-"""Quart, with a URL map that is derived from the declared routes. It serves every route except the triggers."""
+"""Quart, with a URL map that is derived from the declared routes. It serves what does not take the `short_way`."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 from contextvars import ContextVar
 from functools import cache, partial
@@ -19,7 +19,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responses import NO_CONTENT, WITHOUT_CONTENT, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes.declaration import WITH_BODY, Route
-from slimjobs.http.routes.parameters import RawRequest
+from slimjobs.http.routes.parameters import RawRequest, parse_query
 from slimjobs.http.routes.schedules.references import alias_hint
 from slimjobs.http.routes.table import ROUTES
 from slimjobs.http.routes.triggers import triggers
@@ -58,7 +58,7 @@ def _url_map() -> Map:
         if route not in triggers.group.routes:
             rule = route.path.replace("/runs/{id}", "/runs/{run:id}").replace("{", "<").replace("}", ">")
             app.add_url_rule(rule, route.name, methods=[route.method])
-    # `application` handles triggers. Their rules are here only so that OPTIONS and 405 list POST in `Allow`.
+    # Triggers have their own `match`. Their rules are here only so that OPTIONS and 405 list POST in `Allow`.
     for rule in triggers.URL_RULES:
         app.add_url_rule(rule, "trigger", methods=["POST"])
     return app.url_map
@@ -71,6 +71,8 @@ class QuartApp(QuartTrio):
         super().__init__("slimjobs.http", static_folder=None)
         self._api = api
         self.url_map = _url_map()
+        self._urls = self.url_map.bind("")
+        self._routes = {route.name: route for route in ROUTES}
         self.max_body_bytes = max(api.settings.max_body_bytes, api.settings.max_batch_bytes)
         self.config["MAX_CONTENT_LENGTH"] = self.max_body_bytes
         self.config["BODY_TIMEOUT"] = BODY_SECONDS
@@ -78,6 +80,22 @@ class QuartApp(QuartTrio):
         self.config["RESPONSE_TIMEOUT"] = None
         self.register_error_handler(HTTPException, self._http_problem)
         self.view_functions.update({route.name: partial(self._dispatch, route) for route in ROUTES}, trigger=_not_found)
+
+    def find_route(self, method: str, path: str) -> tuple[Route, Mapping[str, str]] | None:
+        """The route that declares this method and path, and the values in the path.
+
+        None where Quart has more to do: for errors, HEAD and OPTIONS, and for a target that is a whole URL.
+        """
+        if not path.startswith("/"):
+            return None
+        if method == "POST" and (trigger := triggers.match(path)) is not None:
+            return trigger
+        try:
+            name, path_values = self._urls.match(path, method)
+        except HTTPException:
+            return None
+        route = self._routes.get(name)
+        return (route, path_values) if route is not None and route.method == method else None
 
     # From version 0.23 on, Quart passes its context as the first argument of this method and the next.
     async def make_default_options_response(self, *_: object) -> Response:
@@ -99,7 +117,7 @@ class QuartApp(QuartTrio):
                 body = await request.get_data(cache=False, as_text=False, parse_form_data=False)
             if max(request.content_length or 0, len(body)) > limit:
                 return self._response(too_large(limit, context.path))
-        raw = RawRequest(request.method, path_values, dict(request.args.lists()), headers, body)
+        raw = RawRequest(request.method, path_values, parse_query(request.query_string), headers, body)
         return self._response(await route.respond(self._api, context, raw))
 
     async def _http_problem(self, error: HTTPException) -> Response:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Container, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -65,7 +65,7 @@ class BodySpec(msgspec.Struct, frozen=True):
     required: bool = False
     is_batch: bool = False
     memory_needed: Callable[[bytes], int] = handling_bytes
-    """What to reserve before a body is handled. Only the routes that bypass Quart can choose it."""
+    """What to reserve before a body is handled. Only a `short` route can choose it."""
 
 
 class ResponseSpec(msgspec.Struct, frozen=True):
@@ -91,6 +91,7 @@ class Route(msgspec.Struct, frozen=True):
     An internal caller needs the `right`, also to the job in the path.
     `external_error` is the text of the 403 that external callers get; empty if they may use the route.
     Equal requests of a `shared` route get one response (see `slimjobs.http.reads`), which has an `ETag`.
+    A `short` route bypasses Quart, except for long polls (see `slimjobs.http.short_way`). Every shared one is short.
     Each successful request of a route that is `logged_as` a read gets a log message.
     """
 
@@ -110,11 +111,16 @@ class Route(msgspec.Struct, frozen=True):
     external_error: str
     right: Right
     shared: bool
+    short: bool
     logged_as: LoggedRead | None
 
     def body_limit(self, settings: ApiSettings) -> int:
         """The largest request body that the route takes, in bytes."""
         return settings.max_batch_bytes if self.body is not None and self.body.is_batch else settings.max_body_bytes
+
+    def is_long_poll(self, query: Container[str]) -> bool:
+        """Whether a request with these query parameters is a read that waits for a change."""
+        return self.method == "GET" and "wait" in query
 
     async def respond(
         self, api: ApiContext, context: RequestContext, request: RawRequest
@@ -167,7 +173,7 @@ class Route(msgspec.Struct, frozen=True):
             arguments = RouteArguments(self.parameters, request, self.ignores_query)
         except BadRequest as error:
             return await self._refuse(api, context, request, error)
-        if self.method == "GET" and "wait" in request.query:  # never shared, since it would keep its turn
+        if self.is_long_poll(request.query):  # never shared, since it would keep its turn
             return await self._long_poll(api, context, arguments)
         if self.shared:
             return await self._share(api, context, arguments)
@@ -226,10 +232,17 @@ class RouteGroup:
     """
 
     def __init__(
-        self, tag: str, *, right: Right = Right.ADMIN, ignores_query: bool = False, external_error: str = ""
+        self,
+        tag: str,
+        *,
+        right: Right = Right.ADMIN,
+        ignores_query: bool = False,
+        external_error: str = "",
+        short: bool = False,
     ) -> None:
         self.routes: list[Route] = []
         self._right = right
+        self._short = short
         self._tag, self._ignores_query, self._external_error = tag, ignores_query, external_error
 
     def add(
@@ -246,6 +259,7 @@ class RouteGroup:
         description: str = "",
         ignores_query: bool = False,
         shared: bool = False,
+        short: bool = False,
         logged_as: LoggedRead | None = None,
     ) -> Callable[[Handler], Handler]:
         """Declare the decorated function as the handler of an operation such as `GET /job/{name}`."""
@@ -277,6 +291,7 @@ class RouteGroup:
                 external_error=external_error,
                 right=needed,
                 shared=shared,
+                short=short or shared or self._short,
                 logged_as=logged_as,
             )
             self.routes.append(route)

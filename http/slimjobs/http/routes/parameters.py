@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import codecs
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Annotated, Any, Final, Generic, Literal, TypeVar, cast
+from urllib.parse import parse_qs, quote
 
 import msgspec
 
@@ -29,6 +31,8 @@ Schema = dict[str, Any]  # a JSON Schema 2020-12, which Python's types cannot de
 
 _SWITCH: Final = {"true": True, "1": True, "": True, "false": False, "0": False}
 _INTEGER: Final = re.compile(r"[0-9]{1,15}")
+
+_KEEP_ENCODED: Final = "slimjobs.keep_encoded"
 
 _T = TypeVar("_T")
 _T_co = TypeVar("_T_co", covariant=True)
@@ -95,6 +99,21 @@ class RawRequest(msgspec.Struct, frozen=True):
     query: Mapping[str, Sequence[str]]
     headers: Mapping[bytes, bytes]
     body: bytes
+
+
+def parse_query(query_string: bytes) -> dict[str, list[str]]:
+    """The texts of each parameter, in their order. Bytes that are not UTF-8 stay percent-encoded."""
+    if not query_string:
+        return {}
+    return parse_qs(query_string.decode("latin-1"), keep_blank_values=True, errors=_KEEP_ENCODED)
+
+
+def _keep_encoded(error: UnicodeError) -> tuple[str, int]:
+    assert isinstance(error, UnicodeDecodeError)
+    return quote(error.object[error.start : error.end], safe=""), error.end
+
+
+codecs.register_error(_KEEP_ENCODED, _keep_encoded)
 
 
 class RouteArguments:

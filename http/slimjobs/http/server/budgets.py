@@ -190,7 +190,7 @@ class BufferedBody:
         self._upload.cancel()
 
     async def wait_for_disconnect(self) -> None:
-        """Drop the rest of a body that is too large, until the client has left."""
+        """Drop what is left of the body, until the client has left."""
         while (await self._receive())["type"] == "http.request":
             pass
 

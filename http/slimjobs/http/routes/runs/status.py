@@ -65,7 +65,7 @@ EXAMPLE: Final = WorkStatusJson(
 
 _REFUSALS: Final = (*history.REFUSALS, NotPossible)  # a simulation refuses to wait beyond its horizon
 
-group: Final = RouteGroup("runs", right=Right.SEE)
+group: Final = RouteGroup("runs", right=Right.SEE, short=True)
 
 
 @group.add(

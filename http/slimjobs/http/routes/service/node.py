@@ -26,7 +26,11 @@ class HealthJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 @group.add(
-    "GET /health", "isAlive", "Check that the process is alive", json_spec(200, "It is alive.", HealthJson("alive"))
+    "GET /health",
+    "isAlive",
+    "Check that the process is alive",
+    json_spec(200, "It is alive.", HealthJson("alive")),
+    short=True,
 )
 async def health(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return json_response(200, HealthJson("alive"), api.newest_index)
@@ -40,6 +44,7 @@ async def health(api: ApiContext, context: RequestContext, arguments: RouteArgum
     refusals=(503,),
     description="In a StatefulSet with `OrderedReady`, it is also 200 while there is no leader and a later pod is "
     "missing, so that Kubernetes creates that pod. Requests then still get 503.",
+    short=True,
 )
 async def ready(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if (why := api.service.not_ready) and not api.awaits_pods():

@@ -1,4 +1,4 @@
-"""The route for the webhooks of other services. Like a trigger, `application` calls it without Quart."""
+"""The route for the webhooks of other services."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ HOOK_REFUSED: Final = Forbidden(
 It is the same for every cause, so that an external caller cannot tell which private jobs exist.
 """
 
-group: Final = declaration.RouteGroup("runs", right=Right.TRIGGER, ignores_query=True)
+group: Final = declaration.RouteGroup("runs", right=Right.TRIGGER, ignores_query=True, short=True)
 
 
 @schema_name("IgnoredDelivery")
@@ -41,11 +41,6 @@ class IgnoredJson(msgspec.Struct, frozen=True, rename="pascal"):
     """Why a request to a hook started no run."""
 
     reason: str
-
-
-def match(path: str) -> tuple[declaration.Route, dict[str, str]] | None:
-    """The route of a POST to this path, and the values in the path; None if it is not a hook's."""
-    return None if (found := _PATH.fullmatch(path)) is None else (group.routes[0], found.groupdict())
 
 
 @group.add(

@@ -1,6 +1,6 @@
 """The routes that trigger jobs or check a trigger: read the body, generate run ids, send it, and render its result.
 
-`application` finds them with `match` and calls them itself: Quart would cost more than all their other work.
+A path after the job's name belongs to the caller, so these routes have their own `match`.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ URL_RULES: Final = (
 )
 """The paths that `match` accepts, in Quart's notation."""
 
-group: Final = declaration.RouteGroup("runs", right=Right.TRIGGER, ignores_query=True)
+group: Final = declaration.RouteGroup("runs", right=Right.TRIGGER, ignores_query=True, short=True)
 
 
 @schema_name("DryRun")

@@ -20,7 +20,8 @@ ALLOWED = {
         showDashboardFile showDashboardFileInFolder showLogIndex""",
     "read trigger operate": """listRuns showRun showOutput showStatus listAttention searchRuns showRunHistory
         showKeptOutput compareRun showWorkStatus listWorkStatuses""",
-    "read operate": """showSlimFaasStatus listSchedules showSchedule listFires showStats listChanges listRecentOutcomes
+    "read operate": """showSlimFaasStatus listSchedules showSchedule listFires searchSchedules
+        showStats listChanges listRecentOutcomes
         showLoadsAt readEvents showMetrics listPools""",
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
         cancelRun deliverHook""",

@@ -126,6 +126,7 @@ ROUTE_CASES: Final[tuple[RouteCase, ...]] = (
     RouteCase("POST /job-schedules/{name}", "/job-schedules/{job}", 201, PLAN),
     RouteCase("POST /job-schedules/{name}", "/job-schedules/{job}", 400),
     RouteCase("GET /job-schedules/{name}", "/job-schedules/{job}", 200),
+    RouteCase("GET /jobs/schedules", "/jobs/schedules?job={job}", 200),
     RouteCase("GET /job-schedules/{name}/{id}", "/job-schedules/{job}/{schedule}", 200),
     RouteCase("GET /job-schedules/{name}/{id}", f"/job-schedules/{{job}}/{NO_RUN}", 404),
     RouteCase("GET /job-schedules/{name}/{id}", "/job-schedules/{job}/none", 404),

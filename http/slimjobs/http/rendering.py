@@ -35,6 +35,8 @@ _Struct = TypeVar("_Struct", bound=type[msgspec.Struct])
 _FOLLOW_UP_TYPES: Final = (TYPE_NAMES[FollowUpEnqueued], TYPE_NAMES[FollowUpDropped])  # they may name private jobs
 _ATTRIBUTES: Final = {field.key: field.name for field in OVERRIDE_FIELDS}
 
+EditObstacle = Literal["Declared", "AddedExternally", "HiddenValues"]
+
 _TimeStatusText = Literal["Succeeded", "Failed", "Cancelled", "Skipped", "Unfinished"]
 _TIME_STATUSES: Final[Mapping[TimeStatus, _TimeStatusText]] = {
     TimeStatus[text.upper()]: text for text in get_args(_TimeStatusText)
@@ -131,6 +133,10 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     Roles with the right `read` get `LastOutcome`, which is null if it is unknown.
     `Ended`: no time is left before its `NotAfter`. `PassedOver` is a time that an edit has left without a run, until it
     is made up or the schedule is due again.
+
+    Only `GET /jobs/schedules` has two further keys. Roles get `OwedSince`, the first time that the schedule owes and on
+    which no run is working. Times that `Forbid` has skipped do not count. Roles with the right `operate` get
+    `EditObstacle` if they should not send the schedule back with `PUT`.
     """
 
     id: str
@@ -152,6 +158,8 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     not_after: str | None = None
     ended: bool = False
     passed_over: int | None = None
+    owed_since: int | None = None
+    edit_obstacle: EditObstacle | None = None
 
 
 @schema_name("QueuePause")
@@ -215,12 +223,17 @@ class PoolJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 @schema_name("Status")
 class StatusJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """All jobs and pools. `HarmlessProblems` are those of the `Problems` that need no action, if there are any."""
+    """All jobs and pools. `HarmlessProblems` are those of the `Problems` that need no action, if there are any.
+
+    With `job`, administrators get `StartedBy` if definitions name that job in `GroupOf`, `OnSuccess` or `OnFailure`.
+    It has their names under these keys.
+    """
 
     definitions: Sequence[DefinitionStatusJson]
     problems: Sequence[str]
     pools: Sequence[PoolJson] = ()
     harmless_problems: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
+    started_by: Mapping[str, Sequence[str]] | msgspec.UnsetType = msgspec.UNSET
 
 
 @schema_name("AttentionEntry")
@@ -336,6 +349,7 @@ def status_json(status: views.Status, viewer: Rights, now_ms: int, array: _MakeA
         status.problems if viewer.is_admin else (),
         [pool_json(each, viewer) for each in status.pools],
         harmless_problems=(viewer.is_admin and status.harmless_problems) or msgspec.UNSET,
+        started_by=dict(status.started_by) or msgspec.UNSET,
     )
 
 

@@ -195,6 +195,41 @@ class ScheduleList(msgspec.Struct, frozen=True, tag="ScheduleList"):
     rows: tuple[ScheduleRow, ...]
 
 
+@added(9)
+class FoundSchedule(msgspec.Struct, frozen=True, gc=False):
+    """A schedule that a search has found."""
+
+    row: ScheduleRow
+    owed_since: int | None
+    """The first of its times that lacks a success, and on which no run is working."""
+    is_external: bool
+    """An external caller has added it."""
+
+
+@added(9)
+class OwingJob(msgspec.Struct, frozen=True, gc=False):
+    """A job whose schedules owe times."""
+
+    job: str
+    count: int
+    """How many of its schedules do."""
+    make_up_command: str
+    """Empty unless several of them need a run."""
+
+
+@added(9)
+class SchedulePage(msgspec.Struct, frozen=True, tag="SchedulePage"):
+    """A page of the schedules that match a search."""
+
+    rows: tuple[FoundSchedule, ...]
+    total: int
+    next_due: int | None
+    """When the first of all matches fires."""
+    jobs: tuple[str, ...]
+    """The names that have schedules, whether or not these match."""
+    owing: tuple[OwingJob, ...]
+
+
 @added(2, "MADE_UP")
 class FireOutcome(enum.StrEnum):
     """The outcome of a scheduled time."""
@@ -288,6 +323,7 @@ class PoolStatus(msgspec.Struct, frozen=True):
 
 @added(3, "pools", optional=True)
 @added(4, "harmless_problems", optional=True)
+@added(9, "started_by", optional=True)
 class Status(msgspec.Struct, frozen=True, tag="Status"):
     """All definitions that the caller may see, and the problems of the configuration as text."""
 
@@ -296,6 +332,8 @@ class Status(msgspec.Struct, frozen=True, tag="Status"):
     pools: tuple[PoolStatus, ...] = ()
     harmless_problems: tuple[str, ...] = ()
     """Those of the `problems` that need no action."""
+    started_by: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    """In the status of one job: the definitions that start it, by the key that names it, such as `OnFailure`."""
 
 
 @added(2)

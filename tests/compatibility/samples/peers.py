@@ -86,6 +86,7 @@ from slimjobs.core.machine.requests.queries import (
     ListSchedules,
     MemberRole,
     MemberRow,
+    SearchSchedules,
     ShowAttention,
     ShowBackup,
     ShowCluster,
@@ -137,6 +138,8 @@ from slimjobs.projections.views import (
     FireList,
     FireOutcome,
     FollowUp,
+    FoundSchedule,
+    OwingJob,
     PoolStatus,
     Progress,
     Restriction,
@@ -146,6 +149,7 @@ from slimjobs.projections.views import (
     RunRow,
     RunStatus,
     ScheduleList,
+    SchedulePage,
     ScheduleRow,
     Status,
     Why,
@@ -590,6 +594,10 @@ VIEWS = {
             ),
         )
     ),
+    "SchedulePage": SchedulePage(
+        (FoundSchedule(SCHEDULE_ROW, AT, is_external=True),), 51, AT, ("fib",), (OwingJob("fib", 2, "slimjobs"),)
+    ),
+    "Status/started-by": Status((), (), started_by=(("OnFailure", ("load",)),)),
     "ScheduleList/added-by": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, added_by="ci"),)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
@@ -723,6 +731,7 @@ REQUESTS |= {
     ),
     "ShowRun/known": ShowRun(job="fib", run=RUN, internal=True, wait_seconds=1.5, known=(RunStatus.RUNNING, 2)),
     "SetSchedule/grant": SetSchedule(SCHEDULE, "fib", DAILY, internal=False, grant=GRANT),
+    "SearchSchedules": SearchSchedules(False, GRANT, "fib", "customer-17", owing=True, offset=50, limit=50),
     "ListSchedules/filtered": ListSchedules("fib", True, schedule=SCHEDULE, parameters=(("CUSTOMER", "17"),)),
     "RestoreBackup/alias": RestoreBackup(
         Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, alias="customer-17"),))

@@ -6,7 +6,7 @@ route or by the decision. A role does not depend on a job's visibility.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable, Iterator
 
 import msgspec
 
@@ -24,20 +24,34 @@ from slimjobs.projections.state import DEFAULT_DEFINITION, State
 # A name whose definition was removed falls back to Default. Runs and schedules accepted as private stay private.
 def is_public(state: State, job: str) -> bool:
     """Whether external callers may use this job, and learn that it exists."""
+    return _is_public(state, job, _private_names(state))
+
+
+def _is_public(state: State, job: str, private_names: Iterable[str]) -> bool:
     version = state.definition_for(job)
     if version is None or version.definition.visibility is not Visibility.PUBLIC:
         return False
     return job in state.current or not (
-        job in state.refused
-        or any(each.definition.visibility is Visibility.PRIVATE for each in state.versions.values() if each.name == job)
-        or state.schedules.has_private(job)
+        job in state.refused or job in private_names or state.schedules.has_private(job)
     )
+
+
+def _private_names(state: State) -> Iterator[str]:
+    return (each.name for each in state.versions.values() if each.definition.visibility is Visibility.PRIVATE)
 
 
 def may_use_job(state: State, caller: Rights, right: Right, job: str) -> bool:
     if caller.grant is not None:
         return caller.grant.allows(right, job)
     return caller.is_admin or is_public(state, job)
+
+
+def usable_jobs(state: State, caller: Rights, right: Right, jobs: Iterable[str]) -> Iterator[str]:
+    """The jobs for which `may_use_job` holds. It passes over the definitions once, however many names have none."""
+    if caller.has_role:
+        return (job for job in jobs if may_use_job(state, caller, right, job))
+    private_names = set(_private_names(state))
+    return (job for job in jobs if _is_public(state, job, private_names))
 
 
 def may_use_run(state: State, caller: Rights, right: Right, run: RunId) -> bool:

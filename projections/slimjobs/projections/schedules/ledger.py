@@ -229,6 +229,11 @@ def packed_last_outcome(ledger: bytes) -> bytes:
     return ledger[:_ROWS_START] if ledger and ledger[0] != _PADDING else b""
 
 
+def last_time_failed(ledger: bytes) -> bool:
+    """Whether the last outcome is a failure. It decodes nothing, since a search asks this of every schedule."""
+    return bool(ledger) and ledger[0] == TimeStatus.FAILED
+
+
 def unpack_last_outcome(packed: bytes) -> LastOutcome | None:
     if not packed:
         return None

@@ -16,7 +16,16 @@ from slimjobs.projections.history.views import HistoryCondition
 from slimjobs.projections.metrics.gauges import Gauges
 from slimjobs.projections.runs.parameter_filter import ParameterFilter
 from slimjobs.projections.schedules.backups import BackupView
-from slimjobs.projections.views import DryRun, FireList, RunDetail, RunPage, RunStatus, ScheduleList, Status
+from slimjobs.projections.views import (
+    DryRun,
+    FireList,
+    RunDetail,
+    RunPage,
+    RunStatus,
+    ScheduleList,
+    SchedulePage,
+    Status,
+)
 
 
 class Query(msgspec.Struct, frozen=True, array_like=True):
@@ -83,6 +92,21 @@ class ListSchedules(CarriesRights, Query, frozen=True, tag="ListSchedules"):
     grant: Grant | None = None
     schedule: ScheduleId | None = None
     parameters: ParameterFilter = ()
+
+
+@added(9)
+class SearchSchedules(CarriesRights, Query, frozen=True, tag="SearchSchedules"):
+    """A page of the schedules that the caller may see. Each node serves this query itself, at any level."""
+
+    internal: bool
+    grant: Grant | None
+    job: str | None
+    """None for all jobs."""
+    text: str
+    owing: bool
+    """Only those that owe a time. The route refuses this for an external caller."""
+    offset: int
+    limit: int
 
 
 @added(3, "grant", name="roles")
@@ -219,5 +243,15 @@ class ClusterView(msgspec.Struct, frozen=True, tag="ClusterView"):
 
 
 View = (
-    RunPage | RunDetail | DryRun | ScheduleList | FireList | Status | BackupView | Gauges | ClusterView | AttentionList
+    RunPage
+    | RunDetail
+    | DryRun
+    | ScheduleList
+    | SchedulePage
+    | FireList
+    | Status
+    | BackupView
+    | Gauges
+    | ClusterView
+    | AttentionList
 )

@@ -14,7 +14,7 @@ from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownRun
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.core.decide.runs.trigger import undefined_name
 from slimjobs.core.machine.problems.problem import Problem, released_problems
-from slimjobs.core.machine.requests import queries
+from slimjobs.core.machine.requests import queries, schedule_search
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -34,6 +34,7 @@ from slimjobs.projections.views import (
     RunPage,
     RunRow,
     ScheduleList,
+    SchedulePage,
     Status,
 )
 
@@ -93,6 +94,11 @@ def list_schedules(query: queries.ListSchedules, ctx: ReadContext) -> ScheduleLi
     return schedules_of(state, job, query.parameters, query.rights)
 
 
+def search_schedules(query: queries.SearchSchedules, ctx: ReadContext) -> SchedulePage | Refusal:
+    refusal = None if query.job is None else _refuse_list(ctx.state, query.rights, Right.READ, query.job)
+    return refusal or schedule_search.page_of_schedules(ctx.state, query, ctx.now_ms)
+
+
 def list_fires(query: queries.ListFires, ctx: ReadContext) -> FireList | Refusal:
     if (refusal := access.forbid_job(ctx.state, query.rights, Right.READ, query.job)) is not None:
         return refusal
@@ -114,7 +120,23 @@ def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:
         return Status(tuple(_status_without_hidden_runs(state, caller, each) for each in shown), (), pools)
     problems = tuple(released_problems(ctx.problems(state)))
     harmless = tuple(each.text for each in problems if each.kind == AttentionKind.HARMLESS_PROBLEM)
-    return Status(shown, tuple(each.text for each in problems), pools, harmless_problems=harmless)
+    started_by = () if query.job is None else _started_by(state, query.job)
+    texts = tuple(each.text for each in problems)
+    return Status(shown, texts, pools, harmless_problems=harmless, started_by=started_by)
+
+
+def _started_by(state: State, job: str) -> tuple[tuple[str, tuple[str, ...]], ...]:
+    """The definitions that start a job as an item of a group or as a follow-up, by the key that names the job."""
+    starters: dict[str, list[str]] = {"GroupOf": [], "OnSuccess": [], "OnFailure": []}
+    for name, version in state.current.items():
+        definition = state.versions[version].definition
+        if job in definition.group_of:
+            starters["GroupOf"].append(name)
+        if job in definition.on_success:
+            starters["OnSuccess"].append(name)
+        if job in definition.on_failure:
+            starters["OnFailure"].append(name)
+    return tuple((key, tuple(sorted(names))) for key, names in starters.items() if names)
 
 
 def show_gauges(query: queries.ShowGauges, ctx: ReadContext, faults: int) -> Gauges:

@@ -92,6 +92,13 @@ _ROWS: Final = (
         is_local=True,  # the view shares the state's objects, and would be many MiB as a message
     ),
     QuerySpec(
+        queries.SearchSchedules,
+        views.SchedulePage,
+        read=reads.search_schedules,
+        validate=None,
+        is_local=True,
+    ),
+    QuerySpec(
         queries.ListFires,
         views.FireList,
         read=reads.list_fires,

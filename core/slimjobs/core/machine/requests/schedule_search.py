@@ -1,0 +1,156 @@
+"""Finds one page among the schedules of all jobs, for the dashboard's lists.
+
+Among 10,000 customers, a search for `customer-17` finds 111 schedules. The one with exactly that alias comes first,
+then the failing ones, then the rest. Each group is in the order of the jobs' names and of addition. Sorted by their
+next times, the rows would move under the pointer.
+
+The search passes over the state once, and builds rows only for the page. It looks only at what the caller may see.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
+from typing import Final
+
+from slimjobs.core.configuration.cron import MACROS
+from slimjobs.core.configuration.cron.bounds import is_after_end
+from slimjobs.core.decide import access
+from slimjobs.core.machine.attention.extent import make_up_command
+from slimjobs.core.machine.requests.queries import SearchSchedules
+from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.schedules import Author
+from slimjobs.projections.runs.parameters import may_see
+from slimjobs.projections.schedules.ledger import NEVER, last_time_failed
+from slimjobs.projections.schedules.listing import schedule_row, shown_parameters
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import State
+from slimjobs.projections.views import FoundSchedule, OwingJob, SchedulePage
+from slimjobs.projections.work.owed import MISSED, Cause
+
+MAX_JOB_NAMES: Final = 1000
+
+_OWED_CAUSES: Final = (Cause.FAILED, *MISSED, Cause.STOPPED, Cause.INTERRUPTED)
+"""`OVERLAP` is left out. Healthy schedules with `Forbid` have such times until the run that blocked them succeeds."""
+
+_TIME_OF_DAY: Final = re.compile(r"(?:at )?([0-9]{1,2}):([0-9]{2})")
+
+
+class _SearchText:
+    """Tests schedules against the text that one caller has typed."""
+
+    def __init__(self, text: str, viewer: Rights, now_ms: int) -> None:
+        self._exact = text
+        self._part = text.lower()
+        self._viewer = viewer
+        self._now_ms = now_ms
+        self._id: bytes | None = parse_run_id(self._part)
+        self._time_of_day = _TIME_OF_DAY.fullmatch(self._part)
+
+    def is_in(self, schedule: Schedule, shown: tuple[str, ...]) -> bool:
+        """`shown` names the parameters whose values every role may see."""
+        plan = schedule.plan
+        arguments = " ".join([*(plan.overrides.args or ()), *self._assignments(schedule, shown)])
+        texts = [schedule.job, f"{plan.expression} {plan.time_zone}", arguments]
+        if self._viewer.has_role:
+            texts.append(schedule.alias)
+        if self._viewer.is_admin:
+            texts.append(schedule.added_by)
+        if schedule.is_paused:
+            texts.append("paused")
+        if self._part in "\n".join(texts).lower() or schedule.schedule == self._id:
+            return True
+        if self._time_of_day is not None:
+            return _names_time(plan.expression, *self._time_of_day.groups())
+        return self._part in "ended" and self._has_ended(schedule)
+
+    def names(self, schedule: Schedule, shown: tuple[str, ...]) -> bool:
+        """Whether the text is the schedule's whole id, alias or `NAME=value`."""
+        if schedule.schedule == self._id or (self._viewer.has_role and schedule.alias == self._exact):
+            return True
+        return "=" in self._exact and self._exact in self._assignments(schedule, shown)
+
+    def _assignments(self, schedule: Schedule, shown: tuple[str, ...]) -> list[str]:
+        return [
+            f"{each.name}={each.value}" if may_see(self._viewer, each.name, shown) else each.name
+            for each in schedule.plan.overrides.parameters or ()
+        ]
+
+    def _has_ended(self, schedule: Schedule) -> bool:
+        return is_after_end(schedule.plan, self._now_ms) if schedule.is_paused else schedule.has_ended
+
+
+def _names_time(expression: str, hour: str, minute: str) -> bool:
+    """Whether the expression lists this hour and this minute. Steps and ranges do not count."""
+    minutes, hours = MACROS.get(expression.strip(), expression).split()[:2]
+    return _lists(minutes, minute) and _lists(hours, hour)
+
+
+def _lists(field: str, number: str) -> bool:
+    digits = number.lstrip("0")
+    return digits in field and any(item.lstrip("0") == digits for item in field.split(","))
+
+
+def page_of_schedules(state: State, query: SearchSchedules, now_ms: int) -> SchedulePage:
+    """The caller of this function checks the right to `query.job`."""
+    viewer = query.rights
+    jobs = sorted(access.usable_jobs(state, viewer, Right.READ, state.schedules.by_job))
+    end = query.offset + query.limit
+    ranks: tuple[list[Schedule], ...] = ([], [], [], [])
+    total = 0
+    next_due = None
+    for schedule, is_exact in _matches(state, query, jobs if query.job is None else [query.job], now_ms):
+        total += 1
+        is_failing = viewer.has_role and (last_time_failed(schedule.ledger) or _owes_time(state, schedule))
+        rank = ranks[(0 if is_exact else 2) + (0 if is_failing else 1)]
+        if len(rank) < end:
+            rank.append(schedule)
+        due = schedule.next_due
+        if due != NEVER and (next_due is None or due < next_due) and not schedule.is_paused:
+            next_due = due
+    page = list(islice(chain(*ranks), query.offset, end))
+    owing = dict.fromkeys(each.job for each in page) if query.owing else {}
+    return SchedulePage(
+        rows=tuple(_found(state, each) for each in page),
+        total=total,
+        next_due=next_due,
+        jobs=tuple(jobs[:MAX_JOB_NAMES]),
+        owing=tuple(_owing_job(state, job) for job in owing),
+    )
+
+
+def _matches(state: State, query: SearchSchedules, jobs: Iterable[str], now_ms: int) -> Iterator[tuple[Schedule, bool]]:
+    """Each schedule that passes the filters, and whether the text names it exactly."""
+    text = _SearchText(query.text, query.rights, now_ms) if query.text else None
+    for job in jobs:
+        shown = () if text is None else shown_parameters(state, job)
+        for schedule in state.schedules.of(job):
+            if query.owing and not _owes_time(state, schedule):
+                continue
+            if text is None:
+                yield schedule, False
+            elif text.is_in(schedule, shown):
+                yield schedule, text.names(schedule, shown)
+
+
+def _owes_time(state: State, schedule: Schedule) -> bool:
+    """Whether one of its times lacks a success, and no run is working on that time."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    return owed is not None and owed.has(*_OWED_CAUSES)
+
+
+def _found(state: State, schedule: Schedule) -> FoundSchedule:
+    owed = state.owed.by_id.get(schedule.schedule)
+    unmet = [] if owed is None else owed.unmet()
+    return FoundSchedule(
+        row=schedule_row(schedule, shown_parameters(state, schedule.job), state.level),
+        owed_since=next((each.instant for each in unmet if each.cause in _OWED_CAUSES), None),
+        is_external=schedule.author is Author.EXTERNAL,
+    )
+
+
+def _owing_job(state: State, job: str) -> OwingJob:
+    count = sum(_owes_time(state, each) for each in state.schedules.of(job))
+    return OwingJob(job, count, make_up_command(state, job))

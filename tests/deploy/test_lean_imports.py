@@ -21,7 +21,7 @@ with contextlib.suppress(CommandError):
     slimjobs(["serve"])
 import slimjobs.deploy.server.serve
 unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto", "difflib")
-unused += ("asyncio", "http.cookiejar")
+unused += ("asyncio", "h11", "http.cookiejar")
 unused += ("importlib.metadata", "slimjobs.core.orchestrators.process", "slimjobs.core.orchestrators.shared")
 print(*(name for name in sys.modules if name in unused or name.partition(".")[0] in unused))
 import rich.table

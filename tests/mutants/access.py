@@ -187,14 +187,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "two-content-lengths-are-accepted",
-        "http/server/strict_h11.py",
-        'if is_chunked and (b"content-length" in headers or',
+        "http/server/request_head.py",
+        "if is_chunked and (has_length or",
         "if is_chunked and (",
         (MISREAD,),
     ),
     Mutant(
         "bare-lf-is-accepted",
-        "http/server/strict_h11.py",
+        "http/server/request_head.py",
         ' or lines != head.count(b"\\r\\n")',
         "",
         (MISREAD,),
@@ -216,8 +216,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "connection-is-reused-after-chunked-body",
         "http/server/adapter.py",
-        "if is_stream or self._parser.body_length is None or",
-        "if is_stream or",
+        "is_stream or self._head.body_length is None or",
+        "is_stream or",
         (f"{SMUGGLING}::test_no_request_follows_a_chunked_body",),
     ),
     Mutant(

@@ -10,9 +10,11 @@ from typing import Final, NoReturn
 
 UNUSED_BY_SERVER: Final = (
     "jinja2",
+    "h11",
     "h2",
     "h2.events",
     "hypercorn.asyncio",
+    "hypercorn.protocol.h11",
     "hypercorn.protocol.h2",
     "hypercorn.protocol.ws_stream",
     "hypercorn.trio.run",
@@ -39,8 +41,8 @@ UNUSED_BY_SERVER: Final = (
 """Modules that the server's libraries import, but that a node does not need. Leaving them out saves 9 MiB.
 
 They serve templates, WebSockets, sessions, plugins, files, and other servers and clients. `code` is for Quart's shell,
-and `difflib` for the errors of `url_for`. HTTP/2 is loaded by its first connection. quart-trio replaces the parts of
-Quart that call `asyncio`.
+and `difflib` for the errors of `url_for`. HTTP/2 is loaded by its first connection, and h11 by a node that sends
+requests itself. quart-trio replaces the parts of Quart that call `asyncio`.
 """
 
 _UNUSED_BY_STRUCTLOG: Final = frozenset({"rich", "greenlet"})

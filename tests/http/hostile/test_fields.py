@@ -11,7 +11,7 @@ import trio.testing
 
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.http.context import ApiSettings
-from slimjobs.http.server.strict_h11 import HEAD_BYTES, HEAD_LINES
+from slimjobs.http.server.request_head import HEAD_BYTES, HEAD_LINES
 from tests.http.hostile.support.raw import request, send_raw, statuses
 from tests.http.support.client import LOOPBACK, Client, running
 from tests.http.support.live_node import live_node

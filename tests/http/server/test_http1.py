@@ -253,6 +253,37 @@ async def test_pipelined_requests_let_other_tasks_run() -> None:
     assert max(Counter(seen).values()) <= 2
 
 
+async def test_requests_that_are_always_ready_starve_neither_other_tasks_nor_other_clients() -> None:
+    request = b"GET /busy HTTP/1.1\r\nhost: x\r\n\r\n"
+    passes, seen, done = 0, [], trio.Event()
+
+    async def count_passes():
+        nonlocal passes
+        while True:
+            passes += 1
+            await trio.lowlevel.checkpoint()
+
+    async def keep_busy(scope, receive, send):
+        if scope["path"] == "/busy":
+            seen.append(passes)
+            if len(seen) < 200:
+                busy.sendall(request)  # so the next request has arrived whenever the server reads
+            else:
+                done.set()
+        await respond(send, HELLO)
+
+    async with serving(keep_busy) as client, trio.open_nursery() as nursery:
+        with socket.create_connection(("127.0.0.1", client.port)) as busy:
+            busy.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            nursery.start_soon(count_passes)
+            busy.sendall(request)
+            assert (await client.get("/")).body == HELLO
+            assert not done.is_set()
+            await done.wait()
+        nursery.cancel_scope.cancel()
+    assert max(Counter(seen).values()) <= 2
+
+
 async def test_probe_behind_a_burst_of_connections_waits_few_passes() -> None:
     burst, passes = 160, 0
 
@@ -296,6 +327,21 @@ async def test_idle_connection_times_out(clock: trio.abc.Clock) -> None:
         responded = trio.current_time() - IDLE_SECONDS / 2
         assert await until_closed(stream) == b""
         assert trio.current_time() - responded == pytest.approx(IDLE_SECONDS, abs=0.5)
+
+
+@pytest.mark.parametrize("busy_seconds", [0, 0.4, 0.5, 0.9, 3.3])
+async def test_idle_time_is_exact_whenever_it_begins(clock: trio.abc.Clock, busy_seconds: float) -> None:
+    async def slow(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
+        await trio.sleep(busy_seconds)
+        await respond(send, HELLO)
+
+    async with serving(slow, ConnectionLimits(keep_alive_seconds=1)) as client, await client.connect() as stream:
+        await exchange(stream, "GET", "/")
+        await trio.sleep(0.7)  # the connection's timer is running by now, and the next request must stop it
+        await exchange(stream, "GET", "/")
+        responded = trio.current_time()
+        assert await until_closed(stream) == b""
+        assert trio.current_time() - responded == pytest.approx(1, abs=0.001)
 
 
 async def test_half_closed_client_gets_response(clock: trio.abc.Clock) -> None:

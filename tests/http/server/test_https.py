@@ -25,7 +25,8 @@ from slimjobs.http.server import CertificateUnusable, ConnectionLimits, ServerCe
 from slimjobs.http.server.adapter_http2 import GOAWAY_SECONDS, PING_SECONDS, RESETS
 from slimjobs.http.server.client_stream import HANDSHAKE_SECONDS, WRITE_SECONDS
 from slimjobs.http.server.listener import GRACE_SECONDS
-from slimjobs.http.server.strict_h11 import HEAD_BYTES
+from slimjobs.http.server.request_body import ChunkedBody, SizedBody
+from slimjobs.http.server.request_head import HEAD_BYTES
 from tests.eventlog.transport.support.certificates import Authority, openssl
 from tests.http.support.applications import DEFAULT_LIMITS, HELLO, endless, fails_midway, hello, respond, serving
 from tests.http.support.client import LOOPBACK, Client, exchange, until_closed
@@ -452,13 +453,14 @@ async def test_http1_body_error_during_response_disconnects(https, secure, frami
 
 
 @pytest.mark.parametrize("framing", [b"transfer-encoding: chunked", b"content-length: 9000000"])
-async def test_http1_body_after_the_response_is_not_buffered(framing):
+async def test_http1_body_after_the_response_is_not_buffered(framing, monkeypatch):
     buffered, disconnected = [], trio.Event()
+    for decoder in (ChunkedBody, SizedBody):
+        monkeypatch.setattr(decoder, "decode", lambda _, data: buffered.append(data))
 
     async def early(scope, receive, send):
         await respond(send, HELLO)
         await until_disconnect(scope, receive, send)  # as Quart does while the last part is being written
-        buffered.append(len(receive.__self__._parser.trailing_data[0]))
         disconnected.set()
 
     async with serving(early) as client, await client.connect() as stream:
@@ -468,7 +470,7 @@ async def test_http1_body_after_the_response_is_not_buffered(framing):
         await stream.send_eof()
         with trio.fail_after(3):
             await disconnected.wait()
-    assert buffered == [0]
+    assert buffered == []
 
 
 async def test_http2_last_part_has_a_write_timeout(https, clock):

@@ -15,15 +15,11 @@ import slimjobs.http.server
 
 # For each module: a digest of the source that was reviewed, and what the adapters rely on.
 REVIEWED = {
-    "hypercorn.protocol.h11": (
-        "5d2cfe635578",
-        "`connection`, `can_read` can be replaced; errors go through `_send_error_response`; "
-        "`_check_protocol` acts only on an `Upgrade` header or the HTTP/2 preface; "
-        "`_maybe_recycle` follows a response, and only `_close_stream` in it concerns that request",
-    ),
     "hypercorn.protocol.http_stream": (
         "b28bb59de67f",
-        "it calls only `spawn_app` of its task group, and passes the body and the disconnect to what that returns",
+        "it calls only `spawn_app` of its task group, and passes the body and the disconnect to what that returns; "
+        "`handle` takes `Request`, `Body` and `EndBody`; a response is `Response`, `Body` unless it may have none, "
+        "and `EndBody`; a stream that is dropped needs no `StreamClosed`",
     ),
     "hypercorn.protocol.h2": (
         "4023f69abd22",

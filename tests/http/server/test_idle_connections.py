@@ -3,16 +3,21 @@
 import gc
 
 import pytest
+from httptools import HttpRequestParser
 from trio.testing import wait_all_tasks_blocked
 
 from slimjobs.http.context import RequestContext
 from slimjobs.http.server.adapter import AsgiRequest
+from slimjobs.http.server.request_body import SizedBody
+from slimjobs.http.server.request_head import RequestHead
 from tests.http.support.client import exchange
+
+OF_A_REQUEST = (RequestContext, RequestHead, HttpRequestParser, SizedBody)
 
 
 def count_requests():
     gc.collect()
-    return sum(AsgiRequest in type(each).__mro__ or type(each) is RequestContext for each in gc.get_objects())
+    return sum(AsgiRequest in type(each).__mro__ or type(each) in OF_A_REQUEST for each in gc.get_objects())
 
 
 @pytest.mark.parametrize(("method", "target"), [("GET", "/health"), ("POST", "/job/fibonacci")])

@@ -1,11 +1,11 @@
-"""Runs Hypercorn's HTTP/1 protocol on a `ClientStream`, and the application on each request of either protocol.
+"""Serves HTTP/1 on a `ClientStream`, and runs the application on each request of either protocol.
 
 Hypercorn's own `TCPServer` writes under a shield without a time limit, and drops a request when its client half-closes.
 So its protocol classes are driven from here. They are not public API: pyproject.toml pins the version, and
 tests/http/server/test_hypercorn_internals.py lists what is relied on.
 
-An idle HTTP/1 connection has no Hypercorn objects. Each request gets a new `H11Protocol`, and runs in the connection's
-task: the body is read from the socket only when the application asks for it.
+An idle HTTP/1 connection has no parser and no Hypercorn objects. Each request gets a new `HTTPStream`, and runs in the
+connection's task: the body is read from the socket only when the application asks for it.
 """
 
 from __future__ import annotations
@@ -17,13 +17,12 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, NamedTuple
 
-import h11
 import structlog
 import trio
 from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
-from hypercorn.events import Event, RawData
-from hypercorn.protocol.h11 import H11Protocol
+from hypercorn.protocol.events import Body, EndBody, Event, Request, Response
+from hypercorn.protocol.http_stream import HTTPStream
 from hypercorn.trio.task_group import TaskGroup
 from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import (
@@ -41,11 +40,12 @@ from slimjobs.core.ports import OutputMissing
 from slimjobs.http.problems import DETAILS
 from slimjobs.http.server.budgets import SHORT_BYTES, ResponseBudget
 from slimjobs.http.server.client_stream import CLIENT_STREAM, WRITE_BYTES, ClientStream
-from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_response, head_length
+from slimjobs.http.server.request_body import body_of
+from slimjobs.http.server.request_head import HEAD_BYTES, InvalidRequest, RequestHead, head_length, parse_head
+from slimjobs.http.server.response_encoder import ResponseEncoder, closing_response, continue_response
 
 HEAD_SECONDS: Final = 75.0  # from the first byte of a head to its last, however long the keep-alive timeout is
 EVICTION_WRITE_SECONDS: Final = 0.5  # an evicted client that does not read must not keep its connection
-CHUNKED_BYTES: Final = 1024  # other tasks run after this much of a chunked body is parsed: 170 chunks at most
 SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS"})
 # Short heads that are read even while memory is short. The application bounds how many of these it serves.
 _ESSENTIAL: Final = re.compile(
@@ -63,7 +63,8 @@ CONFIG: Final = Config.from_mapping(
     h2_max_header_list_size=HEAD_BYTES,
 )
 WORKER: Final = WorkerContext(max_requests=None)
-_NEVER_AWAITED: Final = WORKER.event_class()  # `StrictParser` never pauses, so all requests can share this event
+_STREAM_ID: Final = 1  # Hypercorn's events need one, although HTTP/1 has no streams
+_END_OF_BODY: Final = EndBody(_STREAM_ID)
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -96,7 +97,7 @@ class AsgiRequest(TaskGroup, ABC):
     async def spawn_app(
         self, app: AppWrapper, config: Config, scope: Scope, send: Callable[[ASGISendEvent | None], Awaitable[None]]
     ) -> Callable[[ASGIReceiveEvent], Awaitable[None]]:
-        """Hypercorn has parsed the head. Returns the function to which it passes the body."""
+        """Hypercorn has made the scope. Returns the function to which it passes the body."""
         assert scope["type"] == "http"
         self._scope, self._send = scope, send
         scope["state"][CLIENT_STREAM] = self._client
@@ -196,100 +197,97 @@ class AsgiRequest(TaskGroup, ABC):
 
 
 async def serve_http1(context: ServerContext, client: ClientStream) -> None:
-    """Serve one request after another, until the connection is to be closed."""
-    while not client.is_closing:
-        try:
+    """Serve one request after another, until the connection is to be closed.
+
+    Other tasks run before each request, even if the request itself never waits: `fill` always yields.
+    """
+    try:
+        while not client.is_closing:
             while not (length := head_length(client.buffer)):
                 if client.buffer:
-                    client.scope.deadline = min(client.scope.deadline, trio.current_time() + HEAD_SECONDS)
+                    client.expect_request_within(HEAD_SECONDS)
                 if not await client.fill():
                     return
                 # Checked here, since all connections may send at once, long before any could be shed.
                 if not _ESSENTIAL.fullmatch(client.buffer) and await context.refuse_for_memory(client):
                     return
-        except h11.RemoteProtocolError as error:
-            log.info("received an invalid request", status=error.error_status_hint, address=client.peer[0])
-            await client.write(closing_response(error.error_status_hint))
-            return
-        await trio.lowlevel.checkpoint_if_cancelled()  # an evicted client would never learn the outcome
-        if not await _Http1Request(context, client).serve(length):
-            return
-        if client.buffer:  # pipelined requests may need no wait, and would keep all other tasks from running
-            await trio.lowlevel.checkpoint()
+            await trio.lowlevel.checkpoint_if_cancelled()  # an evicted client would never learn the outcome
+            if not await _Http1Request(context, client, parse_head(client.take(length))).serve():
+                return
+            if client.buffer:  # a pipelined request needs no `fill`
+                await trio.lowlevel.checkpoint()
+    except InvalidRequest as error:
+        await _reject(client, error.status)
 
 
-class _Http1Protocol(H11Protocol):
-    """Serves one request. `keeps_alive`: the response is complete, and another request may follow."""
-
-    error_status = 0
-    keeps_alive = False
-
-    async def _send_error_response(self, status_code: int) -> None:
-        self.error_status = status_code
-
-    async def _check_protocol(self, event: h11.Request) -> None:
-        """Do nothing, since `StrictParser` lets no request through that could switch protocols."""
-
-    async def _maybe_recycle(self) -> None:
-        await self._close_stream()
-        self.keeps_alive = self.connection.our_state is h11.DONE and self.connection.their_state is h11.DONE
+async def _reject(client: ClientStream, status: int) -> None:
+    log.info("received an invalid request", status=status, address=client.peer[0])
+    await client.write(closing_response(status))
 
 
 class _Http1Request(AsgiRequest):
-    def __init__(self, context: ServerContext, client: ClientStream) -> None:
+    """Passes one request to Hypercorn's `HTTPStream`, and writes the response that the stream passes back."""
+
+    def __init__(self, context: ServerContext, client: ClientStream, head: RequestHead) -> None:
         super().__init__(context, client, client.scope)
-        self._protocol = _Http1Protocol(
+        self._head = head
+        self._decoder = body_of(head)
+        self._error_status = 0  # set if the body is invalid
+        self._output: list[bytes] = []
+        self._stream = HTTPStream(
             ASGIWrapper(context.app),
             CONFIG,
             WORKER,
             self,
-            ConnectionState({}),
             client.is_secure,
             client.peer,
             client.local,
             self._on_event,
+            _STREAM_ID,
         )
-        self._parser = self._protocol.connection = StrictParser()
-        self._protocol.can_read = _NEVER_AWAITED
-        self._output: list[bytes] = []
 
-    async def serve(self, head_bytes: int) -> bool:
-        """Serve the request whose head is in the client's buffer. Returns whether another may follow."""
-        client, protocol = self._client, self._protocol
+    async def serve(self) -> bool:
+        """Serve the request. Returns whether another may follow."""
+        client, head = self._client, self._head
         try:
-            await protocol.handle(RawData(client.take(head_bytes)))
-            if client.requests:
-                await self._flush()  # 100 Continue
-                if client.buffer and not self._has_whole_body:
-                    await self._parse_body()  # so that the connection survives a response that ignores a short body
-                await self.run_app()
-            if self.is_complete and self._scope["http_version"] == "1.0":
-                client.reset_on_close(False)
-            if protocol.error_status and not self.is_responding:
-                log.info("received an invalid request", status=protocol.error_status, address=client.peer[0])
-                await client.write(closing_response(protocol.error_status))
+            await self._begin()
+            await self.run_app()
+            if self.is_complete:
+                if head.version == "1.0":
+                    client.reset_on_close(False)
+            elif self._error_status and not self.is_responding:
+                await _reject(client, self._error_status)
             elif not (self.is_responding or self._is_disconnected):
                 await client.write(closing_response(500, DETAILS[500]))
-            elif not self.is_complete and self._scope["http_version"] == "1.0":
+            elif head.version == "1.0":
                 client.abort()
-            return self.is_complete and protocol.keeps_alive
+            return self.is_complete and head.keeps_alive
         finally:
             if client.requests:
                 client.remove_request(self)
-                if client.eviction_response and self._scope["method"] == "GET" and not self.is_responding:
+                if client.eviction_response and head.method == "GET" and not self.is_responding:
                     with trio.move_on_after(EVICTION_WRITE_SECONDS, shield=True):
                         await client.write(client.eviction_response)
-            del self._protocol, protocol.stream  # reference cycles, which would keep evicted requests in memory
+            del self._stream  # a reference cycle, which would keep evicted requests in memory
 
-    async def _on_event(self, event: Event) -> None:
-        if type(event) is RawData:
-            self._output.append(event.data)
+    async def _begin(self) -> None:
+        """Pass the head to Hypercorn, with the part of the body that has already arrived."""
+        head = self._head
+        await self._stream.handle(
+            Request(_STREAM_ID, head.headers, head.version, head.method, head.target, ConnectionState({}))
+        )
+        if head.expects_continue:
+            await self._client.write(continue_response())
+        if self._decoder.is_complete:
+            await self._stream.handle(_END_OF_BODY)
+        elif self._client.buffer:
+            await self._parse_body()  # so that the connection survives a response that ignores a short body
 
     async def _has_input_ended(self) -> bool:
         return self._client.has_input_ended()
 
     async def _wait_for_input(self) -> None:
-        if self._has_whole_body or self._is_last_part:  # after the response, Hypercorn would buffer input unparsed
+        if self._has_whole_body or self._is_last_part:  # after the response, the rest of the body is of no use
             await self._client.wait_disconnected()
             self._is_disconnected = True
             return
@@ -299,26 +297,40 @@ class _Http1Request(AsgiRequest):
             await self._client.fill()
         await self._parse_body()
 
-    # Hypercorn gets only this request's bytes. From an empty buffer it gets b"", which means the end of the input.
     async def _parse_body(self) -> None:
-        remaining = self._parser.body_length
-        data = self._client.take(CHUNKED_BYTES if remaining is None else remaining)
-        if remaining is not None:
-            self._parser.body_length = remaining - len(data)
-        await self._protocol.handle(RawData(data))
-        self._is_disconnected |= self._parser.their_state is h11.ERROR  # `error_status` is unset once a response began
+        """Pass buffered bytes of the body to Hypercorn. An empty buffer means that the client has closed."""
+        try:
+            if not self._client.buffer:
+                raise InvalidRequest("incomplete body")
+            content = self._decoder.decode(self._client.take(self._decoder.max_input))
+        except InvalidRequest as error:
+            self._error_status = error.status
+            self._is_disconnected = True
+            return
+        if content:
+            await self._stream.handle(Body(_STREAM_ID, content))
+        if self._decoder.is_complete:
+            await self._stream.handle(_END_OF_BODY)
 
-    # No request may follow a chunked one, since proxies disagree on where it ends; nor a streamed response, since it
-    # would hide that the client has left. In HTTP/1.0 closing ends a stream, so only a reset marks it as incomplete.
+    async def _on_event(self, event: Event) -> None:
+        """Encode a part of the response. `_flush` writes it."""
+        if type(event) is Response:
+            self._encoder = ResponseEncoder(self._head, event.status_code, event.headers)
+            # No request may follow a chunked one, since proxies disagree on where it ends; nor a streamed response,
+            # since it would hide that the client has left.
+            if self._encoder.is_stream or self._head.body_length is None or not self._has_whole_body:
+                self._client.close_when_idle()
+            self._output.append(self._encoder.head(closes=self._client.is_closing or not self._head.keeps_alive))
+        elif type(event) is Body:
+            self._output.append(self._encoder.part(event.data))
+        elif type(event) is EndBody:
+            self._output.append(self._encoder.end())
+
     async def _start_response(self, event: HTTPResponseStartEvent) -> None:
-        headers = list(event["headers"])
-        is_stream = event["status"] not in (204, 304) and all(name.lower() != b"content-length" for name, _ in headers)
-        if is_stream or self._parser.body_length is None or not self._has_whole_body or self._client.is_closing:
-            self._client.close_when_idle()
-            headers.append((b"connection", b"close"))
-        await self._send({**event, "headers": headers})
-        if is_stream:  # its first part may take long; other heads are written together with their body
-            self._client.reset_on_close(self._scope["http_version"] == "1.0")
+        await self._send(event)
+        if self._encoder.is_stream:  # its first part may take long; other heads are written together with their body
+            # In HTTP/1.0 closing ends a stream, so only a reset marks it as incomplete.
+            self._client.reset_on_close(self._head.version == "1.0")
             await self._flush()
 
     async def _send_part(self, event: ASGISendEvent) -> None:

@@ -23,7 +23,7 @@ from hypercorn.typing import ASGIReceiveEvent, ASGISendEvent, ConnectionState, H
 
 from slimjobs.http.server.adapter import CONFIG, WORKER, AsgiRequest, ServerContext
 from slimjobs.http.server.client_stream import READ_BYTES, WRITE_SECONDS, ClientStream
-from slimjobs.http.server.strict_h11 import HEAD_BYTES
+from slimjobs.http.server.request_head import HEAD_BYTES
 
 RESETS: Final = 200  # streams that may be reset or refused in a row; each complete response allows one more
 PARSED_BYTES: Final = 4096  # other tasks run after this much input is parsed

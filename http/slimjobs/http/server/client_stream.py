@@ -1,6 +1,6 @@
 """A client's socket, plain or TLS, with a time limit on every wait and the state by which the listener evicts it.
 
-One cancel scope covers the connection. Its deadline runs while no request is in progress, so it bounds the handshake,
+One cancel scope covers the connection. It expires only while no request is in progress, so it bounds the handshake,
 idle time and the arrival of a request's head. Writes have their own timeout; that of a body belongs to the application.
 """
 
@@ -94,14 +94,23 @@ class ClientStream:
     def add_request(self, request: RequestProgress) -> None:
         """Register a request whose head has arrived, and stop the idle timeout."""
         self.requests.append(request)
-        self.unchanged_since, self.scope.deadline = trio.current_time(), math.inf
+        self.unchanged_since = trio.current_time()
+        if self.scope.deadline != math.inf:  # setting a deadline is slow, even to the value that it has
+            self.scope.deadline = math.inf
 
     def remove_request(self, request: RequestProgress) -> None:
-        """Forget a request. After the last one the idle timeout starts again."""
+        """Forget a request. After the last one the idle time begins, which `arm_idle_timeout` limits."""
         self.requests.remove(request)
         self.unchanged_since = trio.current_time()
+
+    def arm_idle_timeout(self) -> None:
+        """If the connection is idle, make it end once it has been idle for the keep-alive time. Call it before then."""
         if self.is_idle:
-            self.scope.deadline = self.unchanged_since + self._keep_alive_seconds
+            self.scope.deadline = min(self.scope.deadline, self.unchanged_since + self._keep_alive_seconds)
+
+    def expect_request_within(self, seconds: float) -> None:
+        """End the idle connection after this time at the latest, unless a request begins."""
+        self.scope.deadline = min(self.scope.deadline, trio.current_time() + seconds)
 
     def close_when_idle(self) -> None:
         """End the connection now if it is idle, otherwise after its responses."""

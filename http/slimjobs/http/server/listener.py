@@ -26,7 +26,7 @@ from slimjobs.http.metrics.process import CONNECTIONS, CONNECTIONS_PER_ADDRESS, 
 from slimjobs.http.server.adapter import ServerContext, serve_http1
 from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, RESPONSE_BUDGET_BYTES, ResponseBudget
 from slimjobs.http.server.client_stream import ClientStream
-from slimjobs.http.server.strict_h11 import closing_response
+from slimjobs.http.server.response_encoder import closing_response
 from slimjobs.http.server.tls import ServerCertificate
 
 BACKLOG: Final = 1024
@@ -106,6 +106,7 @@ async def serve(
         async with trio.open_nursery() as acceptors:
             for listener in listeners:
                 acceptors.start_soon(server.accept, listener, connections)
+            acceptors.start_soon(server.arm_idle_timeouts)
             await stop.wait()
             acceptors.cancel_scope.cancel()
         await server.finish()
@@ -169,6 +170,16 @@ class Server:
                 else:
                     for each in (stream, *_accept_waiting(listener)):
                         self._start(each, nursery)
+
+    async def arm_idle_timeouts(self) -> None:
+        """Start the timer of each idle connection before its timeout is due, until cancelled.
+
+        Starting and stopping a timer for each request would cost more. This way a busy connection rarely has one.
+        """
+        while True:
+            await trio.sleep(self._limits.keep_alive_seconds / 2)
+            for connection in self._connections:
+                connection.arm_idle_timeout()
 
     async def finish(self) -> None:
         """End every connection: idle ones at once, others after their responses, and all after the grace period."""

@@ -15,11 +15,12 @@ from urllib.parse import unquote_to_bytes, urlsplit
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.api_server.connection import Target
 from slimjobs.core.orchestrators.kubernetes.api_server.lean_client import kubeconfig_loader, lean_client
 
 if TYPE_CHECKING:
     from kubernetes.client.configuration import Configuration
+
+    from slimjobs.core.orchestrators.kubernetes.api_server.connection import Target
 
 
 class AccessUnusable(Exception):
@@ -111,6 +112,9 @@ def authorization_header(configuration: Configuration) -> str:
 
 def connection_target(configuration: Configuration) -> Target:
     """The address, TLS context and proxy for connections. Blocks to read certificates. Raises `AccessUnusable`."""
+    # Every node imports this module, but only one on Kubernetes needs h11, which takes a third of a MiB.
+    from slimjobs.core.orchestrators.kubernetes.api_server.connection import Target
+
     try:
         address = urlsplit(configuration.host)
         host, tls = address.hostname or "", _tls(configuration) if address.scheme == "https" else None

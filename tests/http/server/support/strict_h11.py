@@ -1,19 +1,15 @@
-"""Rejects HTTP/1 requests that h11 accepts although a proxy may read them differently (request smuggling).
+"""The parser of release 0.8.0, as the reference for today's. Do not adapt it to the server.
 
-These are the ones that RFC 9112 allows a server to reject (§2.2, §5.2, §6.1): lines that end without CR, folded lines,
-and two lengths at once. `Upgrade` is removed, so that Hypercorn switches neither to WebSocket nor to cleartext HTTP/2.
+It is h11, and rules that reject what a proxy may read differently: lines that end without CR, folded lines, and two
+lengths at once. `Upgrade` is removed.
 """
 
 from __future__ import annotations
 
 import re
-from time import time
 from typing import Final
-from wsgiref.handlers import format_date_time
 
 import h11
-
-from slimjobs.http.problems import PROBLEM_JSON, problem_body
 
 HEAD_BYTES: Final = 12 * 1024  # a thousand connections with unfinished heads take 12 MiB
 HEAD_LINES: Final = 128  # each costs time before the caller is known
@@ -66,16 +62,3 @@ class StrictParser(h11.Connection):
             return request
         kept = [header for header in request.headers if header[0] != b"upgrade"]
         return h11.Request(method=request.method, target=target, headers=kept, http_version=request.http_version)
-
-
-def closing_response(status: int, detail: str = "The request is not valid HTTP/1.1.", retry_seconds: int = 1) -> bytes:
-    """A complete response with a problem document, after which the connection ends. Hypercorn's have no body."""
-    body = problem_body(status, detail)
-    return b"HTTP/1.1 %d \r\ncontent-type: %s\r\ncontent-length: %d\r\n%sconnection: close\r\ndate: %s\r\n\r\n%s" % (
-        status,
-        PROBLEM_JSON,
-        len(body),
-        b"cache-control: no-store\r\n" + (b"retry-after: %d\r\n" % retry_seconds if status == 503 else b""),
-        format_date_time(time()).encode(),
-        body,
-    )

@@ -170,6 +170,12 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
         return next((each.event for each in self.events if isinstance(each.event, RunFailed)), None)
 
     @property
+    def failure_seq(self) -> int:
+        """The position of its failure in the log. Times cannot order it: a dismissal may have the same millisecond."""
+        failure = next((each for each in self.events if type(each.event) is RunFailed), self.events[-1])
+        return self.index + failure.index << POSITION_BITS | failure.position
+
+    @property
     def end_index(self) -> int:
         """The index of the record that ended the run. For an unfinished run, it is the index of its last event."""
         ending = (each for each in self.events if self.recorded_at + each.at == self.ended_at)

@@ -90,6 +90,13 @@ class HistoryResult(msgspec.Struct, Generic[_T], frozen=True):
     at: int = 0
 
 
+class Unresolved(enum.StrEnum):
+    """Which of the failures that nobody has dealt with a list has: all of them, or the last triggered of each job."""
+
+    ALL = "all"
+    LATEST = "latest"
+
+
 class RunFilter(msgspec.Struct, frozen=True):
     """Selects runs. All conditions must hold.
 
@@ -102,6 +109,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     - `group`: the run is the last try of an item of this group
     - `text`: occurs in its arguments, literally and ignoring case
     - `parameters`: the caller sees exactly these values in it
+    - `unresolved`: only a node's lists support this, and no bulk action or archive
     """
 
     job: str | None = None
@@ -120,6 +128,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     concurrency_key: str | None = None
     group: RunId | None = None
     parameters: ParameterFilter | None = None
+    unresolved: Unresolved | None = None
 
 
 class PieceState(enum.IntEnum):

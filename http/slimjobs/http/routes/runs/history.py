@@ -169,6 +169,14 @@ TAIL: Final = msgspec.structs.replace(
     ),
     logged_as=LoggedRead.OUTPUT,
 )
+UNRESOLVED: Final = parameters.one_of(
+    "unresolved",
+    list(views.Unresolved),
+    "all",
+    "Only failed runs that were not cancelled, retried, replaced, dismissed, or followed by a success of their "
+    "schedule. A group stands for its items. With `latest`, only the last triggered one of each job.",
+)
+"""It is not among `RUN_FILTERS`, so bulk actions refuse it."""
 RUN_FILTERS: Final = (
     JOB_FILTER,
     STATUSES,
@@ -214,7 +222,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
         run_csv([examples.PAST_RUN], True),
     ),
     refusals=REFUSALS,
-    parameters=(*RUN_FILTERS, *LIST_PARAMETERS, ALL_COLUMNS, RESULTS, TAIL),
+    parameters=(*RUN_FILTERS, UNRESOLVED, *LIST_PARAMETERS, ALL_COLUMNS, RESULTS, TAIL),
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
     shared=True,
@@ -226,7 +234,8 @@ async def search_runs(
     stale = arguments[parameters.STALE]
     if (refusal := await check_filters(api, context, arguments, arguments[CALLER], stale=stale)) is not None:
         return refusal
-    where, extras = run_filter(arguments), views.RunExtras(arguments[RESULTS], arguments[TAIL])
+    where = msgspec.structs.replace(run_filter(arguments), unresolved=arguments[UNRESOLVED])
+    extras = views.RunExtras(arguments[RESULTS], arguments[TAIL])
 
     def page(
         history: HistoryQueries, limit: int, before: int | None

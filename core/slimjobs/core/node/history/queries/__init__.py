@@ -6,6 +6,7 @@ Read `reader` first. It answers the simple queries itself, and passes the others
 - `comparison` compares a run with the last success of its job. `schedule_successes` finds those of its schedule.
 - `schedule_runs` lists the runs of a schedule with their retries.
 - `after_failure` finds the successful retry and the dismissal that followed a failed run.
+- `unresolved` lists the failures that nobody has dealt with. `last_successes` tells it which schedules have recovered.
 - `overview` reports on all jobs at once, and `groups` on the items of a group.
 - `retries` selects the runs to repeat, and `superseded` finds those that would write old input over newer.
 

@@ -16,7 +16,7 @@ from slimjobs.core.node.history.queries.retries import SUCCESSES_OF_PIECE
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.roles import Rights
-from slimjobs.eventlog.events.runs import RunFailed, RunId, run_id_text
+from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun
 from slimjobs.projections.history.views import ChangeTopic, HistoryStart, HistoryStatus
@@ -32,10 +32,10 @@ def after_failures(
     tables: Tables, scope: Scope, rows: Iterable[StoredRun], start: HistoryStart
 ) -> dict[int, AfterFailure]:
     """For the `seq` of each failed run among these, the fields of its JSON that say what followed."""
-    failures = sorted((row for row in rows if row.status is HistoryStatus.FAILED), key=_failure_seq)
+    failures = sorted((row for row in rows if row.status is HistoryStatus.FAILED), key=lambda row: row.failure_seq)
     if not failures:
         return {}
-    recovery = _last_recovery(tables, _failure_seq(failures[0]))
+    recovery = _last_recovery(tables, failures[0].failure_seq)
     fields: dict[int, AfterFailure] = {}
     # Changes have no index, and a run may have 1,000 tries. So an answer serves later failures while it is valid.
     retries: dict[RunId | None, rendering.SucceededRetryJson | None] = {}
@@ -45,7 +45,7 @@ def after_failures(
         if row.retry_of not in retries or (retry is not None and retry.finish_timestamp < row.ended_at):
             retry = _succeeded_retry(tables, scope, row)
         dismissal = dismissals.get(names := (row.job, row.queue))
-        if names not in dismissals or (dismissal is not None and dismissal.seq < _failure_seq(row)):
+        if names not in dismissals or (dismissal is not None and dismissal.seq < row.failure_seq):
             dismissal = _first_dismissal(tables, scope, row)
         retries[row.id], dismissals[names] = retry, dismissal
         fields[row.seq] = {
@@ -66,7 +66,7 @@ def _last_recovery(tables: Tables, after_seq: int) -> int:
 def _first_dismissal(tables: Tables, scope: Scope, failed: StoredRun) -> StoredChange | None:
     """The first dismissal after a failure. That of `Default` covers all names that ran under it."""
     where, names = visible(scope), (failed.job, failed.queue or failed.job)
-    where.add("seq > ? AND job IN (?, ?)", _failure_seq(failed), *names)
+    where.add("seq > ? AND job IN (?, ?)", failed.failure_seq, *names)
     # The action has no column, so this searches the encoded body. No valid text contains the same bytes.
     encoded = (b"".join(map(encode, (ChangeTopic.QUEUE, name, name, "Dismissed"))) for name in names)
     where.add("kind = ? AND (instr(body, ?) OR instr(body, ?))", ChangeTopic.QUEUE.value, *encoded)
@@ -78,7 +78,7 @@ def _succeeded_retry(tables: Tables, scope: Scope, failed: StoredRun) -> renderi
     where = visible(scope)
     where.add(f"seq IN ({SUCCESSES_OF_PIECE})", failed.seq)
     # After a clock reset, a later run may have an earlier time.
-    where.add("(ended_at >= ? OR seq > ?)", failed.ended_at, _failure_seq(failed))
+    where.add("(ended_at >= ? OR seq > ?)", failed.ended_at, failed.failure_seq)
     select = f"SELECT body FROM runs NOT INDEXED WHERE {where.sql} ORDER BY ended_at, seq LIMIT 1"
     for retry in tables.bodies(StoredRun, select, where.parameters):
         return rendering.SucceededRetryJson(run_id_text(retry.id), retry.ended_at)
@@ -89,9 +89,9 @@ def _succeeded_retry(tables: Tables, scope: Scope, failed: StoredRun) -> renderi
 def _not_checked(failed: StoredRun, start: HistoryStart, recovery: int, viewer: Rights) -> str:
     """Why a retry or a dismissal may have been missed; empty if none can."""
     reasons = []
-    if gaps := [gap for gap in gaps_of(start) if gap.end << POSITION_BITS > _failure_seq(failed)]:
+    if gaps := [gap for gap in gaps_of(start) if gap.end << POSITION_BITS > failed.failure_seq]:
         reasons.append(f"the history lacks {rendering.describe_gaps(gaps)}")
-    if viewer.has_role and recovery << POSITION_BITS > _failure_seq(failed):
+    if viewer.has_role and recovery << POSITION_BITS > failed.failure_seq:
         reasons.append("the service was restored or recovered afterwards, which may have lost events")
     if not viewer.has_role:
         reasons.append("an external caller sees only public retries and dismissals")
@@ -100,9 +100,3 @@ def _not_checked(failed: StoredRun, start: HistoryStart, recovery: int, viewer: 
     elif not viewer.covers(failed.queue or failed.job):
         reasons.append(f"this caller's role does not cover the dismissals of {failed.queue}")
     return "; ".join(reasons)
-
-
-def _failure_seq(row: StoredRun) -> int:
-    """The position of the failure in the log. Times cannot order it: a dismissal may have the same millisecond."""
-    failure = next((each for each in row.events if type(each.event) is RunFailed), row.events[-1])
-    return row.index + failure.index << POSITION_BITS | failure.position

@@ -23,6 +23,7 @@ from slimjobs.core.node.history.queries.groups import progress_of, without_hidde
 from slimjobs.core.node.history.queries.parameter_filter import parameter_error
 from slimjobs.core.node.history.queries.schedule_runs import newest_of_schedule
 from slimjobs.core.node.history.queries.triggers import TriggerReader
+from slimjobs.core.node.history.queries.unresolved import newest_unresolved
 from slimjobs.core.node.history.store.schema import is_damage
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array, within
 from slimjobs.core.node.history.work_status import FoundWork
@@ -195,9 +196,12 @@ class HistoryReader:
         self, selected: views.RunFilter, limit: int, before: int | None
     ) -> tuple[str, history_conditions.Conditions]:
         """Like `_search`, for one page of a list. Unlike a bulk action, it takes the retries of a schedule's runs."""
-        if selected.schedule is None:
+        if selected.unresolved is not None:
+            seqs = newest_unresolved(self.tables, self._scope, selected, before, limit + 1)
+        elif selected.schedule is not None:
+            seqs = newest_of_schedule(self.tables, self._scope, selected, before, limit + 1)
+        else:
             return self._search(selected, before)
-        seqs = newest_of_schedule(self.tables, self._scope, selected, before, limit + 1)
         conditions = history_conditions.Conditions()
         conditions.add(f"seq IN {EACH}", json_array(seqs))
         return "NOT INDEXED", conditions

@@ -40,7 +40,7 @@ def has_retry(row: str) -> str:
     return f"EXISTS (SELECT 1 FROM runs AS retry INDEXED BY runs_by_original WHERE retry.retry_of = {row}.id)"
 
 
-def _first_run(row: str) -> str:
+def first_run_of(row: str) -> str:
     """SQL for the id of the first run of a row's piece of work. That run itself may have been trimmed."""
     return f"""CASE WHEN {row}.retry_of IS NULL THEN {row}.id ELSE (
         WITH RECURSIVE line (id, depth) AS (
@@ -57,7 +57,7 @@ def _work_state(row: str) -> str:
     """SQL for the `PieceState` of a row that has ended without success."""
     return f"""CASE WHEN {row}.retry_of IS NULL AND NOT {has_retry(row)} THEN {PieceState.UNDONE} ELSE (
         WITH RECURSIVE work (id, state) AS (
-            SELECT {_first_run(row)}, {PieceState.UNDONE}
+            SELECT {first_run_of(row)}, {PieceState.UNDONE}
             UNION ALL
             SELECT other.id, CASE
                 WHEN other.ended_at IS NULL THEN {PieceState.UNDER_WAY}
@@ -70,7 +70,7 @@ def _work_state(row: str) -> str:
 
 
 SUCCESSES_OF_PIECE: Final = f"""WITH RECURSIVE work (id, seq, has_succeeded) AS (
-    SELECT {_first_run("failed")}, 0, 0 FROM runs AS failed WHERE failed.seq = ?
+    SELECT {first_run_of("failed")}, 0, 0 FROM runs AS failed WHERE failed.seq = ?
     UNION ALL
     SELECT other.id, other.seq, other.status = {_SUCCEEDED}
     FROM work CROSS JOIN runs AS other INDEXED BY runs_by_original WHERE other.retry_of = work.id AND NOT has_succeeded
@@ -169,12 +169,12 @@ class RetryQuery:
         """Choose the groups to retry first, and skip the other runs whose work those retries will do anyway."""
         is_taken, piece = self.is_taken, "seq"
         if skips.done_items:
-            is_taken, piece = f"{is_taken} AND {_GROUP_STATE} <= {PieceState.FAILED_AGAIN}", _first_run("runs")
+            is_taken, piece = f"{is_taken} AND {_GROUP_STATE} <= {PieceState.FAILED_AGAIN}", first_run_of("runs")
             if skips.repaired_groups:
                 is_taken += f" AND EXISTS (SELECT 1 FROM {_failed_items('runs.id')} AND NOT {_IS_REPAIRED})"
             self._retried += f""" OR {_HAS_ITEMS} AND id NOT IN (SELECT id FROM taken_groups)
-                OR {NOT_SUCCEEDED} AND (retry_of IS NOT NULL OR {has_retry("runs")}) AND {_first_run("runs")} IN (
-                    SELECT {_first_run("item")} FROM taken_groups CROSS JOIN {_failed_items("taken_groups.id")}
+                OR {NOT_SUCCEEDED} AND (retry_of IS NOT NULL OR {has_retry("runs")}) AND {first_run_of("runs")} IN (
+                    SELECT {first_run_of("item")} FROM taken_groups CROSS JOIN {_failed_items("taken_groups.id")}
                     AND ({skips.retried:d} OR NOT {_IS_REPAIRED}))"""
         self._tables.connection.execute(  # the table is gone with the transaction
             f"""CREATE TEMP TABLE taken_groups AS SELECT id, max(seq) AS newest FROM {self._matching}
@@ -186,7 +186,7 @@ class RetryQuery:
 
 def sources_at(tables: Tables, triggers: TriggerReader, seqs: list[int]) -> Iterator[RetrySource]:
     """What a retry needs of the rows with these values of `seq`, oldest first."""
-    select = f"""SELECT seq, {_first_run("runs")} AS first_run,
+    select = f"""SELECT seq, {first_run_of("runs")} AS first_run,
         CASE WHEN {_HAS_ITEMS} THEN {_GROUP_STATE} ELSE {PieceState.UNDONE} END AS state
         FROM runs WHERE seq IN {EACH}"""
     for row, trigger, first_run, state in _rows(tables, triggers, select, json_array(seqs)):
@@ -225,7 +225,7 @@ def items_to_retry(
 
 
 def _items_of(tables: Tables, triggers: TriggerReader, group: RunId, skips: RetrySkips) -> ItemsToRetry:
-    select = f"""SELECT seq, {_first_run("item")} AS first_run, {_work_state("item")} AS state
+    select = f"""SELECT seq, {first_run_of("item")} AS first_run, {_work_state("item")} AS state
         FROM {_failed_items("?")} AND seq > ? ORDER BY seq LIMIT {_PAGE_ROWS}"""
     items, after = ItemsToRetry(), -1
     while page := list(_rows(tables, triggers, select, group, after)):

@@ -46,6 +46,13 @@ def schedule_of(tables: Tables, seq: int) -> ScheduleId | None:
     return None
 
 
+def edited_schedules(changes: Sequence[StoredChange]) -> dict[ScheduleId, ScheduleId]:
+    """Maps each new id to the id that it replaces. `changes` are those of one job in one record, in their order."""
+    removed = {old.schedule: old.plan for each in changes if isinstance(old := each.before, ScheduleAdded)}
+    added = {new.schedule: new.plan for each in changes if isinstance(new := each.after, ScheduleAdded)}
+    return pair_schedules(removed, added)
+
+
 class ScheduleSuccesses:
     """Searches the time before one run. `read_changes` decodes rows within the caller's reservation of memory."""
 
@@ -103,10 +110,7 @@ class ScheduleSuccesses:
         where = self._changes(index << POSITION_BITS, (index + 1) << POSITION_BITS)
         if len(seqs := latest_seqs(self._tables, "changes", where, MAX_EDITED + 1)) > MAX_EDITED:
             return None
-        changes = list(self._read_changes(seqs[::-1]))
-        removed = {old.schedule: old.plan for each in changes if isinstance(old := each.before, ScheduleAdded)}
-        added = {new.schedule: new.plan for each in changes if isinstance(new := each.after, ScheduleAdded)}
-        previous = pair_schedules(removed, added).get(schedule)
+        previous = edited_schedules(list(self._read_changes(seqs[::-1]))).get(schedule)
         return None if previous is None else (previous, additions[0])
 
     def _changes(self, start: int, end: int) -> Conditions:

@@ -21,7 +21,7 @@ from slimjobs.core.node.history.store.name_index import CREATE_NAME_INDEX
 from slimjobs.eventlog.events.definitions import ParameterType
 from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
-from slimjobs.projections.history.rows import StoredRun, StoredTrigger
+from slimjobs.projections.history.rows import StoredChange, StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.queues.holds import start_time
 from slimjobs.projections.runs.groups import final_progress
@@ -160,6 +160,9 @@ def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
         connection.create_function("is_empty_group", 1, _is_empty_group, deterministic=True)
         connection.create_function("scheduled_at", 1, _scheduled_at, deterministic=True)
         connection.create_function("started_at", 1, _started_at, deterministic=True)
+        connection.create_function("failure_seq", 1, _failure_seq, deterministic=True)
+        connection.create_function("change_action", 1, _change_action, deterministic=True)
+        connection.create_function("from_hex", 1, bytes.fromhex, deterministic=True)  # SQLite's `unhex` needs 3.41
         connection.executescript(f"PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp_store = MEMORY")
     except BaseException:
         connection.close()
@@ -196,6 +199,14 @@ def _scheduled_at(run: bytes) -> int | None:
 
 def _started_at(run: bytes) -> int | None:
     return start_time(msgspec.msgpack.decode(run, type=StoredRun).later_events())
+
+
+def _failure_seq(run: bytes) -> int:
+    return msgspec.msgpack.decode(run, type=StoredRun).failure_seq
+
+
+def _change_action(change: bytes) -> str:
+    return msgspec.msgpack.decode(change, type=StoredChange).action
 
 
 def is_damage(error: BaseException) -> bool:

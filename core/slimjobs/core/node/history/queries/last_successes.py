@@ -1,0 +1,110 @@
+"""Finds the last run of each schedule that succeeded, so that `unresolved` can leave out the failures before it.
+
+Say Monday's and Tuesday's runs fail. A successful retry of Tuesday's run counts as the success of that run, so it
+settles Monday too. So does a success on Wednesday, even if an edit has given the schedule a new id in between.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.core.node.history.queries.conditions import Scope, visible
+from slimjobs.core.node.history.queries.schedule_successes import MAX_EDITED, edited_schedules
+from slimjobs.core.node.history.store.schema import STATUS_CODES
+from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.projections.history.rows import POSITION_BITS, StoredChange
+from slimjobs.projections.history.views import ChangeTopic, HistoryStatus
+
+_SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
+
+
+def is_settled(schedule: str) -> str:
+    """SQL for whether this schedule is known to have succeeded after the row `runs`."""
+    return f"(SELECT seq FROM last_successes WHERE last_successes.schedule = {schedule}) > runs.seq"
+
+
+def origin_schedule(row: str) -> str:
+    """SQL for the column `schedule` of a row. A retry by hand has none, so it gets that of the run which it repeats."""
+    return f"""CASE WHEN {row}.schedule IS NOT NULL OR {row}.retry_of IS NULL THEN {row}.schedule ELSE (
+        WITH RECURSIVE line (schedule, retry_of) AS (
+            SELECT NULL, {row}.retry_of
+            UNION ALL
+            SELECT original.schedule, original.retry_of FROM line CROSS JOIN runs AS original INDEXED BY runs_by_id
+            WHERE original.id = line.retry_of AND line.schedule IS NULL
+        ) SELECT max(schedule) FROM line) END"""
+
+
+class LastSuccesses:
+    """Fills the table `last_successes` on demand, within one transaction. Runs before the position `first` are ignored.
+
+    The table is in SQLite's memory, where 10,000 schedules take a fifth of what they would in a dictionary.
+    """
+
+    def __init__(self, tables: Tables, scope: Scope, first: int) -> None:
+        self._tables = tables
+        self._scope = scope
+        self._first = first
+        self._has_edited_records = False
+        execute = tables.connection.execute
+        execute("CREATE TEMP TABLE last_successes (schedule PRIMARY KEY, seq) WITHOUT ROWID")
+        execute("CREATE TEMP TABLE edited_records (job, number, PRIMARY KEY (job, number)) WITHOUT ROWID")
+        execute("CREATE TEMP TABLE edits (old, new, PRIMARY KEY (old, new)) WITHOUT ROWID")
+
+    def read_for(self, runs: list[int]) -> None:
+        """Adds the schedules of the runs with these `seq`."""
+        of_runs = f"SELECT {origin_schedule('runs')} AS origin, job FROM runs WHERE seq IN {EACH}"
+        is_new = "typeof(origin) = 'blob' AND origin NOT IN (SELECT schedule FROM last_successes)"
+        select = f"SELECT DISTINCT origin, job FROM ({of_runs}) WHERE {is_new}"
+        jobs = {job for (job,) in self._tables.tuples(tuple[str], "job", select, (json_array(runs),))}
+        if not jobs:
+            return
+        self._read_edits(jobs)
+        seen = visible(self._scope)
+        retry_succeeded = f"""EXISTS (
+            WITH RECURSIVE retries (id, has_succeeded) AS (
+                SELECT run.id, 0
+                UNION ALL
+                SELECT retry.id, retry.status = {_SUCCEEDED} AND {seen.sql}
+                FROM retries CROSS JOIN runs AS retry INDEXED BY runs_by_original
+                WHERE retry.retry_of = retries.id AND retry.schedule IS NULL
+            ) SELECT 1 FROM retries WHERE has_succeeded)"""
+        has_retry = "EXISTS (SELECT 1 FROM runs INDEXED BY runs_by_original WHERE retry_of = run.id)"
+        of_form = f"""SELECT seq FROM runs AS run INDEXED BY runs_by_schedule
+            WHERE schedule = forms.form AND seq >= ? AND {seen.sql}
+            AND CASE WHEN status = {_SUCCEEDED} THEN 1 WHEN {has_retry} THEN {retry_succeeded} END
+            ORDER BY seq DESC LIMIT 1"""
+        self._tables.connection.execute(
+            f"""INSERT OR IGNORE INTO last_successes WITH RECURSIVE forms (origin, form) AS (
+                SELECT origin, origin FROM ({select})
+                UNION
+                SELECT origin, new FROM forms CROSS JOIN edits WHERE old = form
+            ) SELECT origin, max(({of_form})) FROM forms GROUP BY origin""",
+            (json_array(runs), self._first, *seen.parameters, *seen.parameters),
+        )
+
+    def _read_edits(self, jobs: set[str]) -> None:
+        """Adds to the table `edits` what has replaced the schedules of these jobs. Each record is read once."""
+        tables = self._tables
+        if not self._has_edited_records:
+            self._find_edited_records()
+        of_jobs = f"FROM edited_records WHERE job IN {EACH}"
+        records = tables.tuples(tuple[str, int], "job, number", f"SELECT * {of_jobs}", (json_array(jobs),))
+        tables.connection.execute(f"DELETE {of_jobs}", (json_array(jobs),))
+        for job, index in records:
+            select = "SELECT body FROM changes WHERE seq >= ? AND seq < ? AND kind = ? AND job = ?"
+            values = (index << POSITION_BITS, (index + 1) << POSITION_BITS, ChangeTopic.SCHEDULE.value, job)
+            changes = sorted(tables.bodies(StoredChange, select, values), key=lambda change: change.seq)
+            pairs = edited_schedules(changes).items()
+            tables.connection.executemany("INSERT OR IGNORE INTO edits (new, old) VALUES (?, ?)", pairs)
+
+    def _find_edited_records(self) -> None:
+        """Finds the records that both removed and added schedules of a job."""
+        where = visible(self._scope)
+        where.add("seq >= ? AND kind = ?", self._first, ChangeTopic.SCHEDULE.value)
+        self._tables.connection.execute(
+            f"""INSERT INTO edited_records SELECT job, seq >> {POSITION_BITS} AS number FROM changes WHERE {where.sql}
+            GROUP BY number, job HAVING max(instr(body, ?)) AND max(instr(body, ?)) AND count(*) <= {MAX_EDITED}""",
+            (*where.parameters, encode("Removed"), encode("Added")),
+        )
+        self._has_edited_records = True

@@ -1,0 +1,158 @@
+"""Finds the failures that nobody has dealt with. The dashboard and `slimjobs status` show them below the faults.
+
+Say one customer's invoice fails, and the next customer's succeeds. The job then has no fault, but the first invoice is
+still missing. Its run is *unresolved* until one of these happens:
+
+- it is retried, requeued or replaced. A retry that fails is unresolved in its turn
+- its job is dismissed or removed
+- a later run of its schedule succeeds
+
+A cancelled run is never unresolved. A group stands for its items, and is resolved too once all that failed are retried.
+A success with the same input resolves nothing, since equal arguments need not mean the same work.
+
+Dismissals and later runs count only if the caller may see them. Direct retries always count, as they do for `Retried`.
+
+Failures are read in batches, newest first. What one batch has shown about a schedule or a job lets SQLite skip their
+other failures, so 100,000 of them cause little work in Python.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from msgspec.structs import replace
+
+from slimjobs.core.node.history.queries.conditions import Conditions, Scope, index_for, of_runs_in_range, visible
+from slimjobs.core.node.history.queries.groups import ITEMS
+from slimjobs.core.node.history.queries.last_successes import LastSuccesses, is_settled, origin_schedule
+from slimjobs.core.node.history.queries.retries import first_run_of, has_retry
+from slimjobs.core.node.history.queries.schedule_runs import add_schedule_with_retries
+from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
+from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.runs import CANCELLED
+from slimjobs.projections.history.rows import value_key
+from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, RunFilter, Unresolved
+
+BATCH_ROWS: Final = 500
+
+_SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
+_FAILED: Final = STATUS_CODES[HistoryStatus.FAILED]
+_IS_FAILURE: Final = f"status = {_FAILED} AND {NOT_SUCCEEDED} AND reason IS NOT '{CANCELLED}'"
+
+# Times are enough for a run that clearly ended before the dismissal. Decoding the others finds their place in the log.
+_IS_DISMISSED: Final = """EXISTS (
+    SELECT 1 FROM dismissals
+    WHERE dismissals.job IN (runs.job, (SELECT name FROM definitions WHERE number = runs.definition))
+    AND dismissals.seq > runs.seq AND (runs.ended_at < dismissals.at OR failure_seq(runs.body) < dismissals.seq))"""
+
+_JOB_IS_REMOVED: Final = f"""EXISTS (
+    SELECT 1 FROM definitions WHERE number = runs.definition AND replaced IS NOT NULL
+    AND NOT EXISTS (SELECT 1 FROM subjects WHERE key = '{value_key(ChangeTopic.DEFINITION, "")}' || name))"""
+
+_FAILED_ITEMS: Final = f"SELECT 1 FROM {ITEMS.format('runs.id')} AND {NOT_SUCCEEDED}"
+_ITEMS_ARE_RETRIED: Final = f"EXISTS ({_FAILED_ITEMS}) AND NOT EXISTS ({_FAILED_ITEMS} AND NOT {has_retry('item')})"
+
+
+def newest_unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int | None, count: int) -> list[int]:
+    """The `seq` of the newest `count` unresolved failures below `before` that match the filter, newest first."""
+    if selected.unresolved is Unresolved.ALL:
+        return list(islice(_unresolved(tables, scope, selected, before), count))
+    # A job's latest failure may be on an earlier page, so this search always begins with the newest run.
+    latest = _unresolved(tables, scope, selected, None)
+    return list(islice((seq for seq in latest if before is None or seq < before), count))
+
+
+def _unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int | None) -> Iterator[int]:
+    others = replace(selected, schedule=None, statuses=selected.statuses or (HistoryStatus.FAILED,))
+    matching, first, last = of_runs_in_range(tables, scope, others, before)
+    _read_dismissals(tables, scope, first)
+    successes = LastSuccesses(tables, scope, first)
+    tables.connection.execute("CREATE TEMP TABLE listed_jobs (job PRIMARY KEY) WITHOUT ROWID")
+    candidates = _candidates(scope, matching)
+    if selected.schedule is not None:
+        add_schedule_with_retries(candidates, scope, selected.schedule)
+    index = index_for(tables, scope, others)
+    while True:
+        where = candidates.between(first, last)
+        select = f"SELECT seq FROM runs {index} WHERE {where.sql} ORDER BY seq DESC LIMIT {BATCH_ROWS}"
+        batch = [seq for (seq,) in tables.tuples(tuple[int], "seq", select, where.parameters)]
+        if not batch:
+            return
+        successes.read_for(batch)
+        yield from _unresolved_among(tables, scope, batch, once_per_job=selected.unresolved is Unresolved.LATEST)
+        last = min(batch) - 1
+
+
+def _candidates(scope: Scope, matching: Conditions) -> Conditions:
+    """Selects the failures that no cheap check resolves."""
+    where = Conditions()
+    where.add("job NOT IN listed_jobs")
+    where.add(_IS_FAILURE)
+    where.add(matching.sql, *matching.parameters)
+    # SQLite may reorder the terms of a WHERE clause, but not those of a CASE.
+    seen = visible(scope)
+    has_visible_group = f"""EXISTS (
+        SELECT 1 FROM runs AS parent INDEXED BY runs_by_id WHERE id = from_hex(runs.schedule) AND {seen.sql})"""
+    where.add(
+        f"""CASE WHEN {is_settled("runs.schedule")} THEN 0
+        WHEN {has_retry("runs")} THEN 0
+        WHEN typeof(schedule) = 'text' AND {has_visible_group} THEN 0
+        WHEN {_IS_DISMISSED} THEN 0
+        WHEN {_JOB_IS_REMOVED} THEN 0
+        ELSE 1 END""",
+        *seen.parameters,
+    )
+    return where
+
+
+def _unresolved_among(tables: Tables, scope: Scope, batch: list[int], *, once_per_job: bool) -> Iterator[int]:
+    """Applies the expensive checks to a batch of candidates."""
+    seen = visible(scope)
+    # A run may be retried twice. The first retry is then resolved by the second, although it has no retry of its own.
+    has_later_retry = f"""EXISTS (
+        WITH RECURSIVE work (id, has_succeeded, is_later) AS (
+            SELECT {first_run_of("runs")}, 0, 0
+            UNION ALL
+            SELECT other.id, other.status = {_SUCCEEDED}, {seen.sql} AND (
+                other.seq > runs.seq OR other.status = {_SUCCEEDED} AND other.ended_at >= runs.ended_at)
+            FROM work CROSS JOIN runs AS other INDEXED BY runs_by_original
+            WHERE other.retry_of = work.id AND NOT has_succeeded
+        ) SELECT 1 FROM work WHERE is_later)"""
+    select = f"""SELECT seq, job FROM runs WHERE seq IN {EACH} AND CASE
+        WHEN {is_settled(origin_schedule("runs"))} THEN 0
+        WHEN retry_of IS NOT NULL AND {has_later_retry} THEN 0
+        WHEN {_ITEMS_ARE_RETRIED} THEN 0
+        ELSE NOT is_replaced(body) END"""
+    rows = tables.tuples(tuple[int, str], "seq, job", select, (json_array(batch), *seen.parameters))
+    for seq, job in sorted(rows, reverse=True):
+        if (
+            not once_per_job
+            or tables.connection.execute("INSERT OR IGNORE INTO listed_jobs VALUES (?)", (job,)).rowcount
+        ):
+            yield seq
+
+
+def _read_dismissals(tables: Tables, scope: Scope, first: int) -> None:
+    """Fills the table `dismissals` with each job's last visible dismissal since the position `first`.
+
+    Its column `at` is null if the clock was reset afterwards, since an earlier time then proves nothing.
+    """
+    last_reset = _changes(Conditions(), first, ChangeTopic.CLUSTER, "ClockReset")
+    reset_seq = tables.number(f"SELECT max(seq) FROM changes WHERE {last_reset.sql}", last_reset.parameters)
+    where = _changes(visible(scope), first, ChangeTopic.QUEUE, "Dismissed")
+    tables.connection.execute("CREATE TEMP TABLE dismissals (job PRIMARY KEY, seq, at) WITHOUT ROWID")
+    tables.connection.execute(
+        f"""INSERT INTO dismissals SELECT job, max(seq), CASE WHEN seq > ? THEN at END
+        FROM changes WHERE {where.sql} GROUP BY job""",
+        (reset_seq, *where.parameters),
+    )
+
+
+def _changes(where: Conditions, first: int, kind: ChangeTopic, action: str) -> Conditions:
+    where.add("seq >= ? AND kind = ?", first, kind.value)
+    # The action has no column. The search in the bytes is fast, and leaves few rows to decode.
+    where.add("CASE WHEN instr(body, ?) THEN change_action(body) END = ?", encode(action), action)
+    return where

@@ -20,4 +20,5 @@ forgets them when it restarts. `node.attention` gets them from the leader, and p
 - `state_entries`: all that follows from the state, for callers and for alerts. Each `item` makes its text on demand
 - `lasting`: the entries of that list that alerts send as notices after a day
 - `listing`: the response for one caller, which adds `service` to that list and limits its length
+- `shortening`: the beginning of that response, for a caller that gives a limit
 """

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.machine.attention.failures import failure_entry
+from slimjobs.core.machine.attention.shortening import shortened
 from slimjobs.core.machine.requests.queries import AttentionList, ShowAttention
 from slimjobs.core.node.attention import attention_query
 from slimjobs.eventlog.events.roles import Right
@@ -14,7 +16,16 @@ from slimjobs.http.rendering import AttentionJson, attention_json
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
-from slimjobs.http.routes.parameters import STALE, RouteArguments
+from slimjobs.http.routes.parameters import STALE, RouteArguments, integer
+
+LIMIT: Final = integer(
+    "limit",
+    1,
+    1_000_000,
+    None,
+    10,
+    "At most this many entries of each kind and severity. One more, without a job, counts the rest in `SimilarCount`.",
+)
 
 group: Final = RouteGroup("runs", right=Right.SEE)
 
@@ -29,7 +40,7 @@ group: Final = RouteGroup("runs", right=Right.SEE)
         {JSON_TYPE: (Sequence[AttentionJson], [attention_json(failure_entry("fibonacci", examples.ID, examples.AT))])},
     ),
     refusals=READ,
-    parameters=(STALE,),
+    parameters=(LIMIT, STALE),
     description="With `stale`, a follower leaves out what only other nodes know, such as stuck runs.",
     shared=True,
 )
@@ -38,4 +49,7 @@ async def list_attention(api: ApiContext, context: RequestContext, arguments: Ro
     reply = await api.view(query, arguments[STALE]) if isinstance(query, ShowAttention) else query
     if not isinstance(reply.value, AttentionList):
         return api.refusal(reply, context)
-    return json_response(200, [attention_json(each) for each in reply.value.entries], reply.index)
+    entries: Sequence[AttentionEntry] = reply.value.entries
+    if (limit := arguments[LIMIT]) is not None:
+        entries = shortened(entries, limit)
+    return json_response(200, [attention_json(each) for each in entries], reply.index)

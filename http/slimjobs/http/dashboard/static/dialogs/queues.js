@@ -55,17 +55,22 @@ export function openLimit({ Name: name, NumberParallelJob: slots }) {
 const MAX_NAMED_NOTICES = 3;
 
 export function openDismissal({ Name: name }) {
-  const submit = async () => {
-    const answer = await send("POST", `queues/${name}/dismiss`, { headers: { Prefer: "return=representation" } });
+  const submit = async ({ Reason: reason }) => {
+    const body = reason.trim() ? { Reason: reason.trim() } : undefined;
+    const answer = await send("POST", `queues/${name}/dismiss`, { body, headers: { Prefer: "return=representation" } });
     const marked = (answer?.Intended ?? []).map(({ Text }) => [" Marked as intended: ", withLocalTimes(Text), "."]);
     const rest = marked.length > MAX_NAMED_NOTICES && " Further notices are marked too.";
     return [`The failures and missed times of ${name} are dismissed.`, marked.slice(0, MAX_NAMED_NOTICES), rest];
   };
   openDialog(
-    { title: `Dismiss the faults of ${name}`, action: "Dismiss", submit, isDestructive: true },
-    h("p", null, "Its failures so far, and the times that its schedules owe, are no longer listed. Later ones are."),
-    h("p", null, "Its notices that are a day old are marked as intended. They stay listed, but alerts leave them out."),
-    h("p", null, "No run is stopped. A hung run stays listed until it ends, and an overdue job until it succeeds."),
+    { title: `Dismiss the failures of ${name}`, action: "Dismiss", submit, isDestructive: true },
+    h(
+      "p",
+      null,
+      "All failures and missed times of this job so far leave the list, and alerts no longer mention its day-old notices. ",
+      "Nothing is run or stopped, and new failures are listed again.",
+    ),
+    field("Reason", input("Reason"), "Optional. It is kept in the history."),
   );
 }
 

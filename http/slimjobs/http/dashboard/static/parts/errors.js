@@ -1,9 +1,10 @@
-// Why a run failed, in one line: the last line of its kept output, or else the cause that the service recorded.
+// Why a run failed: its cause in words (`causeText` in `lib/causes.js`), and the last line of its kept output.
 //
 // The errors of a list take requests of their own, and are then remembered. So a list that is read every few seconds
 // does not read the output each time, which the node would log. The list also stays if only those requests fail.
 
 import { ApiError, getPage } from "../lib/api.js";
+import { causeDetail, causeText, outputHasError } from "../lib/causes.js";
 import { h } from "../lib/dom.js";
 import { MINUTE, now, shorten } from "../lib/format.js";
 import { service } from "../lib/service.js";
@@ -13,9 +14,17 @@ import { batchesOf } from "./run-ids.js";
 import { statusOf } from "./widgets.js";
 
 /**
- * @typedef {{line: string, cause: string}} RunError `line` is empty if the run has no kept output
+ * @typedef {object} RunError
+ * @property {string} cause such as "exit 1"
+ * @property {string} line the last line of output; empty if none is kept, or if the run was killed
+ * @property {string} detail what the service has recorded beyond the cause, or empty
+ * @property {string} job the name under which the run was triggered
+ * @property {string} [nextTry] the id of the run that it was requeued as
+ */
+
+/**
  * @typedef {{Id: string, Status: string, Reason: string, Attempts: number}} Run
- * @typedef {Run & {FinishTimestamp: number, Failure?: string, Output?: string}} FailedRun
+ * @typedef {Run & {Job: string, FinishTimestamp: number, RequeuedAs?: string, Output?: string}} FailedRun
  */
 
 /** An output may end with blank lines. */
@@ -27,11 +36,13 @@ const MAX_REMEMBERED = 5000;
 const remembered = new Map();
 
 /** @param {FailedRun} run */
-function errorOf({ Reason: reason, Failure: failure = reason, Output: output = "" }) {
-  const detail = failure.startsWith(`${reason}: `) ? failure.slice(reason.length + 2) : failure;
-  const cause = detail.replace(/^(the only attempt|attempt 1) failed: /, "");
-  return { line: shorten(lastLine(output), MAX_CHARACTERS), cause: shorten(cause, MAX_CHARACTERS) };
-}
+const errorOf = (run) => ({
+  cause: causeText(run),
+  line: outputHasError(run) ? shorten(lastLine(run.Output ?? ""), MAX_CHARACTERS) : "",
+  detail: shorten(causeDetail(run), MAX_CHARACTERS),
+  job: run.Job,
+  nextTry: run.RequeuedAs,
+});
 
 /**
  * The output may be kept only after the run's end. So a run without one is read again whenever its age has doubled.
@@ -90,9 +101,18 @@ export async function withErrors(runs) {
 }
 
 /**
- * The line of output, or the cause if there is none.
+ * What there is to say beside the cause, if anything.
  *
  * @param {RunError} [error]
  */
-export const errorText = (error) =>
-  error && h("span", { class: "run-error" }, error.line ? h("code", null, error.line) : error.cause);
+export const errorDetail = (error) =>
+  error?.line || error?.detail
+    ? h("span", { class: "run-error" }, error.line ? h("code", null, error.line) : error.detail)
+    : null;
+
+/**
+ * The same for a place that does not show the cause, which is then the last resort.
+ *
+ * @param {RunError} [error]
+ */
+export const errorText = (error) => error && (errorDetail(error) ?? h("span", { class: "run-error" }, error.cause));

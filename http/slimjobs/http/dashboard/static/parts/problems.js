@@ -1,22 +1,29 @@
-// What needs an operator's attention, the most serious first. It lists `GET /attention`, and lost nodes.
+// What needs an operator's attention, the most serious first: `GET /attention`, lost nodes, and further failures.
 
-import { openDismissal, resume } from "../dialogs/queues.js";
-import { getJson } from "../lib/api.js";
+import { openDismissal, resume, resumePool } from "../dialogs/queues.js";
+import { ApiError, getNewJson, InterruptedError, send } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
-import { count, DAY, now, number } from "../lib/format.js";
+import { DAY, now, number } from "../lib/format.js";
 import { isUnreachable, may, service } from "../lib/service.js";
-import { changesUrl, runUrl, runsUrl } from "../lib/urls.js";
-import { errorText, loadErrors } from "./errors.js";
-import { describeLapse, describeRestriction } from "./jobs.js";
+import { Source } from "../lib/source.js";
+import { changesUrl, currentUrl, queryString, runUrl, runsUrl, urlWith } from "../lib/urls.js";
+import { errorDetail, loadErrors } from "./errors.js";
+import { allFailuresLink, failureLine, loadFurtherFailures } from "./further-failures.js";
 import { pageButtons, pageOf } from "./paging.js";
-import { describePoolPause } from "./pools.js";
 import { runsWithIds } from "./run-ids.js";
 import { isDelayed } from "./runs.js";
-import { ago, button, card, hasEnded, icon, jobLink, link, quiet, withLocalTimes } from "./widgets.js";
+import { perform } from "./toasts.js";
+import { ago, button, card, hasEnded, icon, jobLink, link, quiet, status, time, withLocalTimes } from "./widgets.js";
 
 /** Further lines of one kind are folded away. No kind takes the place of another. */
 const MAX_OPEN = 5;
 const FOLDED_PER_PAGE = 20;
+
+/** So many entries of each kind are read until the viewer asks for all. */
+const MAX_READ = 15;
+
+/** A job with more entries of one kind gets a single line for them. */
+const MAX_SIMILAR = 3;
 
 const item = (key, tone, text, control) =>
   h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
@@ -31,29 +38,10 @@ const dismissal = ({ Kind, Job, Timestamp }) =>
   may("operate") &&
   button("Dismiss", () => openDismissal({ Name: Job }), { kind: "small", label: `Dismiss faults of ${Job}` });
 
-/** The response of `GET /attention`, in which each failure has the `error` of its run. */
-export async function loadAttention() {
-  const entries = await getJson("attention");
-  const isFailure = (entry) => entry.Kind === "RunFailed";
-  const errors = await loadErrors(entries.filter(isFailure).map((entry) => entry.Subject));
-  return entries.map((entry) => (isFailure(entry) ? { ...entry, error: errors.get(entry.Subject) } : entry));
-}
-
-/** The unfinished tries that follow the jobs' last failures. `recent` is the response of `GET /jobs/recent`. */
-export async function loadNextTries(recent) {
-  const lastFailures = recent.map((job) => job.Runs[0]).filter((run) => run.Status === "Failed");
-  const failed = await runsWithIds(lastFailures.map((run) => run.Id));
-  const tries = await runsWithIds(failed.map((run) => run.RequeuedAs).filter(Boolean));
-  return tries.filter((run) => !hasEnded(run));
-}
-
 function progressOf(run) {
   if (isDelayed(run)) return ["is due ", ago(run.NotBeforeTimestamp)];
   return run.Status === "Queued" ? "is queued" : "has started";
 }
-
-const nextTryOf = (entry, nextTries) =>
-  entry.Kind === "RunFailed" && nextTries.find((run) => run.RetryOf === entry.Subject);
 
 /** The job, and the alias of the schedule that the entry is about. */
 const owner = ({ Job, Alias }) => [jobLink(Job), Alias && ` (${Alias})`];
@@ -62,39 +50,63 @@ const failingSchedules = ({ FailingSchedules, NewestFailing }) =>
   FailingSchedules > 1 &&
   ` ${number(FailingSchedules)} schedules are failing${NewestFailing ? `, the newest is ${NewestFailing}` : ""}.`;
 
-function failing(entry, name, next) {
+const makeUp = ({ MakeUpCommand: command }) => command && ["To make up for all of them: ", h("code", null, command)];
+
+function failing(entry) {
+  const { error, next } = entry;
   const outlook = next && [" Its ", link(runUrl(next.Job, next.Id), "next try"), " ", progressOf(next), "."];
-  // The last line alone would mislead about a run that was killed or took too long.
-  const cause = entry.error?.line && [" ", quiet(`(${entry.error.cause})`)];
-  const failure = [owner(entry), " failed ", ago(entry.Timestamp), cause, "."];
-  const text = [failure, outlook, failingSchedules(entry), " ", errorText(entry.error)];
-  const control = opens(runUrl(name, entry.Subject), "Open failure", `Open failure of ${entry.Job}`);
+  const failure = [owner(entry), " failed ", ago(entry.Timestamp), error && [" ", quiet(`(${error.cause})`)], "."];
+  const text = [failure, outlook, failingSchedules(entry), " ", errorDetail(error), makeUp(entry)];
+  const control = opens(runUrl(error?.job ?? entry.Job, entry.Subject), "Open failure", `Open failure of ${entry.Job}`);
   return item(`failing ${entry.Job} ${entry.Subject}`, next ? "waiting" : "bad", text, [control, dismissal(entry)]);
 }
 
-const overdue = (job) => item(`overdue ${job.Name}`, "bad", [jobLink(job.Name), " is overdue. ", describeLapse(job)]);
-
-function notPulling(job) {
-  const stuck = job.Active.filter((run) => run.Status === "ImagePullBackOff").length;
-  const runs = link(runsUrl({ job: job.Name, status: "ImagePullBackOff" }), count(stuck, "run"));
-  return stuck > 0 && item(`image ${job.Name}`, "bad", [jobLink(job.Name), " cannot pull its image for ", runs, "."]);
+function overdue(entry) {
+  const text = [jobLink(entry.Job), " is overdue. A success was expected by ", time(entry.Timestamp), "."];
+  const advice = entry.MakeUpCommand && [" Several schedules owe a run. ", makeUp(entry)];
+  return item(`overdue ${entry.Job}`, "bad", [text, advice]);
 }
 
-function paused(job) {
-  const control =
-    may("operate") && button("Resume", () => resume(job), { kind: "small", label: `Resume ${job.Name}` });
-  return (
-    job.Pause &&
-    item(`paused ${job.Name}`, "waiting", [jobLink(job.Name), " ", describeRestriction(job.Pause)], control)
-  );
+function notPulling({ Job }) {
+  const runs = opens(runsUrl({ job: Job, status: "ImagePullBackOff" }), "Open runs", `Open runs of ${Job}`);
+  return item(`image ${Job}`, "bad", [jobLink(Job), " cannot pull its image."], runs);
 }
 
-const limited = (job) =>
-  job.Limit && item(`limited ${job.Name}`, "waiting", [jobLink(job.Name), " ", describeRestriction(job.Limit)]);
+const resumeButton = (subject, click) => button("Resume", click, { kind: "small", label: `Resume ${subject}` });
 
-const pausedPool = (pool) =>
-  pool.Pause &&
-  item(`pool ${pool.Name}`, "waiting", describePoolPause(pool), opens(runsUrl({ status: "Queued" }), "Queued runs"));
+/** The text is such as "paused until 10:00: the reason". */
+const restricted = ({ Kind, Job, Text }, control) =>
+  item(`${Kind} ${Job}`, "waiting", [jobLink(Job), " is ", withLocalTimes(Text)], control);
+
+const pausedQueue = (entry) =>
+  restricted(entry, may("operate") && resumeButton(entry.Job, () => resume({ Name: entry.Job })));
+
+const pausedPool = ({ Subject: name, Text }) =>
+  item(`pool ${name}`, "waiting", withLocalTimes(Text), [
+    opens(runsUrl({ status: "Queued" }), "Queued runs"),
+    may("admin") && resumeButton(`pool ${name}`, () => resumePool({ Name: name })),
+  ]);
+
+const opensPaused = (job) =>
+  opens(`#schedules${queryString({ job, q: "paused" })}`, "Open schedules", job && `Open schedules of ${job}`);
+
+const standsForMany = (entry) => entry.SimilarCount > MAX_SIMILAR;
+
+function pausedSchedule(entry) {
+  const { Job, Subject, Text, SimilarCount } = entry;
+  if (!Job) return item("paused schedules", "waiting", ["Notice: ", Text], opensPaused());
+  const path = `job-schedules/${Job}/${Subject}`;
+  const resumeSchedule = () =>
+    perform(path, async () => {
+      await send("POST", `${path}/resume`);
+      return "The schedule fires again.";
+    });
+  const text = standsForMany(entry) ? `${number(SimilarCount)} schedules are paused` : withLocalTimes(Text);
+  const control = standsForMany(entry)
+    ? opensPaused(Job)
+    : may("operate") && resumeButton(`the schedule of ${Job}`, resumeSchedule);
+  return item(path, "waiting", ["Notice: ", jobLink(Job), ": ", text], [control, dismissal(entry)]);
+}
 
 const lostNode = (name) =>
   item(`node ${name}`, "bad", `The node ${name} is unreachable.`, opens(changesUrl({ kind: "Member" }), "Changes"));
@@ -109,13 +121,16 @@ function withCommand(remedy) {
 }
 
 function plain(entry) {
-  const { Kind, Severity, Job, Text, Remedy, Subject, Nodes } = entry;
+  const { Kind, Severity, Job, Text, Remedy, Subject, Nodes, SimilarCount, MakeUpCommand } = entry;
+  const isMany = Job && standsForMany(entry);
   const text = [
     Severity === "Notice" && "Notice: ",
     Job && [owner(entry), ": "],
     withLocalTimes(Text),
     Nodes.length > 0 && ` (reported by ${Nodes.join(", ")})`,
-    Remedy && ["; ", withCommand(Remedy)],
+    Remedy && !(isMany && MakeUpCommand) && ["; ", withCommand(Remedy)],
+    isMany && `. ${number(SimilarCount)} schedules are affected`,
+    MakeUpCommand && [isMany ? ". " : ". Several schedules owe a run. ", makeUp(entry)],
   ];
   const control =
     isAboutRun(entry) && Subject ? opens(runUrl(Job, Subject), "Open run") : !Remedy && opens(changesUrl(), "Changes");
@@ -123,71 +138,140 @@ function plain(entry) {
   return item(`${Job} ${Subject} ${Text}`, tone, text, [control, dismissal(entry)]);
 }
 
-/** The kinds whose lines take details and controls from the job's status, if that is up to date. */
-const JOB_LINES = {
-  JobOverdue: (job) => job.OverdueSinceTimestamp >= 0 && overdue(job),
-  ImageNotPulled: notPulling,
-  QueuePaused: paused,
-  QueueLimited: limited,
-};
+/** The kinds with a line of their own, in their order. Faults of other kinds come before these. */
+const LINES = new Map([
+  ["PoolPaused", pausedPool],
+  ["JobOverdue", overdue],
+  ["ImageNotPulled", notPulling],
+  ["RunFailed", failing],
+  ["QueuePaused", pausedQueue],
+  ["QueueLimited", restricted],
+  ["SchedulePaused", pausedSchedule],
+]);
 
-/** Faults of other kinds come before these. */
-const ORDER = ["PoolPaused", "JobOverdue", "ImageNotPulled", "RunFailed", "QueuePaused", "QueueLimited"];
-
-const rank = (entry) => (entry.Severity === "Fault" ? ORDER.indexOf(entry.Kind) : ORDER.length);
-
-/** An entry with all else that its line shows. */
-function withDetails(entry, state, recent, nextTries) {
-  if (entry.Kind === "RunFailed") {
-    const { Job: name } = recent?.get(entry.Job)?.find((run) => run.Id === entry.Subject) ?? entry;
-    const next = nextTryOf(entry, nextTries);
-    return { entry, name, next, isNextDelayed: next && isDelayed(next) };
-  }
-  const pool = entry.Kind === "PoolPaused" && state.Pools?.find((each) => each.Name === entry.Subject);
-  return { entry, pool, job: JOB_LINES[entry.Kind] && state.Definitions.find((each) => each.Name === entry.Job) };
-}
-
-function line({ entry, name, next, pool, job }) {
-  if (entry.Kind === "RunFailed") return failing(entry, name, next);
-  return (pool && pausedPool(pool)) || (job && JOB_LINES[entry.Kind](job)) || plain(entry);
-}
-
+const isFault = (entry) => entry.Severity === "Fault";
+const rank = (entry) => (isFault(entry) ? [...LINES.keys()].indexOf(entry.Kind) : LINES.size);
+const kindOf = (entry) => `${entry.Severity} ${entry.Kind}`;
+const isFailure = (entry) => entry.Kind === "RunFailed";
+const line = (entry) => (LINES.get(entry.Kind) ?? plain)(entry);
 const lines = (...items) => h("ul", { class: "problems" }, items);
 
-/**
- * The card "Needs attention", or null if nothing does.
- *
- * @param {Map<string, object[]>} [recent] the latest ended runs of each job
- */
-export function problemsCard(attention, state, recent, nextTries = []) {
-  const lost = service.cluster?.Leader ? service.cluster.Members.filter(isUnreachable).map(({ Name }) => Name) : [];
-  const hasOwnLine = ({ Kind, Subject }) => Kind === "MemberUnreachable" && lost.includes(Subject);
-  const requeued = new Set(nextTries.map((run) => run.RetryOf));
-  const hasNextTry = (entry) => entry.Kind === "RunFailed" && requeued.has(entry.Subject);
-  const entries = (attention.value ?? [])
-    .filter((entry) => !hasOwnLine(entry))
-    .toSorted((one, other) => rank(one) - rank(other) || hasNextTry(one) - hasNextTry(other));
-  const whyUnknown = !attention.value && attention.error?.message;
-  if (!lost.length && !whyUnknown && !entries.length) return null;
-  const kinds = [...Map.groupBy(entries, (entry) => `${entry.Severity} ${entry.Kind}`).values()];
-  const rest = kinds.flatMap((same) => same.slice(MAX_OPEN));
-  const page = pageOf(rest, FOLDED_PER_PAGE, "attentionPage");
-  const [open, folded] = [kinds.flatMap((same) => same.slice(0, MAX_OPEN)), page.items].map((some) =>
-    some.map((entry) => withDetails(entry, state, recent, nextTries)),
+/** Whether the entry only counts the entries of its kind that the response leaves out. */
+const isCount = (entry) => !entry.Job && entry.SimilarCount > 0;
+
+/** Of the entries of one kind, those that get a line, and the number of unlisted ones that no line stands for. */
+function condense(entries) {
+  const listed = entries.filter((entry) => !isCount(entry));
+  const isFirstOfJob = (entry) => entry === listed.find(({ Job }) => Job === entry.Job);
+  const kept = listed.filter((entry) => !standsForMany(entry) || isFirstOfJob(entry));
+  const covered = kept.reduce((sum, entry) => sum + (standsForMany(entry) ? entry.SimilarCount : 1), 0);
+  return { kept, unlisted: listed.length + (entries.find(isCount)?.SimilarCount ?? 0) - covered };
+}
+
+/** Copies of these entries, in which the failures have their run's `error`, and any unfinished `next` try. */
+async function withDetails(entries) {
+  const errors = await loadErrors(entries.filter(isFailure).map((entry) => entry.Subject));
+  const ids = [...errors.values()].map((error) => error?.nextTry).filter(Boolean);
+  const tries = await runsWithIds(ids).catch(() => []); // the failures are shown without them too
+  return entries.map((entry) => {
+    if (!isFailure(entry)) return entry;
+    const next = tries.find((run) => run.RetryOf === entry.Subject && !hasEnded(run));
+    return { ...entry, error: errors.get(entry.Subject), next };
+  });
+}
+
+/** Among the first failures, those without a next try come first. */
+async function withFinalFailuresFirst(entries) {
+  const first = await withDetails(entries.slice(0, MAX_READ));
+  return [...first.sort((one, other) => Boolean(one.next) - Boolean(other.next)), ...entries.slice(MAX_READ)];
+}
+
+const foldedPage = (rest) => pageOf(rest, FOLDED_PER_PAGE, "attentionPage");
+
+/** The entries that are open and folded. The whole list is read only if the URL asks for it. */
+async function loadEntries() {
+  const { query } = currentUrl();
+  const isWhole = query.attention === "all" || "attentionPage" in query;
+  const entries = await getNewJson("attention", { limit: isWhole ? null : MAX_READ });
+  const ranked = entries.toSorted((one, other) => rank(one) - rank(other));
+  const open = [];
+  const rest = [];
+  let unread = 0;
+  for (const same of Map.groupBy(ranked, kindOf).values()) {
+    const { kept, unlisted } = condense(same);
+    const sorted = await withFinalFailuresFirst(kept);
+    open.push(...sorted.slice(0, MAX_OPEN));
+    rest.push(...sorted.slice(MAX_OPEN));
+    if (!isWhole) unread += unlisted;
+    else if (unlisted > 0) open.push(same.find(isCount));
+  }
+  const page = foldedPage(rest);
+  if (isWhole) rest.splice((page.current - 1) * page.size, page.items.length, ...(await withDetails(page.items)));
+  return { open, rest, unread, detailedPage: page.current };
+}
+
+/** One source reads both lists. If they were of different ages, a failure whose fault has just ended would be in neither. */
+async function loadAttention(known) {
+  const entries = await loadEntries();
+  const ofFaults = new Set([...entries.open, ...entries.rest].filter(isFailure).map((entry) => entry.Subject));
+  try {
+    return { ...entries, further: await loadFurtherFailures(ofFaults) };
+  } catch (error) {
+    if (!(error instanceof ApiError) || error instanceof InterruptedError) throw error;
+    return { ...entries, further: known?.further, whyNoFurther: error.message };
+  }
+}
+
+/** The sources of `attentionHeading` and `attentionCard`. */
+export function attentionSources() {
+  const attention = new Source(() => loadAttention(attention.value));
+  return { attention };
+}
+
+const lostNodes = () =>
+  service.cluster?.Leader ? service.cluster.Members.filter(isUnreachable).map(({ Name }) => Name) : [];
+
+/** What stands beside the page's title. Only an administrator sees everything, so nobody else gets an all-clear. */
+export function attentionHeading({ attention }) {
+  if (!attention.isSettled) return "Loading…";
+  if (!may("admin") || !attention.value || attention.isBehind || lostNodes().length) return null;
+  const { open, further, whyNoFurther } = attention.value;
+  if (whyNoFurther || open.some(isFault)) return null;
+  if (further.runs.length) return "No open faults";
+  return open.length ? null : status("Nothing needs attention", "good");
+}
+
+function foldedLines(page, unread) {
+  const showAll = opens(urlWith({ attention: "all" }), "Show all", "Show all that needs attention");
+  return h(
+    "details",
+    null,
+    h("summary", null, `${number(page.total + unread)} more`),
+    lines(page.items.map(line)),
+    unread ? h("div", { class: "pager" }, showAll) : pageButtons(page, "what needs attention"),
   );
-  return lazy(card("Needs attention"), [lost, whyUnknown, open, folded, page], () => [
+}
+
+/** The card "Needs attention", or null if nothing does. */
+export function attentionCard({ attention }) {
+  const { open: all = [], rest = [], unread = 0, detailedPage, further, whyNoFurther } = attention.value ?? {};
+  const lost = lostNodes();
+  const open = all.filter(({ Kind, Subject }) => !(Kind === "MemberUnreachable" && lost.includes(Subject)));
+  const failures = further?.runs ?? [];
+  const whyUnknown = !attention.value && attention.error?.message;
+  if (!lost.length && !whyUnknown && !open.length && !failures.length && !whyNoFurther) return null;
+  const page = foldedPage(rest);
+  if (attention.value && !attention.error && page.current !== detailedPage) attention.invalidate();
+  const shown = [lost, whyUnknown, open, page, unread, further, whyNoFurther];
+  return lazy(card("Needs attention", further && allFailuresLink(further)), shown, () => [
     lines(
       lost.map(lostNode),
       whyUnknown && item("unknown", "bad", `This list cannot be read: ${whyUnknown}`),
-      open.map(line),
+      open.filter(isFault).map(line),
+      failures.map(failureLine),
+      whyNoFurther && item("no further", "waiting", `Recent failures cannot be read: ${whyNoFurther}`),
+      open.filter((entry) => !isFault(entry)).map(line),
     ),
-    rest.length > 0 &&
-      h(
-        "details",
-        null,
-        h("summary", null, `${number(rest.length)} more`),
-        lines(folded.map(line)),
-        pageButtons(page, "what needs attention"),
-      ),
+    page.total + unread > 0 && foldedLines(page, unread),
   ]);
 }

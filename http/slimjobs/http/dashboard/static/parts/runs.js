@@ -1,10 +1,11 @@
 // Columns for tables of runs, as `GET /runs` and `GET /jobs/status` have them.
 
+import { causeText } from "../lib/causes.js";
 import { h } from "../lib/dom.js";
 import { count, duration, elapsed, now, number, shorten } from "../lib/format.js";
 import { runUrl, scheduleUrl } from "../lib/urls.js";
 import { absence } from "./absence.js";
-import { errorText } from "./errors.js";
+import { errorDetail } from "./errors.js";
 import { inputOf } from "./parameters.js";
 import {
   badge,
@@ -54,7 +55,7 @@ function statusDetail(run) {
   if (run.Status === "Running") return run.Attempts > 1 && `attempt ${run.Attempts}`;
   if (statusOf(run) === "Retrying") return `after attempt ${run.Attempts}`;
   if (statusOf(run) !== run.Status) return "";
-  return run.Reason === "BackoffLimitExceeded" && run.ExitCode ? `exit ${run.ExitCode}` : shorten(run.Reason, 40);
+  return shorten(run.Status === "Failed" ? (run.error?.cause ?? causeText(run)) : run.Reason, 40);
 }
 
 /** Says that another run has taken over the work of this one. */
@@ -75,7 +76,7 @@ export const RUN_COLUMNS = {
       successorBadge(run),
     ],
   },
-  error: { title: "Error", kind: "text plain wide", cell: (run) => errorText(run.error) },
+  error: { title: "Error", kind: "text plain wide", cell: (run) => errorDetail(run.error) },
   args: { title: "Arguments", kind: "text plain wide", cell: (run) => inputOf(run, MAX_ARGUMENT_CHARACTERS) },
   caller: {
     title: "Caller",
@@ -94,7 +95,7 @@ export const RUN_COLUMNS = {
 function withOneWideColumn(columns, runs) {
   const { args, error } = RUN_COLUMNS;
   if (![args, error].every((column) => columns.includes(column) && runs.some(column.cell))) return columns;
-  const cell = (run) => [args.cell(run), run.error && h("div", { class: "bad" }, error.cell(run))];
+  const cell = (run) => [args.cell(run), error.cell(run) && h("div", { class: "bad" }, error.cell(run))];
   const both = { ...args, title: "Arguments and error", cell };
   return columns.filter((column) => column !== error).map((column) => (column === args ? both : column));
 }

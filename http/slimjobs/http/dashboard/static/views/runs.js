@@ -1,7 +1,7 @@
 // `#runs`: search in all runs, and act on a selection of them.
 
 import { confirmMany } from "../dialogs/runs.js";
-import { getJson, getPage } from "../lib/api.js";
+import { getJson, getNewPage } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, fullTime } from "../lib/format.js";
 import { may, redraw, refresh } from "../lib/service.js";
@@ -39,6 +39,7 @@ const FILTERS = [
   "activeAt",
   "queuedAt",
   "concurrencyKey",
+  "unresolved",
 ];
 const STATUSES = [
   ["Queued", "Queued"],
@@ -50,7 +51,7 @@ const STATUSES = [
 const RUN_ID = /^(?:.*-slimfaas-job-|[\w.-]+\/)?([a-z2-7]{16})$/;
 
 /** The filters that only links set, each with a link that removes it. */
-function linkedFilters({ schedule, group, concurrencyKey, activeAt, queuedAt }) {
+function linkedFilters({ schedule, group, concurrencyKey, activeAt, queuedAt, unresolved }) {
   const chip = (name, text) =>
     h(
       "a",
@@ -63,6 +64,7 @@ function linkedFilters({ schedule, group, concurrencyKey, activeAt, queuedAt }) 
     );
   const at = (ms) => (typeof ms === "number" ? fullTime(ms) : ms);
   const chips = [
+    unresolved && chip("unresolved", unresolved === "latest" ? "Last unresolved failure of each job" : "Unresolved failures"),
     schedule && chip("schedule", `Schedule ${schedule}`),
     concurrencyKey && chip("concurrencyKey", `Key ${concurrencyKey}`),
     group && chip("group", `Items of ${group}`),
@@ -81,7 +83,7 @@ export function runsView(query) {
   async function loadPage() {
     const before = page.value;
     if (!selected.size || !before) {
-      const loadedPage = await getPage("runs", { ...filter, limit: PAGE_SIZE, continue: query.continue });
+      const loadedPage = await getNewPage("runs", { ...filter, limit: PAGE_SIZE, continue: query.continue });
       const items = await withErrors(loadedPage.items);
       return selected.size && before ? before : { ...loadedPage, items };
     }
@@ -129,8 +131,8 @@ export function runsView(query) {
       isAllSelected = true;
       redraw();
     };
-    const canSelectAll =
-      !isAllSelected && selected.size === items.length && (next || query.continue) && Object.keys(filter).length > 0;
+    const hasBulkFilter = Object.keys(filter).length > 0 && !filter.unresolved; // bulk actions lack this filter
+    const canSelectAll = !isAllSelected && selected.size === items.length && (next || query.continue) && hasBulkFilter;
     return h(
       "div",
       { class: "selection", key: "selection", role: "region", "aria-label": "Selection" },

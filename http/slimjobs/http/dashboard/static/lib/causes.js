@@ -1,0 +1,108 @@
+// Why a run failed, in the user's words: "exit 1", "timed out after 90 min", "out of memory".
+//
+// The command line has the same words in `cli/printing/causes.py`. One table of cases tests both.
+
+import { count, HOUR, MINUTE, number, SECOND } from "./format.js";
+
+/**
+ * @typedef {object} FailedRun as in `GET /runs`
+ * @property {string} Reason
+ * @property {number | null} [ExitCode]
+ * @property {number} [StartTimestamp]
+ * @property {number} [FinishTimestamp]
+ * @property {string} [Failure] only this tells why the last attempt ended; it comes with the parameter `tail`
+ * @property {{Total: number, Failed: number}} [Progress]
+ */
+
+/** @type {Map<string, string>} The reasons of runs and of attempts. */
+const WORDS = new Map([
+  ["BackoffLimitExceeded", "no attempts left"],
+  ["Cancelled", "cancelled"],
+  ["ClusterRecovered", "outcome lost in a recovery"],
+  ["ContainerCannotRun", "could not start"],
+  ["ContainerLost", "container lost"],
+  ["ContainerStatusUnknown", "container lost"],
+  ["CreateRejected", "could not be created"],
+  ["DeadlineExceeded", "timed out"],
+  ["DeletionByPodGC", "machine lost"],
+  ["DeletionByTaintManager", "evicted"],
+  ["Evicted", "evicted"],
+  ["EvictionByEvictionAPI", "evicted"],
+  ["Failed", "no reason given"],
+  ["FailedIndexes", "some of its pods failed"],
+  ["ImagePullBackOff", "image could not be pulled"],
+  ["Interrupted", "stopped from outside"],
+  ["ItemsFailed", "items failed"],
+  ["JobVanished", "deleted from outside"],
+  ["KeeperLost", "its supervisor was killed"],
+  ["Lost", "disappeared"],
+  ["MaxFailedIndexesExceeded", "too many of its pods failed"],
+  ["NodeLost", "node stopped or lost"],
+  ["OOMKilled", "out of memory"],
+  ["PodDeleted", "pod deleted"],
+  ["PodFailurePolicy", "ended by its failure policy"],
+  ["PreemptionByScheduler", "preempted"],
+  ["StartDeadlineExceeded", "did not start in time"],
+  ["StartError", "could not start"],
+  ["TerminationByKubelet", "evicted"],
+]);
+
+/** The reasons of a run whose cause is the end of its last attempt. */
+const ENDED_BY_ATTEMPT = ["BackoffLimitExceeded", "PodFailurePolicy"];
+
+/** The reasons of an attempt whose exit code says more. */
+const PLAIN_EXITS = ["", "Error", "Completed"];
+
+const LAST_ATTEMPT = /(?:the only attempt failed|attempts failed, the last): (\w+)(?: with exit code -?\d+)?(?: \((.*)\))?/s;
+
+/** @param {FailedRun} run */
+const attemptReason = (run) => run.Failure?.match(LAST_ATTEMPT)?.[1] ?? "";
+
+/**
+ * A run ends a little after its deadline. Rounding down gives the number that the user has set.
+ *
+ * @param {number} ms
+ */
+function roundedDown(ms) {
+  if (ms < 2 * MINUTE) return `${Math.floor(ms / SECOND)} s`;
+  if (ms < 2 * HOUR) return `${Math.floor(ms / MINUTE)} min`;
+  const minutes = Math.floor((ms % HOUR) / MINUTE);
+  return `${Math.floor(ms / HOUR)} h${minutes ? ` ${minutes} min` : ""}`;
+}
+
+/**
+ * A reason that has no words here stays as it is.
+ *
+ * @param {FailedRun} run
+ */
+export function causeText(run) {
+  const { Reason: reason, ExitCode: code, StartTimestamp: start = -1, FinishTimestamp: end = -1, Progress: items } = run;
+  if (reason === "DeadlineExceeded" && start >= 0 && end - start >= SECOND)
+    return `timed out after ${roundedDown(end - start)}`;
+  if (reason === "ItemsFailed" && items?.Failed) return `${number(items.Failed)} of ${count(items.Total, "item")} failed`;
+  if (ENDED_BY_ATTEMPT.includes(reason)) {
+    const ofAttempt = attemptReason(run);
+    if (!PLAIN_EXITS.includes(ofAttempt)) return WORDS.get(ofAttempt) ?? ofAttempt;
+    if (code) return `exit ${code}`;
+  }
+  return WORDS.get(reason) ?? reason;
+}
+
+/**
+ * Whether the run's last line of output can be its error. A program that was killed has printed only its progress.
+ *
+ * @param {FailedRun} run
+ */
+export const outputHasError = (run) =>
+  ENDED_BY_ATTEMPT.includes(run.Reason) && [...PLAIN_EXITS, "StartError"].includes(attemptReason(run));
+
+/**
+ * What the service has recorded beyond `causeText`, such as why an image could not be pulled. It may be empty.
+ *
+ * @param {FailedRun} run
+ */
+export function causeDetail({ Reason: reason, Failure: failure = "" }) {
+  if (reason === "DeadlineExceeded" || reason === "ItemsFailed") return "";
+  if (reason === "BackoffLimitExceeded") return failure.match(LAST_ATTEMPT)?.[2] ?? "";
+  return failure.slice(`${reason}: `.length);
+}

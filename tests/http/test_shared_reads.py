@@ -9,6 +9,8 @@ import trio
 import trio.testing
 
 from slimjobs.core.decide.errors import Unavailable
+from slimjobs.core.machine.inputs import QueryRequest
+from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.history import live
 from slimjobs.core.node.history.api import HistoryUnavailable
 from slimjobs.core.node.history.store.schema import STORE_NAME
@@ -17,6 +19,8 @@ from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
+from slimjobs.http.context import ApiContext
+from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.reads import sharing, turns
 from slimjobs.http.reads.sharing import Read, SharedReads
 from slimjobs.http.responses import HttpResponse
@@ -139,6 +143,46 @@ async def test_read_of_the_history_asks_for_one_read_index(node, monkeypatch):
         run = (await client.post("/job/deploy-a")).json["Id"]
         assert (await client.get(f"/runs/{run}")).json["Id"] == (await client.get("/runs")).json[0]["Id"] == run
     assert len(calls) == 2
+
+
+async def test_callers_between_two_turns_share_a_request_for_the_read_index(node, monkeypatch):
+    asked = record_queries(node, monkeypatch)
+    async with trio.open_nursery() as nursery:
+        for _ in range(64):
+            nursery.start_soon(node.read_index)
+    assert len(asked) == 1
+
+
+async def test_later_caller_does_not_share_a_read_index_that_the_machine_has_seen(node, monkeypatch, nursery):
+    asked = record_queries(node, monkeypatch)
+    nursery.start_soon(node.read_index)
+    while not asked:
+        await node.next_turn()
+    await node.read_index()
+    assert len(asked) == 2
+
+
+def record_queries(node, monkeypatch):
+    """The queries that the machine gets from now on."""
+    handle, asked = node._machine.handle, []
+
+    def recording(inputs, now):
+        asked.extend(each for each in inputs if isinstance(each, QueryRequest))
+        return handle(inputs, now)
+
+    monkeypatch.setattr(node._machine, "handle", recording)
+    return asked
+
+
+@pytest.mark.parametrize(
+    ("leads", "read_index", "expected"),
+    [(True, 7, [True]), (True, None, [False]), (False, 7, [False]), (True, 8, [True, False])],
+)
+async def test_only_a_leader_that_has_reached_the_read_index_skips_the_quorum(service, leads, read_index, expected):
+    service.index, service.leads = 7, leads
+    api = ApiContext(service, TRUSTING, trio.Event(), ProcessMetrics())
+    await api.view(ListRuns("fibonacci", internal=True), stale=False, read_index=read_index)
+    assert service.stale == expected
 
 
 @pytest.fixture

@@ -186,11 +186,14 @@ class RequestContext(msgspec.Struct, frozen=True):
 @asynccontextmanager
 async def acquire_slot(limiter: trio.Lock | trio.CapacityLimiter, seconds: float) -> AsyncIterator[bool]:
     """Hold the limiter during the block. Yields False if it could not be acquired in time."""
-    with trio.move_on_after(seconds) as timeout:
-        await limiter.acquire()
-    if timeout.cancelled_caught:
-        yield False
-        return
+    try:
+        limiter.acquire_nowait()
+    except trio.WouldBlock:
+        with trio.move_on_after(seconds) as timeout:
+            await limiter.acquire()
+        if timeout.cancelled_caught:
+            yield False
+            return
     try:
         yield True
     finally:
@@ -261,9 +264,13 @@ class ApiContext:
     # All reads that wait for the same index complete in one iteration of the event loop. Without a limit, external
     # callers would decide how much time and memory that takes. Stale reads have limits of their own, so that they never
     # queue behind reads that wait for a leader.
-    async def view(self, query: Query, stale: bool) -> Reply:
-        """Run a query with a potentially large result, once fewer than `MAX_CONCURRENT_VIEWS` others run."""
-        waits_for_leader = not (stale or self.service.raft_status.knows_leader)  # that needs no slot and no memory
+    async def view(self, query: Query, stale: bool, read_index: int | None = None) -> Reply:
+        """Run a query with a potentially large result, once fewer than `MAX_CONCURRENT_VIEWS` others run.
+
+        With the request's `read_index`, a leader needs no further round of heartbeats.
+        """
+        status = self.service.raft_status
+        waits_for_leader = not (stale or status.knows_leader)  # that needs no slot and no memory
         if waits_for_leader and isinstance(refusal := await self.service.read_index(), Refusal):
             return Reply(Index(self.newest_index), refusal)
         async with acquire_slot(self._views[query.rights.has_role, stale], QUEUE_TIMEOUT_SECONDS) as acquired:
@@ -272,6 +279,10 @@ class ApiContext:
                 return Reply(Index(self.newest_index), busy)
             if not await current_reservation().reserve_for_read():
                 return Reply(Index(self.newest_index), SHORT_OF_MEMORY)
+            if read_index is not None and status.is_leader and not stale:
+                reply = await self.service.query(query, stale=True)
+                if reply.index >= read_index:  # a leader that was deposed meanwhile may be rebuilding its state
+                    return self.observe(reply)
             return self.observe(await self.service.query(query, stale))
 
     async def read_history(
@@ -289,7 +300,7 @@ class ApiContext:
         """
         return await self.service.history.read(query, viewer=context.rights, stale=stale, read_index=context.read_index)
 
-    async def wait_for_change(self, query: ShowRun, stale: bool) -> Reply:
+    async def wait_for_change(self, query: ShowRun, stale: bool, read_index: int | None = None) -> Reply:
         """The state of a run after waiting for a change of its status.
 
         Stopping the node ends the wait: the client then gets the present state, not a closed connection.
@@ -298,7 +309,7 @@ class ApiContext:
             reply = await self.unless_stopped(lambda: self.service.query(query, stale))
             if reply is not None and not isinstance(reply.value, RunDetail):
                 return reply
-        return await self.view(msgspec.structs.replace(query, wait_seconds=0.0), stale)
+        return await self.view(msgspec.structs.replace(query, wait_seconds=0.0), stale, read_index)
 
     def is_revoked(self, caller: Caller) -> bool:
         """Whether the token file no longer gives the caller the rights with which its request began."""

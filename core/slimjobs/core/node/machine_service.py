@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Protocol
+from typing import Final, Protocol
 
 import structlog
 import trio
@@ -37,6 +37,9 @@ from slimjobs.projections.runs.listing import queue_position
 from slimjobs.projections.state import Version
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
+
+INDEX_QUERY: Final = ListRuns("", internal=True, limit=1)
+"""Asked only for the index of its response. It is the cheapest query, since no job has this name."""
 
 MakeRequest = Callable[[machine_inputs.Token], machine_inputs.CommandRequest | machine_inputs.QueryRequest]
 
@@ -135,7 +138,7 @@ class MachineService(ABC):
 
     async def read_index(self) -> int | Refusal:
         """See `NodeService`."""
-        reply = await self.query(ListRuns("", internal=True, limit=1))  # the cheapest query: no job has this name
+        reply = await self.query(INDEX_QUERY)
         return reply.value if isinstance(reply.value, Refusal) else reply.index
 
     def problems(self) -> tuple[str, ...]:

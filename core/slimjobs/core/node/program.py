@@ -19,13 +19,14 @@ import outcome
 import structlog
 import trio
 
+from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine import inputs as machine_inputs
 from slimjobs.core.machine import outputs
 from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequest, BackfillResponse, PeerMessage
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.event_feed.feed import EventFeed, ReadPage
-from slimjobs.core.node.machine_service import MachineService, MakeRequest, SnapshotFile
+from slimjobs.core.node.machine_service import INDEX_QUERY, MachineService, MakeRequest, SnapshotFile
 from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
 from slimjobs.core.node.run_ends import RunEnds
@@ -85,6 +86,14 @@ async def _without_webhooks(started: outputs.StartDelivery) -> machine_inputs.De
     return machine_inputs.DeliveryEnded(started.webhook, started.id, "the leader has no webhooks")
 
 
+class _IndexRequest:
+    """A request for a read index, which several callers wait for."""
+
+    def __init__(self) -> None:
+        self.answered = trio.Event()
+        self.response: outputs.Response | None = None
+
+
 class Node(MachineService):
     """A running node: the service that REST and the command line use (see `NodeService`).
 
@@ -114,6 +123,8 @@ class Node(MachineService):
         self._wake_at = math.inf
         self._timer_scope = trio.CancelScope()
         self._callers: dict[machine_inputs.Token, trio.lowlevel.Task] = {}
+        self._index_requests: dict[machine_inputs.Token, _IndexRequest] = {}
+        self._index_request_in_inbox: _IndexRequest | None = None
         self._failure: BaseException | None = None
         self.post: Callable[[Sequence[PeerMessage]], None] = lambda _: None
         self.on_backfill: Callable[[BackfillMessage], None] = lambda _: None
@@ -133,6 +144,19 @@ class Node(MachineService):
         with trio.move_on_after(seconds) as timeout:
             await self._run_ends.wait(runs, index)
         return max(0.0, timeout.deadline - trio.current_time())
+
+    # All callers between two turns share one request. The machine sees it after each of them has asked.
+    async def read_index(self) -> int | Refusal:
+        """See `NodeService`."""
+        request = self._index_request_in_inbox
+        if request is None:
+            token = self._new_token()
+            request = self._index_request_in_inbox = self._index_requests[token] = _IndexRequest()
+            self._post(machine_inputs.QueryRequest(token, INDEX_QUERY))
+        await request.answered.wait()
+        response = request.response
+        assert response is not None
+        return response.value if isinstance(response.value, Refusal) else response.index
 
     async def _request(self, make_request: MakeRequest) -> Reply:
         token = self._new_token()
@@ -206,6 +230,7 @@ class Node(MachineService):
                 if self.memory.limit is not None:
                     self._inbox.append(self.memory.measure())
                 inputs, self._inbox = self._inbox, []
+                self._index_request_in_inbox = None
                 now = self._clock.now()
                 self._turn_began_ns = now.monotonic_ns
                 for each in self._machine.handle(inputs, now):
@@ -267,6 +292,9 @@ class Node(MachineService):
                 task = self._callers.pop(output.token, None)
                 if task is not None:
                     trio.lowlevel.reschedule(task, outcome.Value(output))
+                elif (request := self._index_requests.pop(output.token, None)) is not None:
+                    request.response = output
+                    request.answered.set()
             case outputs.WakeAt():
                 self._set_timer(output.monotonic_ns)
             case outputs.Send():

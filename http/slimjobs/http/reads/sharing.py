@@ -146,7 +146,10 @@ class SharedReads:
         turns, cached = self._turns[read.route, read.has_role, read.stale], self._cache.get(read)
         # The read index is also fetched before waiting for a turn or for an equal request, so that the time spent
         # waiting for a leader does not count as overload.
-        if read in self._in_progress or turns.must_wait or (cached and cached.serves(arrived, self._service.settled)):
+        may_share = read in self._in_progress or (cached is not None and cached.serves(arrived, self._service.settled))
+        if may_share or turns.must_wait:
+            if not (may_share or read.stale):
+                await turns.gather()
             confirmed = self._service.settled if read.stale else await self._service.read_index()
             if isinstance(confirmed, Refusal):
                 return refusal_response(confirmed, read.path)
@@ -172,7 +175,8 @@ class SharedReads:
         self, read: Read, build: Build, has_left: Callable[[], bool], turns: Turns, equal: _EqualRequests
     ) -> HttpResponse | StreamingResponse:
         waits = turns.must_wait
-        async with turns.take() as has_turn:
+        has_turn = await turns.take()
+        try:
             # A client that has closed only its sending side looks the same, so it is served unless there is overload.
             if waits and has_left():
                 return _busy(read)
@@ -185,6 +189,9 @@ class SharedReads:
                 if began.time < self.last_command_at + COMMAND_SECONDS:
                     turns.pause_after(len(response.body), built.ended - began.time)
             return response
+        finally:
+            if has_turn:
+                turns.release()
 
     def _now(self) -> _Moment:
         return _Moment(trio.current_time(), self._service.history.revision)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import Final
 
 import trio
+
+from slimjobs.core.node.read_queue import ReadQueue
 
 MAX_CONCURRENT: Final = 4
 WAIT_SECONDS: Final = 2.0
@@ -28,28 +28,37 @@ class Turns:
     """Lets a few responses be built at a time, in the order of their requests."""
 
     def __init__(self) -> None:
-        self._slots = trio.Semaphore(MAX_CONCURRENT)
+        self._slots = ReadQueue(MAX_CONCURRENT)
         self._paused_until = -math.inf
 
     @property
     def must_wait(self) -> bool:
         """Whether a request would not get its turn at once."""
-        return not self._slots.value or trio.current_time() < self._paused_until
+        return not self._slots.has_free_slot or trio.current_time() < self._paused_until
 
-    @asynccontextmanager
-    async def take(self) -> AsyncIterator[bool]:
-        """Hold a turn during the block. Yields False if there was none within `WAIT_SECONDS`."""
-        has_slot = False
-        try:
-            with trio.move_on_after(WAIT_SECONDS) as waiting:
-                await self._slots.acquire()
-                has_slot = True
+    async def gather(self) -> None:
+        """Call it before asking for a read index (see `ReadQueue`)."""
+        await self._slots.gather()
+
+    async def take(self) -> bool:
+        """Take a turn, and `release` it afterwards. False if there was none within `WAIT_SECONDS`."""
+        if not self.must_wait:
+            await self._slots.acquire()
+            return True
+        with trio.move_on_after(WAIT_SECONDS):
+            await self._slots.acquire()
+            try:
                 while trio.current_time() < self._paused_until:  # noqa: ASYNC110 - it may be extended meanwhile
                     await trio.sleep_until(self._paused_until)
-            yield not waiting.cancelled_caught
-        finally:
-            if has_slot:
-                self._slots.release()
+            except trio.Cancelled:
+                self.release()
+                raise
+            return True
+        return False
+
+    def release(self) -> None:
+        """End a turn."""
+        self._slots.release()
 
     def pause_after(self, size: int, seconds: float) -> None:
         """Delay the next turns after a response of `size` bytes took `seconds` to build, so that other work can run."""

@@ -36,6 +36,7 @@ from slimjobs.core.node.history.store import schema
 from slimjobs.core.node.history.store.limits import BoundedWriter, NodeState, NoSpace, StoreDisplaced, ballast_of
 from slimjobs.core.node.history.store.writer import LogSource, StoreUnusable
 from slimjobs.core.node.memory.reservations import Share, current_reservation
+from slimjobs.core.node.read_queue import ReadQueue
 from slimjobs.eventlog.events.roles import EXTERNAL, Rights
 from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.storage.retention import Retention
@@ -99,7 +100,7 @@ class LiveHistory:
         self._connections = ReadConnections(self._path)
         self._writing, self._reading = trio.CapacityLimiter(1), trio.CapacityLimiter(READERS)
         self._external_reading = trio.CapacityLimiter(READERS - 1)
-        self._turns = {share: trio.Semaphore(READERS) for share in Share}
+        self._turns = {share: ReadQueue(READERS) for share in Share}
         self._short_of_memory = threading.RLock()
         self._index = -1
         self._is_rebuilding = self._is_starting = True
@@ -141,6 +142,8 @@ class LiveHistory:
     ) -> _T:
         if not wait and self._is_rebuilding:
             raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
+        if read_index is None:
+            await self._turns[current_reservation().share].gather()
         index = await self._node.read_index() if read_index is None else max(self._machine.settled, read_index)
         if isinstance(index, Refusal):
             raise api.HistoryRefused(index)

@@ -113,7 +113,7 @@ async def list_runs(api: ApiContext, context: RequestContext, arguments: paramet
         cursor=arguments[parameters.CONTINUE] or None,
         **context.rights.as_fields(),
     )
-    reply = await api.view(query, arguments[parameters.STALE])
+    reply = await api.view(query, arguments[parameters.STALE], context.read_index)
     if not isinstance(reply.value, RunPage):
         return api.refusal(reply, context)
     rows = [row_json(row, context.rights) for row in reply.value.rows]
@@ -136,7 +136,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
         return await invalid_id(api, context, job, arguments[parameters.RUN], stale)
     seconds = context.limit_wait(arguments[WAIT])
     query = ShowRun(job, run, wait_seconds=seconds, known=arguments[KNOWN_STATE], **context.rights.as_fields())
-    reply = api.observe(await api.wait_for_change(query, stale))
+    reply = api.observe(await api.wait_for_change(query, stale, context.read_index))
     if not isinstance(reply.value, RunDetail):
         return await run_refusal(api, reply, context)
     shown = with_logs_url(api, run_json(reply.value, context.rights), context.rights)

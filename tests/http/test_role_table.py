@@ -19,7 +19,7 @@ ALLOWED = {
     "read trigger operate backup": """isAlive isReady showOpenApi showCaller previewSchedule showDashboard
         showDashboardFile showDashboardFileInFolder showLogIndex""",
     "read trigger operate": """listRuns showRun showOutput showStatus listAttention searchRuns showRunHistory
-        showKeptOutput compareRun showWorkStatus listWorkStatuses""",
+        showKeptOutput compareRun showWorkStatus listWorkStatuses showOverview""",
     "read operate": """showSlimFaasStatus listSchedules showSchedule listFires searchSchedules
         showStats listChanges listRecentOutcomes
         showLoadsAt readEvents showMetrics listPools""",

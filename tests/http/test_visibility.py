@@ -224,6 +224,7 @@ def test_matrix_covers_all_job_routes() -> None:
     internal_only = {f"{route.method} {route.path}" for route in ROUTES if route.external_error}
     assert {case.route for case in ROUTE_CASES} == routes - {
         "GET /attention",
+        "GET /jobs/overview",  # it leaves jobs out instead of refusing; see test_job_overview_rights
         "GET /jobs/recent",
         "GET /runs/status",  # it leaves runs out instead of refusing; see test_work_status
         "GET /schedule-preview",

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable
-from typing import Final, Protocol
+from collections.abc import Callable, Generator
+from typing import Final, Protocol, TypeVar
 
 import structlog
 import trio
@@ -25,6 +25,7 @@ from slimjobs.core.node.history.api import HistoryService, NoHistory
 from slimjobs.core.node.selection import select_runs
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.core.node.stalls import can_undo
+from slimjobs.core.node.state_reads import read_in_steps
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.roles import Rights
@@ -34,12 +35,14 @@ from slimjobs.eventlog.storage.requests import SnapshotRefused
 from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.estimates import estimated_start
 from slimjobs.projections.runs.listing import queue_position
-from slimjobs.projections.state import Version
+from slimjobs.projections.state import State, Version
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
 
 INDEX_QUERY: Final = ListRuns("", internal=True, limit=1)
 """Asked only for the index of its response. It is the cheapest query, since no job has this name."""
+
+_T = TypeVar("_T")
 
 MakeRequest = Callable[[machine_inputs.Token], machine_inputs.CommandRequest | machine_inputs.QueryRequest]
 
@@ -103,6 +106,10 @@ class MachineService(ABC):
     ) -> SelectedRuns | Refusal:
         """See `NodeService`."""
         return await select_runs(self._machine, self.read_index, where, limit, caller, among)
+
+    async def read_in_steps(self, read: Callable[[State], Generator[None, None, _T]], index: int) -> _T | Refusal:
+        """See `NodeService`."""
+        return await read_in_steps(self._machine, lambda: self.query(INDEX_QUERY, stale=True), read, index)
 
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""

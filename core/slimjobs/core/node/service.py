@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Protocol
+from collections.abc import Callable, Generator, Sequence
+from typing import Protocol, TypeVar
 
 import msgspec
 
@@ -21,7 +21,9 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.views import RunFilter
 from slimjobs.projections.runs.selection import Selection
-from slimjobs.projections.state import Version
+from slimjobs.projections.state import State, Version
+
+_T = TypeVar("_T")
 
 
 class Reply(msgspec.Struct, frozen=True):
@@ -75,6 +77,12 @@ class NodeService(Protocol):
 
         The filter must have neither `caller` nor `schedule`, which only the history knows. To filter by those, query
         the history first, and pass the concatenated ids that it finds as `among`.
+        """
+
+    async def read_in_steps(self, read: Callable[[State], Generator[None, None, _T]], index: int) -> _T | Refusal:
+        """Build a view of this node's state, which must have reached `index`. Returns once that state is committed.
+
+        Other tasks run, and may change the state, whenever the generator yields. It must check the caller's rights.
         """
 
     async def wait_for_end(self, runs: Sequence[RunId], index: int, seconds: float) -> float | NotPossible:

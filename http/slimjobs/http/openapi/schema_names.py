@@ -18,6 +18,7 @@ from slimjobs.core.configuration.fields.rendering import (
     SubscriptionJson,
     VariableJson,
 )
+from slimjobs.core.machine.overview.page import OverviewTotals
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.core.node.backups.api import SnapshotPage
 from slimjobs.core.node.backups.document import BackupHead
@@ -36,6 +37,7 @@ from slimjobs.eventlog.events.definitions import (
 )
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.projections.history.marks import Mark, MarkKind
 from slimjobs.projections.history.views import ChangeTopic, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
 from slimjobs.projections.views import Fire, FireOutcome, FollowUp, Progress, RunEvent, RunRow, RunStatus, Why, WhyKind
 
@@ -63,6 +65,10 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     HookJson: "Hook",
     HookSignature: "HookSignature",
     JobLoad: "JobLoad",
+    Mark: "LaneMark",
+    MarkKind: "LaneMarkKind",
+    rendering.LastRunJson: "LastRun",
+    OverviewTotals: "OverviewTotals",
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",
     HistoryCondition: "HistoryCondition",

@@ -8,7 +8,7 @@ from typing import Final
 
 from slimjobs.http.routes.log import archives, backup, events, log_index
 from slimjobs.http.routes.queues import pools, queues
-from slimjobs.http.routes.runs import history, output, overview, run_actions, runs, status
+from slimjobs.http.routes.runs import history, job_overview, output, overview, run_actions, runs, status
 from slimjobs.http.routes.schedules import addition, schedule_preview, schedule_search, schedules
 from slimjobs.http.routes.service import attention, cluster, dashboard, identity, node, slimfaas_status
 from slimjobs.http.routes.triggers import hooks, triggers
@@ -32,6 +32,7 @@ ROUTES: Final = tuple(
         schedule_preview,
         history,
         overview,
+        job_overview,
         events,
         log_index,
         archives,

@@ -293,6 +293,14 @@ class ChangeFilter(msgspec.Struct, frozen=True):
     caller: str | None = None
 
 
+class LastEnd(msgspec.Struct, frozen=True, gc=False):
+    """The last run of a definition that succeeded or failed: its row in the history, and when and how it ended."""
+
+    seq: int
+    at: int
+    has_failed: bool
+
+
 class JobLoad(msgspec.Struct, frozen=True, rename="pascal", gc=False):
     """How many runs of a job were queued at a moment, and how many held a slot."""
 

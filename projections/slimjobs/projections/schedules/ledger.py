@@ -90,6 +90,7 @@ _ROWS_START: Final = _LAST_OUTCOME.size
 _ROWS_BYTES: Final = ROWS_KEPT * _ROW.size
 _WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value, LedgerOutcome.MADE_UP.value})
 _MISSED: Final = (LedgerOutcome.NO_LEADER.value, LedgerOutcome.DEADLINE.value, LedgerOutcome.REFUSED.value)
+_IS_SKIP: Final = bytes(outcome != _PADDING and outcome not in _WITH_RUN for outcome in range(256))
 _OUTCOME_OFFSET: Final = _ROW.size - RUN_ID_BYTES - 1
 _NO_RUN: Final = RunId(bytes(RUN_ID_BYTES))
 _UINT32_MAX: Final = (1 << 32) - 1
@@ -141,6 +142,15 @@ def latest_missed(ledger: bytes) -> tuple[int, int] | None:
         return None
     low, high, _, _, last = _ROW.unpack_from(ledger, _ROWS_START + number * _ROW.size)
     return high << 32 | low, int.from_bytes(last)
+
+
+def skips(ledger: bytes) -> Iterator[tuple[int, int, int]]:
+    """The first and last instant and the count of each row without a run, the latest first. It decodes no other row."""
+    outcomes = ledger[_ROWS_START + _OUTCOME_OFFSET :: _ROW.size].translate(_IS_SKIP)
+    number = len(outcomes)
+    while (number := outcomes.rfind(1, 0, number)) >= 0:
+        low, high, count, _, last = _ROW.unpack_from(ledger, _ROWS_START + number * _ROW.size)
+        yield high << 32 | low, int.from_bytes(last), count
 
 
 def passed_over(ledger: bytes) -> int | None:

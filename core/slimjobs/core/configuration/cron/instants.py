@@ -175,6 +175,49 @@ class Timetable:
             yield due
             due = self.next_after(due)
 
+    def bursts(self, first_ms: int, last_ms: int, span_ms: int) -> Iterator[tuple[int, int, int]]:
+        """The instants from the first time to the last, both included, in groups that are shorter than `span_ms`.
+
+        It yields the first and last instant of each group, and their number. Like `count`, it visits no single instant.
+        """
+        begin = -(-max(first_ms, self.first_ms) // 1000)
+        end = min(last_ms, self.last_ms, LAST_SECOND * 1000) // 1000 + 1
+        if begin >= end:
+            return
+        periods = self._periods(begin - 2 * DAY_SECONDS, end - 1)  # it may begin among repeated local times
+        before = periods[0][1]
+        for (change, offset), (next_change, _) in zip(periods, [*periods[1:], (end, 0)], strict=True):
+            start = change
+            if offset > before and self._count_matches(change + before, change + offset):
+                start = change + 1  # the skipped matches share one instant, also with a match at that very moment
+                if change >= begin:
+                    yield change * 1000, change * 1000, 1
+            elif offset < before and not self._repeats:
+                start = change + before - offset
+            walls = self._bursts_of_matches(max(start, begin) + offset, next_change + offset, -(-span_ms // 1000))
+            for first, last, count in walls:
+                yield (first - offset) * 1000, (last - offset) * 1000, count
+            before = offset
+
+    def _bursts_of_matches(self, begin: int, end: int, span: int) -> Iterator[tuple[int, int, int]]:
+        """Like `bursts`, for the local times from `begin` until before `end`, in seconds."""
+        for midnight in range(begin - begin % DAY_SECONDS, end, DAY_SECONDS):
+            if not matches_day(self.expression, midnight // DAY_SECONDS):
+                continue
+            number = self._matches_before(max(begin - midnight, 0))
+            total = self._matches_before(min(end - midnight, DAY_SECONDS))
+            while number < total:
+                first = self._second_of_match(number)
+                following = min(self._matches_before(first + span), total)
+                yield midnight + first, midnight + self._second_of_match(following - 1), following - number
+                number = following
+
+    def _second_of_match(self, number: int) -> int:
+        """The second of a matching day at which it has this match, counted from 0."""
+        hours, minutes = self.expression.hours.values, self.expression.minutes.values
+        hour, minute = divmod(number, len(minutes))
+        return hours[hour] * 3600 + minutes[minute] * 60
+
     def instant_on(self, day: date) -> int | None:
         """The first instant that is for this local day. It is much faster than a search."""
         number = (day - EPOCH.date()).days

@@ -65,7 +65,7 @@ def list_runs(query: queries.ListRuns, ctx: ReadContext) -> RunPage | Refusal:
     page = listing.page_of_runs(state, query.job, query.status, query.limit, after, ctx.now_ms, viewer=caller)
     if caller.is_admin:
         return page
-    return msgspec.structs.replace(page, rows=tuple(_without_hidden_group(state, caller, row) for row in page.rows))
+    return msgspec.structs.replace(page, rows=tuple(without_hidden_group(state, caller, row) for row in page.rows))
 
 
 def show_run(query: queries.ShowRun, ctx: ReadContext) -> RunDetail | Refusal:
@@ -170,7 +170,7 @@ def _status_without_hidden_runs(state: State, caller: Rights, status: Definition
 
     def shown(rows: Iterable[RunRow]) -> tuple[RunRow, ...]:
         visible = (row for row in rows if not only_own or may_see_run(state, caller, row.id))
-        return tuple(_without_hidden_group(state, caller, row) for row in visible)
+        return tuple(without_hidden_group(state, caller, row) for row in visible)
 
     last_ended = shown([status.last_ended] if status.last_ended else [])
     return msgspec.structs.replace(
@@ -204,7 +204,8 @@ def may_see_run(state: State, caller: Rights, text: str) -> bool:
     return (run := parse_run_id(text)) is not None and access.may_use_run(state, caller, Right.SEE, run)
 
 
-def _without_hidden_group(state: State, caller: Rights, row: RunRow) -> RunRow:
+def without_hidden_group(state: State, caller: Rights, row: RunRow) -> RunRow:
+    """The row, without the id of its group if the caller may not see that."""
     if row.group is msgspec.UNSET or caller.sees_all_jobs or may_see_run(state, caller, row.group):
         return row
     return msgspec.structs.replace(row, group=msgspec.UNSET)
@@ -215,7 +216,7 @@ def _detail_without_hidden_ids(state: State, caller: Rights, detail: RunDetail) 
         msgspec.structs.replace(why, ids=tuple(each for each in why.ids if may_see_run(state, caller, each)))
         for why in detail.why
     )
-    return msgspec.structs.replace(detail, row=_without_hidden_group(state, caller, detail.row), why=tuple(reasons))
+    return msgspec.structs.replace(detail, row=without_hidden_group(state, caller, detail.row), why=tuple(reasons))
 
 
 def _fires_without_private_ids(state: State, found: FireList) -> FireList:

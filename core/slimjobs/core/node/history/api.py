@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from slimjobs.core.decide.errors import Refusal
@@ -12,6 +12,7 @@ from slimjobs.core.node.history.rendering import (
     ComparisonJson,
     HistoryRunDetailJson,
     HistoryRunJson,
+    LastRunJson,
     OutcomeJson,
     RecentJson,
     StatsJson,
@@ -20,6 +21,7 @@ from slimjobs.core.node.history.work_status import FoundWork
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history import views
+from slimjobs.projections.history.marks import Axis, Mark
 from slimjobs.projections.history.rows import StoredRun
 
 TOO_SLOW: Final = "The query took too long and was cancelled. Narrow it by job or by time."
@@ -57,6 +59,14 @@ class HistoryRefused(HistoryError):
     def __init__(self, refusal: Refusal) -> None:
         super().__init__(refusal.detail)
         self.refusal = refusal
+
+
+class JobPast(NamedTuple):
+    """What the history adds to a job's row in the overview."""
+
+    last_run: LastRunJson | None
+    usual_ms: int | None
+    marks: list[Mark]
 
 
 class HistoryLookups(Protocol):
@@ -144,6 +154,17 @@ class HistoryQueries(HistoryLookups, Protocol):
 
         They are checked in that order. As in `recent`, only runs that succeeded or failed count, and no cancelled ones.
         """
+
+    def last_ends(self) -> dict[str, views.LastEnd]:
+        """For each definition, its last run that succeeded or failed, among those that the caller may see."""
+
+    def failure_rates(self, from_ms: int, to_ms: int) -> dict[str, float]:
+        """For each definition with failures in about this period, their share of its outcomes."""
+
+    def job_pasts(
+        self, last_ends: Mapping[str, views.LastEnd | None], axis: Axis
+    ) -> views.HistoryResult[dict[str, JobPast]]:
+        """The runs of these definitions, which the caller must be allowed to see, and their last runs in full."""
 
     def loads(self, at: int, job: str | None = None) -> views.HistoryResult[list[views.JobLoad]]:
         """The jobs that had queued or admitted runs at this time, by name. Raises `HistoryTooLarge`."""

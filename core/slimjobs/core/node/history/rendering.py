@@ -258,6 +258,12 @@ class OutcomeJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
     finish_timestamp: int
 
 
+class LastRunJson(OutcomeJson, frozen=True):
+    """A job's last run that succeeded or failed. `ExitCode` is that of its last attempt, if that has exited."""
+
+    exit_code: int | msgspec.UnsetType = msgspec.UNSET
+
+
 class RecentJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The last outcomes of the definition `Job`, latest first."""
 

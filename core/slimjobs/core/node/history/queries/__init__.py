@@ -8,6 +8,7 @@ Read `reader` first. It answers the simple queries itself, and passes the others
 - `after_failure` finds the successful retry and the dismissal that followed a failed run.
 - `unresolved` lists the failures that nobody has dealt with. `last_successes` tells it which schedules have recovered.
 - `overview` reports on all jobs at once, and `groups` on the items of a group.
+- `last_runs` and `lanes` give the dashboard's overview each job's last run, and its runs on a time axis.
 - `retries` selects the runs to repeat, and `superseded` finds those that would write old input over newer.
 
 The queries share four modules. `conditions` and `text_search` turn filters and a caller's rights into SQL, `triggers`

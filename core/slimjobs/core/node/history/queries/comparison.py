@@ -56,7 +56,7 @@ class ComparisonQuery:
         """Compare a run that the caller may see. `gaps` are the periods that the history lacks."""
         schedule = schedule_of(self._tables, run.seq)
         of_schedule = [] if schedule is None else self._successes_of_schedule(run, schedule)
-        key = None if of_schedule else self._usable_key(run)
+        key = None if of_schedule else self.usable_key(run)
         of_key = self._successes_of_key(run, key) if key else []
         seqs = of_schedule or of_key or self._successes_of_job(run)
         earlier = [_amounts(each) for each in self._each(StoredRun, "runs", seqs)]
@@ -78,7 +78,7 @@ class ComparisonQuery:
         where = of_runs(self._tables, self._scope, RunFilter(job=run.job, statuses=(HistoryStatus.SUCCEEDED,)), run.seq)
         return latest_seqs(self._tables, "runs INDEXED BY runs_by_job", where, USUAL_RUNS)
 
-    def _usable_key(self, run: StoredRun) -> str | None:
+    def usable_key(self, run: StoredRun) -> str | None:
         """The run's concurrency key, if the caller may filter by keys. Others must not learn which runs share one."""
         viewer = self._scope.viewer
         if not (viewer.is_admin or (viewer.grant is not None and viewer.grant.has(Right.TRIGGER))):

@@ -62,7 +62,7 @@ MAX_OVERLAPPING: Final = 1000
 
 def recent_outcomes(tables: Tables, scope: Scope, limit: int) -> list[RecentJson]:
     """See `HistoryQueries.recent`."""
-    names = _definition_names(tables, scope)
+    names = definition_names(tables, scope)
     limit = max(1, min(limit, MAX_OUTCOMES // max(1, len(names))))
     return [RecentJson(name, runs) for name in names if (runs := _outcomes(tables, scope, _OUTCOMES, name, limit))]
 
@@ -70,7 +70,7 @@ def recent_outcomes(tables: Tables, scope: Scope, limit: int) -> list[RecentJson
 def last_failures(tables: Tables, scope: Scope) -> dict[str, OutcomeJson]:
     """See `HistoryQueries.last_failures`."""
     failures = {}
-    for name in _definition_names(tables, scope):
+    for name in definition_names(tables, scope):
         failed = (run for run in _latest_runs(tables, scope, name) if run.status is HistoryStatus.FAILED)
         if (run := next(failed, None)) is not None:
             failures[name] = run
@@ -90,7 +90,8 @@ def _latest_runs(tables: Tables, scope: Scope, name: str) -> Iterator[OutcomeJso
             yield from _outcomes(tables, scope, _LAST_DUE, name, MAX_OVERLAPPING, ended_since=instant)
 
 
-def _definition_names(tables: Tables, scope: Scope) -> list[str]:
+def definition_names(tables: Tables, scope: Scope) -> list[str]:
+    """The definitions that the caller may see, also removed ones."""
     rows = tables.tuples(tuple[str], "name", "SELECT DISTINCT name FROM definitions")
     return sorted(name for (name,) in rows if scope.includes(name))
 

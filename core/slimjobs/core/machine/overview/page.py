@@ -1,0 +1,285 @@
+"""Searches, sorts and adds up the jobs that a caller may see. Only the jobs of the page get a row.
+
+A job is a definition here. Names without one belong to Default, with their runs and schedules.
+"""
+
+from __future__ import annotations
+
+import enum
+import math
+from collections import Counter
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.decide import access
+from slimjobs.core.machine.overview import times
+from slimjobs.core.machine.overview.loads import IDLE, DatedRun, Load, LoadCounter
+from slimjobs.core.machine.requests.reads import without_hidden_group
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.queues import POOL_OF_ALL
+from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.eventlog.events.runs import CANCELLED
+from slimjobs.projections.history.marks import Axis, Mark
+from slimjobs.projections.history.views import LastEnd
+from slimjobs.projections.runs import listing
+from slimjobs.projections.runs.estimates import StartEstimates
+from slimjobs.projections.schedules.listing import schedule_row
+from slimjobs.projections.state import DEFAULT_DEFINITION, Run, State, Version, queued_numbers, unpack_finished
+from slimjobs.projections.views import Restriction, RunRow, RunStatus, ScheduleRow
+
+JOBS_PER_STEP: Final = 100
+
+MAX_SEARCHED_RUNS: Final = 20
+"""If the history has no last run of a job, so many of its ended runs in the state are searched for one."""
+
+
+class JobOrder(enum.StrEnum):
+    """Which jobs come first. Equal ones are in the order of their names."""
+
+    FAILING = "failing"  # those that are overdue, or whose last run has failed
+    NAME = "name"
+    FAILED = "failed"  # by the share of failures
+    RUNNING = "running"
+    QUEUED = "queued"
+    ENDED = "ended"
+    NEXT = "next"
+
+
+class PageRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """What a caller asks for, and what the history has for that caller."""
+
+    viewer: Rights
+    text: str
+    order: JobOrder
+    offset: int
+    limit: int
+    axis: Axis
+    last_ends: Mapping[str, LastEnd]
+    failure_rates: Mapping[str, float]
+
+
+class RunOfJob(NamedTuple):
+    job: str
+    row: RunRow
+
+
+class JobRow(msgspec.Struct, frozen=True, kw_only=True):
+    """What the state has of a job on the page."""
+
+    version: Version
+    is_removed: bool
+    is_overdue: bool
+    pause: Restriction | None
+    limit: Restriction | None
+    load: Load
+    last_run: RunOfJob | None
+    """For the case that the history has none."""
+    schedule_count: int
+    only_schedule: ScheduleRow | None
+    next_due: int | None
+    marks: Sequence[Mark]
+    """The skipped and the coming times."""
+
+
+class OverviewTotals(msgspec.Struct, frozen=True, rename="pascal"):
+    """Sums over all jobs that the caller may see.
+
+    Beside other jobs, active groups are counted in `Groups` and not in `Occupied`, since their items hold the slots.
+    `Slots` is how many runs can be active at once, within limits and the pools that the caller may see.
+    `OldestQueuedTimestamp` is when the longest wait of a due run began.
+    """
+
+    jobs: int
+    occupied: int
+    slots: int
+    groups: int
+    queued: int
+    oldest_queued_timestamp: int | None
+
+
+class JobPage(msgspec.Struct, frozen=True, kw_only=True):
+    matches: int
+    rows: Sequence[JobRow]
+    totals: OverviewTotals
+    oldest_active: Sequence[RunOfJob]
+    oldest_queued: Sequence[RunOfJob]
+
+
+def page_of_jobs(state: State, request: PageRequest) -> Generator[None, None, JobPage]:
+    """The steps that read a page."""
+    return _PageReader(state, request).read()
+
+
+class _PageReader:
+    def __init__(self, state: State, request: PageRequest) -> None:
+        self._state = state
+        self._request = request
+        self._viewer = request.viewer
+        self._counter = LoadCounter(state, request.viewer)
+        self._loads: dict[str, Load] = {}
+        """Of the jobs that are not idle."""
+        undefined = (name for name in state.schedules.by_job if name not in state.current)
+        self._scheduled_under_default = list(access.usable_jobs(state, request.viewer, Right.READ, undefined))
+
+    def read(self) -> Generator[None, None, JobPage]:
+        request = self._request
+        jobs = yield from self._listed_jobs()
+        totals = self._totals(jobs)
+        matches = yield from self._sorted_matches(jobs)
+        rows = []
+        for version in matches[request.offset : request.offset + request.limit]:
+            rows.append((yield from self._row(version)))
+            yield
+        return JobPage(
+            matches=len(matches),
+            rows=[row for row in rows if self._may_see(row.version.name)],  # it may have become private meanwhile
+            totals=totals,
+            oldest_active=list(self._run_rows(self._counter.oldest_active)),
+            oldest_queued=list(self._run_rows(self._counter.oldest_queued, queued=True)),
+        )
+
+    def _may_see(self, job: str) -> bool:
+        return access.may_use_job(self._state, self._viewer, Right.SEE, job)
+
+    def _listed_jobs(self) -> Generator[None, None, list[Version]]:
+        """The jobs in the order of their names. This also counts their runs."""
+        jobs = []
+        for number, (name, version) in enumerate(listing.existing_definitions(self._state).items(), 1):
+            queue = self._state.queues.get(name)
+            if queue is not None and self._may_see(name):
+                if queue.has_unfinished_runs:
+                    self._loads[name] = yield from self._counter.count(queue)
+                if version.source is not Source.BUILT_IN or self._is_in_use(name):
+                    jobs.append(version)
+            if number % JOBS_PER_STEP == 0:
+                yield
+        return jobs
+
+    def _is_in_use(self, name: str) -> bool:
+        has_runs = self._loads.get(name, IDLE) != IDLE or self._last_end(name) is not None
+        return has_runs or name in self._state.restrictions.pauses or bool(self._scheduled_names(name))
+
+    def _scheduled_names(self, name: str) -> list[str]:
+        """The names whose schedules fill this job's queue, if the caller may see them."""
+        if self._viewer.only_owner is not None:
+            return []
+        own = [name] if name in self._state.current and name in self._state.schedules.by_job else []
+        return own + self._scheduled_under_default if name == DEFAULT_DEFINITION else own
+
+    def _last_listed_run(self, name: str) -> Run | None:
+        """The last run that has succeeded or failed, if it has not expired."""
+        queue = self._state.queues.get(name)
+        for run_id in islice(reversed(queue.finished), MAX_SEARCHED_RUNS) if queue is not None else ():
+            run = unpack_finished(self._state.finished[run_id])
+            if run.reason != CANCELLED and self._counter.may_see(run):
+                return run
+        return None
+
+    def _last_end(self, name: str) -> LastEnd | None:
+        if (end := self._request.last_ends.get(name)) is not None:
+            return end
+        run = self._last_listed_run(name)
+        return None if run is None else LastEnd(0, run.ended_at, run.status is RunStatus.FAILED)
+
+    def _is_overdue(self, name: str) -> bool:
+        return self._state.health.of(name).overdue_since >= 0
+
+    def _sorted_matches(self, jobs: Sequence[Version]) -> Generator[None, None, list[Version]]:
+        sought = self._request.text.strip().casefold()
+        ranks: dict[str, float] = {}
+        for number, version in enumerate(jobs, 1):
+            if sought in version.name or sought in (version.definition.description or "").casefold():
+                if self._request.order is JobOrder.NEXT:
+                    due = yield from times.next_time(self._state, self._scheduled_names(version.name))
+                    ranks[version.name] = math.inf if due is None else due
+                else:
+                    ranks[version.name] = self._rank(version.name)
+            if number % JOBS_PER_STEP == 0:
+                yield
+        return sorted((version for version in jobs if version.name in ranks), key=lambda version: ranks[version.name])
+
+    def _rank(self, name: str) -> float:
+        """The lowest comes first."""
+        match self._request.order:
+            case JobOrder.FAILING:
+                end = self._last_end(name)
+                return 0 if self._is_overdue(name) or (end is not None and end.has_failed) else 1
+            case JobOrder.FAILED:
+                return -self._request.failure_rates.get(name, 0)
+            case JobOrder.RUNNING:
+                return -self._loads.get(name, IDLE).occupied
+            case JobOrder.QUEUED:
+                return -self._loads.get(name, IDLE).queued
+            case JobOrder.ENDED:
+                end = self._last_end(name)
+                return 0 if end is None else -end.at
+            case _:
+                return 0
+
+    def _totals(self, jobs: Sequence[Version]) -> OverviewTotals:
+        groups = [version for version in jobs if version.definition.group_of]
+        others = [version for version in jobs if not version.definition.group_of]
+        return OverviewTotals(
+            jobs=len(jobs),
+            occupied=self._occupied(others or groups),
+            slots=self._pooled_slots(others) if others else sum(map(self._own_slots, groups)),
+            groups=self._occupied(groups) if others else 0,
+            queued=sum(load.queued for load in self._loads.values()),
+            oldest_queued_timestamp=self._counter.waiting_since,
+        )
+
+    def _occupied(self, jobs: Sequence[Version]) -> int:
+        return sum(self._loads[version.name].occupied for version in jobs if version.name in self._loads)
+
+    def _own_slots(self, version: Version) -> int:
+        slots = version.definition.number_parallel_job
+        limit = self._state.restrictions.limits.get(version.name)
+        return slots if limit is None else min(slots, limit.slots)
+
+    def _pooled_slots(self, jobs: Sequence[Version]) -> int:
+        sees_pools = self._viewer.role in Right.READ.value
+        sizes = self._state.pools.slots if sees_pools else {}
+        by_pool = Counter[str]()
+        for version in jobs:
+            by_pool[version.definition.pool or ""] += self._own_slots(version)
+        total = sum(min(slots, sizes.get(pool, slots)) for pool, slots in by_pool.items())
+        return min(total, sizes.get(POOL_OF_ALL, total))
+
+    def _row(self, version: Version) -> Generator[None, None, JobRow]:
+        state, name = self._state, version.name
+        names = self._scheduled_names(name)
+        marks = yield from times.marks_of_times(state, names, self._request.axis)
+        next_due = yield from times.next_time(state, names)
+        count = sum(len(state.schedules.by_job.get(job, ())) for job in names)
+        only = next(schedule for job in names for schedule in state.schedules.of(job)) if count == 1 else None
+        last = self._last_listed_run(name)
+        return JobRow(
+            version=version,
+            is_removed=name not in state.current,
+            is_overdue=self._is_overdue(name),
+            pause=state.restrictions.pauses.get(name),
+            limit=state.restrictions.limits.get(name),
+            load=self._loads.get(name, IDLE),
+            last_run=None if last is None else RunOfJob(last.job, listing.admitted_row(state, last)),
+            schedule_count=count,
+            only_schedule=None if only is None else schedule_row(only, (), state.level),
+            next_due=next_due,
+            marks=marks,
+        )
+
+    def _run_rows(self, runs: Sequence[DatedRun], *, queued: bool = False) -> Iterator[RunOfJob]:
+        """The rows of those runs that are still active, or still queued."""
+        state = self._state
+        for _, run in runs:
+            job = state.job_of(run)
+            if job is None or run not in (state.queued if queued else state.active):
+                continue
+            if queued:
+                queue = state.queue_of(queued_numbers(state.queued[run]).definition)
+                row = listing.queued_row(state, run, StartEstimates(state, queue, self._request.axis.now_ms))
+            else:
+                row = listing.admitted_row(state, state.active[run])
+            yield RunOfJob(job, without_hidden_group(state, self._viewer, row))

@@ -1,0 +1,46 @@
+"""Reads a node's state in steps, for views that would hold up the event loop if they were built at once."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Generator
+from typing import Final, TypeVar
+
+import trio
+
+from slimjobs.core.decide.errors import Refusal, Unavailable, UnavailableKind
+from slimjobs.core.machine.machine import Machine
+from slimjobs.core.node.service import Reply
+from slimjobs.projections.state import State
+
+_RELOADED: Final = Unavailable("this node has reloaded its state", kind=UnavailableKind.NOT_READY)
+
+_T = TypeVar("_T")
+
+
+async def read_in_steps(
+    machine: Machine,
+    stale_query: Callable[[], Awaitable[Reply]],
+    read: Callable[[State], Generator[None, None, _T]],
+    index: int,
+) -> _T | Refusal:
+    """See `NodeService.read_in_steps`. `stale_query` returns once the present state is committed, with its index."""
+    state = machine.state
+    reply = await stale_query()
+    if isinstance(reply.value, Refusal):
+        return reply.value
+    if reply.index < index:  # a leader that was deposed meanwhile may be rebuilding its state
+        return _RELOADED
+    steps = read(state)
+    try:
+        while True:
+            next(steps)
+            await trio.lowlevel.checkpoint()
+    except StopIteration as end:
+        view: _T = end.value
+    # A leader's state is ahead of what is committed. Either the commit follows, or the state is rebuilt.
+    reply = await stale_query()
+    if isinstance(reply.value, Refusal):
+        return reply.value
+    if machine.state is not state:
+        return _RELOADED
+    return view

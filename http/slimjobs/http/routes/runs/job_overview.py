@@ -1,0 +1,269 @@
+"""The route behind the dashboard's list of jobs: a page of rows, each with a lane on a shared time axis.
+
+It reads in three steps. The history says how each job's last run has ended, since the order may depend on that. The
+state then gives the page, with its skipped and coming times. Last, the history adds the runs of the page's jobs.
+If the history cannot answer, the rows are returned without its part.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, TypeVar
+
+import msgspec
+from msgspec.structs import asdict, replace
+
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.machine.overview.page import JobOrder, JobRow, OverviewTotals, PageRequest, RunOfJob, page_of_jobs
+from slimjobs.core.node.history.api import HistoryError, HistoryQueries, JobPast
+from slimjobs.core.node.history.rendering import LastRunJson
+from slimjobs.core.node.memory.reservations import current_reservation
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.http import rendering
+from slimjobs.http.context import SHORT_OF_MEMORY, ApiContext, RequestContext
+from slimjobs.http.problems import refusal_response
+from slimjobs.http.responses import HttpResponse, json_response, schema_name
+from slimjobs.http.routes import examples, parameters
+from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
+from slimjobs.http.routes.runs.history import START_HEADERS
+from slimjobs.http.routes.runs.history_lists import start_headers
+from slimjobs.projections.history.marks import Axis, Mark, MarkKind, lane_of
+from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
+from slimjobs.projections.history.views import HistoryCondition, HistoryResult, HistoryStatus
+from slimjobs.projections.views import RunRow, ScheduleRow
+
+MAX_AXIS_DAYS: Final = 366
+MAX_TEXT_CHARACTERS: Final = 1000
+DESCRIPTION_CHARACTERS: Final = 200
+
+TEXT: Final = parameters.Parameter(
+    name="q",
+    location="query",
+    schema={"type": "string", "maxLength": MAX_TEXT_CHARACTERS},
+    example="fib",
+    description="Only jobs with this text in their name or description, ignoring case.",
+    parse=lambda text: text if len(text) <= MAX_TEXT_CHARACTERS else None,
+    default="",
+    expected=f"a text of at most {MAX_TEXT_CHARACTERS} characters",
+)
+SORT: Final = parameters.one_of(
+    "sort",
+    list(JobOrder),
+    "next",
+    "What comes first. `failing`, the default: overdue jobs and those whose last run has failed. `failed`: the highest "
+    "share of failures in the period. `running`, `queued`: the most such runs. `ended`: the latest `LastRun`. `next`: "
+    "the earliest `NextTimestamp`. Equal jobs are sorted by `name`.",
+)
+OFFSET: Final = parameters.integer("offset", 0, 1_000_000, 0, 0, "How many jobs to skip.")
+LIMIT: Final = parameters.integer("limit", 1, 50, 20, 20, "Maximum number of jobs.")
+FROM: Final = parameters.instant("from", "Start of the time axis, inclusive. By default 24 hours ago.")
+TO: Final = parameters.instant(
+    "to", f"End of the time axis, exclusive, at most {MAX_AXIS_DAYS} days after its start. By default in six hours."
+)
+
+_T = TypeVar("_T")
+
+
+@schema_name("OverviewRun")
+class OverviewRunJson(RunRow, frozen=True, kw_only=True):
+    """A `RunRow` with its job."""
+
+    job: str
+
+
+@schema_name("OverviewJob")
+class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A definition. Names without one belong to `default`. A long `Description` is shortened.
+
+    `CanTrigger`: it has something to run, and is not removed. The caller may still lack the right.
+    `UsualMilliseconds` is the median of up to 20 successes before `LastRun`: those of its schedule, or else those with
+    its concurrency key, or else any of its job. It and `Lane` are null if the history cannot answer.
+    `Schedule` is present if there is exactly one, and lacks its overrides.
+    `NextTimestamp` is when the first of all schedules is due, except paused ones.
+    `Lane` has at most 80 marks, by their start. Those of one kind merge if a sixtieth of the axis does not part them.
+    """
+
+    name: str
+    description: str | None
+    can_trigger: bool
+    removed: bool
+    overdue: bool
+    pause: rendering.QueuePauseJson | None
+    limit: rendering.QueueLimitJson | None
+    occupied: int
+    queued: int
+    last_run: LastRunJson | None
+    usual_milliseconds: int | None
+    schedule_count: int
+    schedule: rendering.ScheduleJson | None
+    next_timestamp: int | None
+    lane: Sequence[Mark] | None
+
+
+@schema_name("Overview")
+class OverviewJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A page of the `Total` jobs that match.
+
+    The other keys cover all jobs: `Active` and `Queue` have up to eight of their oldest runs.
+    """
+
+    total: int
+    jobs: Sequence[OverviewJobJson]
+    totals: OverviewTotals
+    active: Sequence[OverviewRunJson]
+    queue: Sequence[OverviewRunJson]
+
+
+_EXAMPLE_JOB: Final = OverviewJobJson(
+    name="fibonacci",
+    description="Computes a number.",
+    can_trigger=True,
+    removed=False,
+    overdue=False,
+    pause=None,
+    limit=None,
+    occupied=0,
+    queued=1,
+    last_run=LastRunJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED, "", examples.AT, examples.AT + 900, 0),
+    usual_milliseconds=850,
+    schedule_count=1,
+    schedule=examples.SCHEDULE,
+    next_timestamp=examples.SCHEDULE.next_execution_timestamp,
+    lane=[Mark(MarkKind.SUCCEEDED, examples.AT, examples.AT + 900, 1, examples.ID)],
+)
+_EXAMPLE: Final = OverviewJson(
+    total=1,
+    jobs=[_EXAMPLE_JOB],
+    totals=OverviewTotals(jobs=1, occupied=0, slots=2, groups=0, queued=1, oldest_queued_timestamp=examples.AT),
+    active=[],
+    queue=[OverviewRunJson(**asdict(examples.ROW), job="fibonacci")],
+)
+
+group: Final = RouteGroup("history", right=Right.SEE)
+
+
+@group.add(
+    "GET /jobs/overview",
+    "showOverview",
+    "Search the jobs, each with its runs and times in a period",
+    ResponseSpec(200, "A page of jobs, and totals.", {JSON_TYPE: (OverviewJson, _EXAMPLE)}, START_HEADERS),
+    refusals=READ,
+    parameters=(TEXT, SORT, OFFSET, LIMIT, FROM, TO, parameters.STALE),
+    description="Only the runs that the caller may see are counted. The role `trigger` gets no schedules. The built-in "
+    "`default` is listed only while it is in use.",
+    shared=True,
+)
+async def show_overview(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
+    viewer = context.rights
+    axis = _axis(arguments, api.service.wall_ms)
+    index = api.service.settled if arguments[parameters.STALE] else context.read_index or await api.service.read_index()
+    if isinstance(index, Refusal):
+        return refusal_response(index, context.path)
+    if not await current_reservation().reserve_for_read():
+        return refusal_response(SHORT_OF_MEMORY, context.path)
+
+    order = arguments[SORT] or JobOrder.FAILING
+    ends = await _from_history(api, viewer, index, lambda history: history.last_ends())
+    last_ends = ends or {}
+    rates: Mapping[str, float] | None = None
+    if ends is not None and order is JobOrder.FAILED:
+        rates = await _from_history(api, viewer, index, lambda history: history.failure_rates(axis.from_ms, axis.to_ms))
+    request = PageRequest(
+        viewer=viewer,
+        text=arguments[TEXT],
+        order=order,
+        offset=arguments[OFFSET],
+        limit=arguments[LIMIT],
+        axis=axis,
+        last_ends=last_ends,
+        failure_rates=rates or {},
+    )
+    page = await api.service.read_in_steps(lambda state: page_of_jobs(state, request), index)
+    if isinstance(page, Refusal):
+        return refusal_response(page, context.path)
+
+    past: HistoryResult[dict[str, JobPast]] | None = None
+    if ends is not None:
+        wanted = {row.version.name: last_ends.get(row.version.name) for row in page.rows}
+        past = await _from_history(api, viewer, index, lambda history: history.job_pasts(wanted, axis))
+    pasts = {} if past is None else past.value
+    overview = OverviewJson(
+        total=page.matches,
+        jobs=[_job_json(row, pasts.get(row.version.name), viewer, axis) for row in page.rows],
+        totals=page.totals,
+        active=[_run_json(run, viewer) for run in page.oldest_active],
+        queue=[_run_json(run, viewer) for run in page.oldest_queued],
+    )
+    return json_response(200, overview, index, () if past is None else start_headers(past.start))
+
+
+def _axis(arguments: parameters.RouteArguments, now_ms: int) -> Axis:
+    """Raises BadRequest."""
+    first = arguments[FROM]
+    last = arguments[TO]
+    axis = Axis(now_ms - DAY_MS if first is None else first, now_ms + 6 * HOUR_MS if last is None else last, now_ms)
+    defaults = "" if None not in (first, last) else "; by default, 'from' is 24 hours ago and 'to' is in six hours"
+    if axis.from_ms >= axis.to_ms:
+        raise parameters.bad_request(f"the parameter 'from' must be before 'to'{defaults}")
+    if axis.to_ms - axis.from_ms > MAX_AXIS_DAYS * DAY_MS:
+        raise parameters.bad_request(f"the parameter 'to' must be at most {MAX_AXIS_DAYS} days after 'from'{defaults}")
+    return axis
+
+
+async def _from_history(
+    api: ApiContext, viewer: Rights, index: int, query: Callable[[HistoryQueries], _T]
+) -> _T | None:
+    """The result as of at least this index; None if the query fails. It does not wait for a store that is rebuilt."""
+    is_ready = api.service.history.health.condition in (HistoryCondition.COMPLETE, HistoryCondition.GAPS)
+    try:
+        return await api.service.history.read(query, viewer=viewer, wait=is_ready, read_index=index)
+    except HistoryError:
+        return None
+
+
+def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> OverviewJobJson:
+    definition = row.version.definition
+    has_program = any((definition.command, definition.image, definition.images_whitelist, definition.group_of))
+    return OverviewJobJson(
+        name=row.version.name,
+        description=definition.description and _shortened(definition.description),
+        can_trigger=has_program and not row.is_removed,
+        removed=row.is_removed,
+        overdue=row.is_overdue,
+        pause=rendering.pause_json(row.pause, viewer),
+        limit=rendering.limit_json(row.limit, viewer),
+        occupied=row.load.occupied,
+        queued=row.load.queued,
+        last_run=(None if past is None else past.last_run) or _last_run_json(row.last_run),
+        usual_milliseconds=None if past is None else past.usual_ms,
+        schedule_count=row.schedule_count,
+        schedule=None if row.only_schedule is None else _schedule_json(row.only_schedule, viewer, axis.now_ms),
+        next_timestamp=row.next_due,
+        lane=None if past is None else lane_of(axis, [*past.marks, *row.marks]),
+    )
+
+
+def _shortened(description: str) -> str:
+    """It ends after a whole word if it has several, so that no link is cut in two."""
+    if len(description) <= DESCRIPTION_CHARACTERS:
+        return description
+    words = description[:DESCRIPTION_CHARACTERS].rsplit(maxsplit=1)
+    return f"{words[0]} …"
+
+
+def _last_run_json(run: RunOfJob | None) -> LastRunJson | None:
+    if run is None:
+        return None
+    row = run.row
+    status = HistoryStatus(row.status)
+    return LastRunJson(row.id, run.job, status, row.reason, row.start_timestamp, row.finish_timestamp, row.exit_code)
+
+
+def _schedule_json(row: ScheduleRow, viewer: Rights, now_ms: int) -> rendering.ScheduleJson:
+    """Overrides may be as large as a request, so they are left out."""
+    return rendering.schedule_json(replace(row, plan=replace(row.plan, overrides=Overrides())), viewer, now_ms)
+
+
+def _run_json(run: RunOfJob, viewer: Rights) -> OverviewRunJson:
+    return OverviewRunJson(**asdict(rendering.row_json(run.row, viewer)), job=run.job)

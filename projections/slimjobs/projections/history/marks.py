@@ -1,0 +1,117 @@
+"""Turns a job's runs and scheduled times into the few marks of its lane in the dashboard's overview.
+
+Marks of one kind merge into a *band* if less than a sixtieth of the time axis lies between them. On an axis of 30
+hours, a job that runs every minute and has failed once has three marks:
+
+    Succeeded   a band of 1,439 runs, from yesterday until now
+    Failed      the one run, since kinds never merge with each other
+    Coming      a band of 360 times
+
+The axis is cut into sixty *slices*. Whatever ends in one slice is close enough to merge. So a source may add up each
+slice by itself, and a lane never holds more than one mark for each kind and slice.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+import msgspec
+
+SLICES: Final = 60
+MAX_MARKS: Final = 80
+
+
+class MarkKind(enum.StrEnum):
+    """What a mark stands for. `Cancelled` includes runs that were deleted before their end."""
+
+    SUCCEEDED = "Succeeded"
+    FAILED = "Failed"
+    CANCELLED = "Cancelled"
+    RUNNING = "Running"
+    SKIPPED = "Skipped"
+    COMING = "Coming"
+
+
+class Mark(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True, gc=False):
+    """A run or a scheduled time, or a band of `Count` of them. `Id` is the run or the schedule. A band has none.
+
+    A run lasts from its start to its end, or until now, and may reach beyond the axis. If it never started, both times
+    are its end. Of skipped times, only those that `listFires` still lists are shown.
+
+    Dense lanes are approximate, but no failed run is left out. A band of successes may begin too late if they overlap.
+    A job with thousands of failed or cancelled runs may have its runs by whole hours, without ids. If a job's schedules
+    have over 100 different timings, or over 10,000 skips, bands of their times may be too short and count too few.
+    """
+
+    kind: MarkKind
+    from_ms: int = msgspec.field(name="From")
+    to_ms: int = msgspec.field(name="To")
+    count: int
+    id: str = ""
+
+
+class Axis(NamedTuple):
+    """The period of the lanes, without `to_ms` itself, and the present time (Unix ms)."""
+
+    from_ms: int
+    to_ms: int
+    now_ms: int
+
+    @property
+    def slice_ms(self) -> int:
+        return -((self.from_ms - self.to_ms) // SLICES)
+
+    def slice_of(self, at_ms: int) -> int:
+        """The number of a time's slice. Times after the axis share one."""
+        return SLICES if at_ms >= self.to_ms else (at_ms - self.from_ms) // self.slice_ms
+
+
+class LaneBuilder:
+    """Collects the marks of one job, in any order."""
+
+    def __init__(self, axis: Axis) -> None:
+        self._axis = axis
+        self._marks: dict[tuple[MarkKind, int], Mark] = {}
+
+    def add(self, mark: Mark) -> None:
+        """Add a mark, unless it is outside the axis."""
+        if mark.to_ms < self._axis.from_ms or mark.from_ms >= self._axis.to_ms:
+            return
+        key = mark.kind, self._axis.slice_of(mark.to_ms)
+        known = self._marks.get(key)
+        self._marks[key] = mark if known is None else _band(known, mark)
+
+    def count_in(self, kind: MarkKind, slice_number: int) -> int:
+        """How many runs or times of this kind have ended in a slice."""
+        mark = self._marks.get((kind, slice_number))
+        return 0 if mark is None else mark.count
+
+    def marks(self) -> list[Mark]:
+        """The merged marks."""
+        return lane_of(self._axis, self._marks.values())
+
+
+def lane_of(axis: Axis, marks: Iterable[Mark]) -> list[Mark]:
+    """Merge marks, and sort them by their start. The distance doubles until at most `MAX_MARKS` are left."""
+    distance_ms = axis.slice_ms
+    lane = _merged(marks, distance_ms)
+    while len(lane) > MAX_MARKS:
+        distance_ms *= 2
+        lane = _merged(lane, distance_ms)
+    return sorted(lane, key=lambda mark: (mark.from_ms, mark.kind))
+
+
+def _merged(marks: Iterable[Mark], distance_ms: int) -> list[Mark]:
+    merged: list[Mark] = []
+    for mark in sorted(marks, key=lambda mark: (mark.kind, mark.from_ms)):
+        if merged and merged[-1].kind is mark.kind and mark.from_ms - merged[-1].to_ms < distance_ms:
+            merged[-1] = _band(merged[-1], mark)
+        else:
+            merged.append(mark)
+    return merged
+
+
+def _band(one: Mark, other: Mark) -> Mark:
+    return Mark(one.kind, min(one.from_ms, other.from_ms), max(one.to_ms, other.to_ms), one.count + other.count)

@@ -19,7 +19,7 @@ DIRECTORY: Final = Path(__file__).with_name("static")
 INDEX: Final = "index.html"
 ALL_MODULES: Final = "all.js"
 ALL_STYLES: Final = "all.css"
-STYLES: Final = ("base", "layout", "controls", "tables", "charts", "terminal")  # later ones override earlier ones
+STYLES: Final = ("base", "layout", "controls", "tables", "charts", "jobs", "terminal")  # later ones override earlier ones
 
 # Not from `mimetypes`, whose results depend on the system: a browser refuses a module with a wrong type.
 MEDIA_TYPES: Final[Mapping[str, str]] = {"js": "text/javascript", "css": "text/css", "svg": "image/svg+xml"}

@@ -36,10 +36,11 @@ class Past:
         cause = "orchestrator" if actor is None else actor.kind.lower()
         self.records.append(Record(at, cause, events, ((0, actor),) if actor else ()))
 
-    def run(self, job, at, args, actor, took, *, errors=(), pull_ms=0, period=HOUR):
+    def run(self, job, at, args, actor, took, *, errors=(), pull_ms=0, period=HOUR, spread=0.4):
         """Add a run. Those of one job must come in the order of their triggers.
 
         `errors` has the output of each attempt of a run that fails. `period` is that of the actor's schedule.
+        An attempt takes up to the share `spread` more or less than `took`.
         """
         run, slots = self.random.randbytes(run_events.RUN_ID_BYTES), self._free_at[job]
         fired = [ScheduleFired(actor.schedule, actor.instant, run, actor.instant + period)] if actor.schedule else []
@@ -53,7 +54,7 @@ class Past:
         for attempt in range(1, max(1, len(errors)) + 1):
             at += self.random.randint(900, 2500) if attempt == 1 else 10 * SECOND
             self.add(at, run_events.AttemptStarted(run, attempt, at))
-            at += int(took * self.random.uniform(0.6, 1.4))
+            at += int(took * self.random.uniform(1 - spread, 1 + spread))
             self.add(at, run_events.AttemptEnded(run, attempt, at, *((3, "Error") if errors else (0, "Completed"))))
             if errors:
                 self.add(at, run_events.OutputKept(run, job, attempt, errors[attempt - 1]))

@@ -41,22 +41,32 @@ export const valueAxis = (top, height, format) =>
     ];
   });
 
-function timeAxis(range, height) {
-  const step = TIME_STEPS.find((each) => (range.to - range.from) / each <= MAX_TICKS) ?? TIME_STEPS.at(-1);
+/**
+ * The round local times within a range, of which there are at most `most`.
+ *
+ * @returns {{position: number, label: string}[]}
+ */
+export function timeTicks(range, most) {
+  const step = TIME_STEPS.find((each) => (range.to - range.from) / each <= most) ?? TIME_STEPS.at(-1);
   const shift = new Date(range.to).getTimezoneOffset() * MINUTE;
   const ticks = [];
   for (let at = Math.ceil((range.from - shift) / step) * step + shift; at <= range.to; at += step) {
     const position = positionIn(range, at);
     if (position < 2 || position > 96) continue;
     const label = step >= DAY || clock(at) === "00:00:00" ? day(at + HOUR) : clock(at).slice(0, step < MINUTE ? 8 : 5);
-    const x = percentage(position);
-    ticks.push(
-      svg("line", { class: "grid", x1: x, x2: x, y1: height, y2: height + 4 }),
-      svg("text", { class: ticks.length % 4 ? "minor" : null, x, y: height + 17, "text-anchor": "middle" }, label),
-    );
+    ticks.push({ position, label });
   }
   return ticks;
 }
+
+const timeAxis = (range, height) =>
+  timeTicks(range, MAX_TICKS).map(({ position, label }, index) => {
+    const x = percentage(position);
+    return [
+      svg("line", { class: "grid", x1: x, x2: x, y1: height, y2: height + 4 }),
+      svg("text", { class: index % 2 ? "minor" : null, x, y: height + 17, "text-anchor": "middle" }, label),
+    ];
+  });
 
 /** A chart over time. Screen readers get its `summary`; its links lead to lists that the keyboard reaches otherwise. */
 export const chart = (summary, range, height, ...marks) =>

@@ -11,7 +11,7 @@ import { markLink } from "./axes.js";
 
 export const DUE_TIMES_SHOWN = 20;
 
-const SIZE = 14;
+export const SIGN_SIZE = 14;
 const PITCH = 16;
 
 const SIGNS = {
@@ -59,11 +59,11 @@ function tipOf({ Instant: first, Until: last, Count: times, Outcome: outcome, ru
  * @param {Kind} kind
  * @param {number} x
  */
-const sign = (kind, x) =>
+export const sign = (kind, x) =>
   svg(
     "g",
     { class: `sign ${SIGNS[kind].tone}`, "data-kind": kind, transform: `translate(${x})` },
-    svg("rect", { x: 0.5, y: 0.5, width: SIZE - 1, height: SIZE - 1, rx: 3 }),
+    svg("rect", { x: 0.5, y: 0.5, width: SIGN_SIZE - 1, height: SIGN_SIZE - 1, rx: 3 }),
     svg("path", { d: SIGNS[kind].path }),
   );
 
@@ -85,19 +85,19 @@ export function dueTimesStrip({ Name: job, Id: id }, fires) {
   if (!fires.length) return quiet("None yet");
   const cells = Array.from({ length: DUE_TIMES_SHOWN }, (_, place) => {
     const [fire, x] = [fires[DUE_TIMES_SHOWN - 1 - place], place * PITCH];
-    if (!fire) return svg("rect", { class: "track", x, width: SIZE, height: SIZE, rx: 3 });
+    if (!fire) return svg("rect", { class: "track", x, width: SIGN_SIZE, height: SIGN_SIZE, rx: 3 });
     const href = fire.Id ? runUrl(job, fire.run?.Id ?? fire.Id) : scheduleUrl(job, id);
     return markLink(fire.Instant, href, tipOf(fire), sign(kindOf(fire), x));
   });
   const counts = kindsIn(fires).map(
     (kind) => `${fires.filter((fire) => kindOf(fire) === kind).length} ${kind.toLowerCase()}`,
   );
-  const width = (DUE_TIMES_SHOWN - 1) * PITCH + SIZE;
+  const width = (DUE_TIMES_SHOWN - 1) * PITCH + SIGN_SIZE;
   return h(
     "span",
     { class: "strip due-times" },
     hiddenText(`Last ${count(fires.length, "due time")}: ${counts.join(", ")}`),
-    svg("svg", { width, height: SIZE, viewBox: `0 0 ${width} ${SIZE}`, "aria-hidden": "true" }, cells),
+    svg("svg", { width, height: SIGN_SIZE, viewBox: `0 0 ${width} ${SIGN_SIZE}`, "aria-hidden": "true" }, cells),
   );
 }
 
@@ -112,6 +112,6 @@ export const dueTimesLegend = (fires) =>
     "ul",
     { class: "legend signs" },
     kindsIn(fires).map((kind) =>
-      h("li", null, svg("svg", { width: SIZE, height: SIZE, "aria-hidden": "true" }, sign(kind, 0)), kind),
+      h("li", null, svg("svg", { width: SIGN_SIZE, height: SIGN_SIZE, "aria-hidden": "true" }, sign(kind, 0)), kind),
     ),
   );

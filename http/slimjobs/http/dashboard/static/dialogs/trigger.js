@@ -36,10 +36,13 @@ export function openTrigger(job, definition, args, parameters) {
   form?.addEventListener("input", () => render(verdict));
 }
 
-/** Opens the form with the arguments of a run, and today's definition of its job. */
-export const openTriggerLike = (run) =>
-  perform("trigger like", async () => {
+/** Opens the form with today's definition of a job, which it reads first. */
+export const openTriggerOf = (name, args, parameters) =>
+  perform("open trigger", async () => {
     const isStillHere = rememberUrl();
-    const [job] = (await getJson("jobs/status", { job: run.Job, rows: 0 })).Definitions;
-    if (isStillHere()) openTrigger(run.Job, job.Definition, run.Args, run.Parameters);
+    const [job] = (await getJson("jobs/status", { job: name, rows: 0 })).Definitions;
+    if (isStillHere()) openTrigger(name, job.Definition, args, parameters);
   });
+
+/** Opens the form with the arguments of a run. */
+export const openTriggerLike = (run) => openTriggerOf(run.Job, run.Args, run.Parameters);

@@ -1,69 +1,53 @@
-// The overview's list of jobs. Its search, order and page are in the URL.
+// The overview's list of jobs: for each one its last outcome, its lane on the shared time axis, and its next time.
 
-import { outcomeStrip } from "../charts/strip.js";
-import { openTrigger } from "../dialogs/trigger.js";
+import { isScheduledTime, laneAxis, laneChart, laneLegend } from "../charts/lanes.js";
+import { openTriggerOf } from "../dialogs/trigger.js";
+import { causeText } from "../lib/causes.js";
+import { describeSchedule } from "../lib/cron.js";
 import { h, lazy } from "../lib/dom.js";
-import { count, number, percent } from "../lib/format.js";
-import { currentUrl, runsUrl } from "../lib/urls.js";
+import { MINUTE, SECOND, ZONE, count, duration, number } from "../lib/format.js";
+import { isExternal, mayUse } from "../lib/service.js";
+import { currentUrl, queryString, runUrl, runsUrl, scheduleUrl } from "../lib/urls.js";
 import { absence } from "./absence.js";
 import { withLinks } from "./description.js";
-import { DEFAULT_JOB, canTrigger, jobBadges, nextInstant, oldestWait, slotsMeter, usableSlots } from "./jobs.js";
-import { changeQuery, pageButtons, pageOf } from "./paging.js";
-import { totals } from "./period.js";
-import { ago, button, buttons, card, jobLink, lazyTable, link, note, quiet, select, statusOf } from "./widgets.js";
+import { MAX_SEARCH_LENGTH, ORDERS, PAGE_SIZE, choiceInUrl } from "./job-rows.js";
+import { DEFAULT_JOB, jobBadges } from "./jobs.js";
+import { changeQuery, pageButtons } from "./paging.js";
+import { ACTIVE } from "./runs.js";
+import {
+  ago,
+  badge,
+  button,
+  buttons,
+  card,
+  hiddenText,
+  icon,
+  jobLink,
+  joined,
+  lazyTable,
+  link,
+  note,
+  quiet,
+  select,
+  status,
+} from "./widgets.js";
 
 /**
- * @typedef {any} Job one of the `Definitions` of `GET /jobs/status`
- * @typedef {{succeeded: number, failed: number}} Totals
- * @typedef {Map<string, {Job: string}[]>} Recent the latest outcomes by definition, also of removed ones
- * @typedef {{from: number, jobRows?: {Job: string}[]}} Stats
- * @typedef {{job: Job, ended: Totals}} Entry `ended` counts the runs of the period
- * @typedef {Entry & {recent: object[], slots: number, wait: string, from?: number}} Row all that a row shows
+ * @typedef {any} Job one of the `Jobs` of `GET /jobs/overview`
+ * @typedef {import("../charts/lanes.js").Axis} Axis
+ * @typedef {import("../charts/lanes.js").Mark} Mark
  */
 
-const PAGE_SIZE = 20;
 const MAX_JOBS_WITHOUT_SEARCH = 10;
 
-/** @param {Job} job */
-const isFailing = (job) => job.OverdueSinceTimestamp >= 0 || (job.LastEnded && statusOf(job.LastEnded) === "Failed");
+/** A smaller difference from the usual duration is noise, however short the job is. */
+const MIN_DIFFERENCE_MS = 3 * SECOND;
 
-/** @param {number} ms */
-const orNever = (ms) => (ms >= 0 ? ms : Number.MAX_SAFE_INTEGER);
+/** From this duration on, a row leaves out the seconds. */
+const WHOLE_MINUTES_FROM_MS = 10 * MINUTE;
 
-/**
- * The values of `sort`, each with its title and a rank. The lowest rank comes first, and equal ones stay in the order
- * of their names.
- *
- * @type {Map<string, [string, (entry: Entry) => number]>}
- */
-const ORDERS = new Map([
-  ["", ["Failing first", ({ job }) => (isFailing(job) ? 0 : 1)]],
-  ["name", ["By name", () => 0]],
-  ["failed", ["By failure rate", ({ ended }) => (ended.failed ? -ended.failed / (ended.failed + ended.succeeded) : 0)]],
-  ["running", ["By active runs", ({ job }) => -job.Occupied]],
-  ["queued", ["By queued runs", ({ job }) => -job.Queued]],
-  ["ended", ["By last end", ({ job }) => -(job.LastEnded?.FinishTimestamp ?? 0)]],
-  ["next", ["By next run", ({ job }) => orNever(nextInstant(job))]],
-]);
-
-/**
- * The statistics are by the names of runs. A name without a definition counts for the default job, unless it is that of
- * a removed job. Only `recent` tells the two apart.
- *
- * @param {Job[]} jobs
- * @param {Stats} [stats]
- * @param {Recent} [recent]
- * @returns {Entry[]}
- */
-function withTotals(jobs, stats, recent) {
-  /** @type {Map<string, object[]>} */
-  const rowsByJob = new Map(jobs.map((job) => [job.Name, []]));
-  for (const row of stats?.jobRows ?? []) {
-    const isUndeclared = !rowsByJob.has(row.Job) && recent && !recent.has(row.Job);
-    rowsByJob.get(isUndeclared ? DEFAULT_JOB : row.Job)?.push(row);
-  }
-  return jobs.map((job) => ({ job, ended: totals(rowsByJob.get(job.Name)) }));
-}
+/** @type {Record<string, string>} The filter of Runs for a band of these kinds. */
+const BAND_STATUSES = { Failed: "Failed", Running: ACTIVE };
 
 /**
  * The name that all runs of a definition have, if there is one.
@@ -72,56 +56,182 @@ function withTotals(jobs, stats, recent) {
  */
 const ownName = (job) => (job.Name === DEFAULT_JOB ? null : job.Name);
 
-/** @param {Row} row */
-function nameCell({ job }) {
-  const text = job.Definition.Description;
-  return [jobLink(job.Name), jobBadges(job), text && h("div", { class: "quiet job-summary" }, withLinks(text))];
+/** @param {Job} job */
+const schedulesUrl = (job) => `#schedules${queryString({ job: ownName(job) })}`;
+
+/**
+ * The second line of a cell. It is cut at the cell's edge, so its tooltip has all of it.
+ *
+ * @param {string} name its class
+ * @param {unknown} content
+ */
+function secondLine(name, content) {
+  const line = h("div", { class: `second-line ${name}` }, content);
+  line.dataset.tip = line.textContent ?? "";
+  return line;
 }
 
-/** @param {Row} row */
-function rateCell({ job, ended: { succeeded, failed }, from }) {
-  if (!failed) return succeeded > 0 && quiet("0%");
-  const href = runsUrl({ job: ownName(job), status: "Failed", from });
-  const tip = `${number(failed)} of ${count(failed + succeeded, "run")}`;
-  return h("a", { class: "bad", href, "data-tip": tip }, percent(failed, failed + succeeded));
-}
-
-/** @param {Row} row */
-const queuedCell = ({ job }) =>
-  job.Queued > 0 && link(runsUrl({ job: ownName(job), status: "Queued" }), number(job.Queued));
-
-/** @param {Row} row */
-function triggerCell({ job }) {
-  const options = { kind: "small", label: `Trigger ${job.Name}`, key: "trigger" };
-  return canTrigger(job) && button("Trigger", () => openTrigger(job.Name, job.Definition), options);
+/** @param {Job} job */
+function nameCell(job) {
+  /** @type {(total: number, word: string, tone: string, statuses: string) => unknown} */
+  const counter = (total, word, tone, statuses) => {
+    const href = runsUrl({ job: ownName(job), status: statuses });
+    return total > 0 && h("a", { class: `badge ${tone}`, href }, `${number(total)} ${word}`);
+  };
+  const running = counter(job.Occupied, "running", "busy", ACTIVE);
+  const queued = counter(job.Queued, "queued", "neutral", "Queued");
+  return [
+    h("div", { class: "job-name" }, jobLink(job.Name), jobBadges(job), running, queued),
+    job.Description && secondLine("job-summary", withLinks(job.Description)),
+  ];
 }
 
 /**
- * A column is left out if no job has a value for it, so all pages have the same columns.
+ * How long the last run took; null if it never started.
  *
- * @param {Entry[]} entries
- * @param {string} period
- * @returns {(false | {title: string, kind?: string, cell: (row: Row) => unknown})[]}
+ * @param {Job} job
  */
-function columnsFor(entries, period) {
-  /** @param {(job: Job) => unknown} has */
-  const any = (has) => entries.some(({ job }) => has(job));
-  const hasRates = entries.some(({ ended }) => ended.succeeded || ended.failed);
+const lastDuration = ({ LastRun: run }) => (run?.StartTimestamp >= 0 ? run.FinishTimestamp - run.StartTimestamp : null);
+
+/**
+ * How much longer than usual the last run took, or shorter if negative. It is 0 unless they differ by half or more.
+ *
+ * @param {Job} job
+ */
+function deviation(job) {
+  const last = lastDuration(job);
+  const usual = job.UsualMilliseconds;
+  if (last === null || usual === null) return 0;
+  return Math.abs(last - usual) >= Math.max(usual / 2, MIN_DIFFERENCE_MS) ? last - usual : 0;
+}
+
+/** @param {Job} job */
+const tookLong = (job) => job.LastRun?.Status === "Succeeded" && deviation(job) > 0;
+
+/** @param {number} ms */
+const roughly = (ms) => duration(ms < WHOLE_MINUTES_FROM_MS ? ms : Math.round(ms / MINUTE) * MINUTE);
+
+/**
+ * "40 s", or "exit 1 after 2 s, usually 11 min".
+ *
+ * @param {Job} job
+ */
+function lastRunText(job) {
+  const last = lastDuration(job);
+  const cause = job.LastRun.Status === "Failed" ? causeText(job.LastRun) : "";
+  const causeHasDuration = job.LastRun.Reason === "DeadlineExceeded";
+  const took = last !== null && !causeHasDuration && roughly(last);
+  const usual = deviation(job) !== 0 && `usually ${roughly(job.UsualMilliseconds)}`;
+  const outcome = cause ? joined([cause, took], " after ").join("") : took && `took ${took}`;
+  return joined([outcome, usual], ", ").join("");
+}
+
+/** @param {Job} job */
+function lastRunCell(job) {
+  const run = job.LastRun;
+  // An external viewer does not see the runs from a time when the job was private.
+  if (!run) return !isExternal() && quiet("None yet");
+  const text = lastRunText(job);
   return [
-    { title: "Job", kind: "lead name", cell: nameCell },
-    { title: "Recent runs", kind: "plain", cell: (row) => outcomeStrip(row.recent) },
-    hasRates && { title: `Failed (${period})`, kind: "number", cell: rateCell },
-    { title: "Slots", cell: (row) => slotsMeter(row.job.Occupied, row.slots) },
-    any((job) => job.Queued) && { title: "Queued", kind: "number", cell: queuedCell },
-    any(oldestWait) && { title: "Oldest wait", kind: "number", cell: (row) => row.wait },
-    any((job) => job.LastEnded) && {
-      title: "Last ended",
-      kind: "number optional",
-      cell: ({ job }) => job.LastEnded && ago(job.LastEnded.FinishTimestamp),
-    },
-    any((job) => nextInstant(job) >= 0) && { title: "Next", kind: "number", cell: ({ job }) => ago(nextInstant(job)) },
-    any(canTrigger) && { title: "Actions", kind: "controls corner", cell: triggerCell },
+    h("div", null, link(runUrl(run.Job, run.Id), status(run.Status)), " ", quiet(ago(run.FinishTimestamp))),
+    tookLong(job) ? secondLine("waiting", [icon("warning"), text]) : secondLine("", text),
   ];
+}
+
+/**
+ * @param {Job} job
+ * @param {Mark} mark
+ */
+function markUrl(job, mark) {
+  if (isScheduledTime(mark)) {
+    const owner = job.Schedule?.Name ?? ownName(job);
+    return mark.Id && owner ? scheduleUrl(owner, mark.Id) : schedulesUrl(job);
+  }
+  if (mark.Id) return runUrl(ownName(job), mark.Id);
+  return runsUrl({ job: ownName(job), status: BAND_STATUSES[mark.Kind], from: mark.From, to: mark.To + 1 });
+}
+
+/**
+ * @param {Job} job
+ * @returns {Mark[]}
+ */
+function marksOf(job) {
+  /** @type {Mark[]} */
+  const marks = job.Lane ?? [];
+  return marks.map((mark) => (tookLong(job) && mark.Id === job.LastRun.Id ? { ...mark, isLong: true } : mark));
+}
+
+/**
+ * @param {Job} job
+ * @param {Axis} axis
+ */
+function laneCell(job, axis) {
+  if (!job.Lane) return quiet("The history is not available.");
+  return laneChart(axis, marksOf(job), (mark) => markUrl(job, mark));
+}
+
+/** @param {Job} job */
+function nextText({ NextTimestamp: next, Schedule: schedule, isNext }) {
+  if (next !== null) return [ago(next), isNext && badge("next", "busy")];
+  if (schedule?.Paused) return "Paused";
+  return quiet(schedule?.Ended ? "Ended" : "None");
+}
+
+/** @param {Job} job */
+function nextCell(job) {
+  if (!job.ScheduleCount) return null;
+  const schedule = job.Schedule;
+  const schedules = schedule
+    ? link(scheduleUrl(schedule.Name, schedule.Id), scheduleText(schedule))
+    : link(schedulesUrl(job), count(job.ScheduleCount, "schedule"));
+  return [h("div", null, nextText(job)), secondLine(schedule ? "one-schedule" : "", schedules)];
+}
+
+/**
+ * The schedule in words. Its zone is named only if the times would otherwise mislead the viewer.
+ *
+ * @param {{Schedule: string, TimeZone: string}} schedule
+ */
+function scheduleText(schedule) {
+  const withoutZone = describeSchedule({ ...schedule, TimeZone: "" });
+  const needsZone = schedule.TimeZone !== ZONE && !/^Every (\d+ )?minutes?$|^Every hour$/.test(withoutZone);
+  return needsZone ? describeSchedule(schedule) : withoutZone;
+}
+
+/** @param {Job} job */
+function triggerCell(job) {
+  const options = { kind: "small", label: `Trigger ${job.Name}`, key: "trigger" };
+  return job.CanTrigger && button("Trigger", () => openTriggerOf(job.Name), options);
+}
+
+/**
+ * Sets `isNext` for the jobs that are due first, unless that is all of those with a next time.
+ *
+ * @param {Job[]} jobs
+ */
+function withNextMarked(jobs) {
+  const times = jobs.map((job) => job.NextTimestamp).filter((next) => next !== null);
+  const first = Math.min(...times);
+  if (times.every((next) => next === first)) return jobs;
+  return jobs.map((job) => (job.NextTimestamp === first ? { ...job, isNext: true } : job));
+}
+
+/**
+ * @param {Job[]} jobs
+ * @param {Axis} axis
+ */
+function jobsTable(jobs, axis) {
+  const laneHead = [hiddenText("Timeline"), laneAxis(axis)];
+  /** @type {(false | {title: string, kind: string, cell: (job: Job) => unknown, head?: unknown, axis?: Axis})[]} */
+  const columns = [
+    { title: "Job", kind: "lead job-cell", cell: nameCell },
+    { title: "Last run", kind: "plain last-cell", cell: lastRunCell },
+    // The axis is part of the column, so that every row is built again when it moves.
+    { title: "Timeline", kind: "plain lane-cell", head: laneHead, axis, cell: (job) => laneCell(job, axis) },
+    jobs.some((job) => job.ScheduleCount) && { title: "Next run", kind: "plain next-cell", cell: nextCell },
+    mayUse("trigger") && { title: "Actions", kind: "controls corner", cell: triggerCell },
+  ];
+  return lazyTable(columns, jobs, (/** @type {Job} */ job) => job.Name);
 }
 
 /**
@@ -133,44 +243,26 @@ function controls(jobs, text, sort) {
   /** @type {(name: string) => (event: Event, control: HTMLInputElement) => void} */
   const store = (name) => (_, control) => changeQuery({ [name]: control.value, page: null });
   const label = "Find a job";
+  const search = { type: "search", value: text, maxlength: MAX_SEARCH_LENGTH, placeholder: label, "aria-label": label };
   return buttons(
-    (jobs > MAX_JOBS_WITHOUT_SEARCH || text) &&
-      h("input", { type: "search", value: text, placeholder: label, "aria-label": label, on: { input: store("q") } }),
-    jobs > 1 &&
-      select(
-        { "aria-label": "Order of the jobs", on: { change: store("sort") } },
-        [...ORDERS].map(([value, [title]]) => [value, title]),
-        sort,
-      ),
+    (jobs > MAX_JOBS_WITHOUT_SEARCH || text) && h("input", { ...search, on: { input: store("q") } }),
+    jobs > 1 && select({ "aria-label": "Order of the jobs", on: { change: store("sort") } }, [...ORDERS], sort),
   );
 }
 
-/**
- * @param {Job[]} jobs in the order of their names
- * @param {{pools?: object[], stats?: Stats, recent?: Recent, period: string}} context
- */
-export function jobsCard(jobs, { pools, stats, recent, period }) {
-  const { q: text = "", sort: wantedSort } = currentUrl().query;
-  const sort = ORDERS.has(wantedSort) ? wantedSort : "";
-  const [, rank] = /** @type {[string, (entry: Entry) => number]} */ (ORDERS.get(sort));
-  const [entries, sought] = [withTotals(jobs, stats, recent), text.trim().toLowerCase()];
-  const matches = entries
-    .filter(({ job }) => `${job.Name}\n${job.Definition.Description ?? ""}`.toLowerCase().includes(sought))
-    .sort((one, other) => rank(one) - rank(other));
-  const page = pageOf(matches, PAGE_SIZE, "page");
-  const rows = page.items.map(({ job, ended }) => ({
-    job,
-    ended,
-    recent: recent?.get(job.Name) ?? [],
-    slots: usableSlots([job], pools),
-    wait: oldestWait(job),
-    from: ended.failed ? stats?.from : undefined,
-  }));
-  const columns = columnsFor(entries, period);
-  return lazy(card("Jobs", controls(jobs.length, text, sort)), [rows, columns, page, jobs.length, text, sort], () => [
-    rows.length
-      ? lazyTable(columns, rows, (/** @type {Row} */ row) => row.job.Name)
-      : note(absence(jobs.length ? "No job has such a name or description." : "There are no jobs.")),
+/** @param {import("./job-rows.js").JobRows} rows */
+export function jobsCard({ overview, axis, page: current }) {
+  const { Total: total, Totals: totals } = overview;
+  // Only a page with all jobs can tell which of them runs next.
+  const jobs = overview.Jobs.length === totals.Jobs ? withNextMarked(overview.Jobs) : overview.Jobs;
+  const text = currentUrl().query.q ?? "";
+  const { sort } = choiceInUrl();
+  const page = { items: jobs, parameter: "page", current, size: PAGE_SIZE, total };
+  const emptyText = totals.Jobs ? "No job has such a name or description." : "There are no jobs.";
+  const element = card("Jobs", [laneLegend(jobs.flatMap(marksOf)), controls(totals.Jobs, text, sort)]);
+  element.classList.add("job-list");
+  return lazy(element, [page, axis, totals.Jobs, text, sort], () => [
+    jobs.length ? jobsTable(jobs, axis) : note(absence(emptyText)),
     pageButtons(page, "jobs"),
   ]);
 }

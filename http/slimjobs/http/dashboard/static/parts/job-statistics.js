@@ -10,7 +10,7 @@ import { SECOND } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
 import { gapNotice } from "./gaps.js";
-import { summary } from "./jobs.js";
+import { loadOf, summary } from "./jobs.js";
 import {
   RUNS_WANTED,
   STATS_INTERVAL,
@@ -100,7 +100,7 @@ export function jobStatistics(name, query) {
     );
     if (!period || !stats.value) return [header, note(stats.error?.message ?? "Loading…")];
     const runs = timeline.value ?? [];
-    const figures = summary([job], stats.value, period, name, pools);
+    const figures = summary(loadOf(job, pools), stats.value, period, name);
     const shown = [figures, ...statsCards(name, stats.value), ...usageCards(runs)].filter(Boolean);
     return [
       header,

@@ -14,21 +14,11 @@ const METER_WIDTH = 48;
 /** The definition that jobs without one of their own use. */
 export const DEFAULT_JOB = "default";
 
-export const sum = (jobs, key) => jobs.reduce((total, job) => total + job[key], 0);
-
 /** Whether a trigger could be accepted. The built-in default definition has nothing to run. */
 export function canTrigger({ Removed: isRemoved, Definition: definition }) {
   const hasProgram = Boolean(definition.Command.length || definition.Image || definition.ImagesWhitelist.length);
   return mayUse("trigger") && !isRemoved && (hasProgram || isGroup(definition));
 }
-
-/** A row of a definition with its job. A name that falls back to the default is never shortened in an object's name. */
-export const withJob = (row, { Name }) => ({
-  ...row,
-  Job: Name === DEFAULT_JOB ? row.Name.slice(0, -`-slimfaas-job-${row.Id}`.length) : Name,
-});
-
-export const oldestWait = (job) => (job.OldestQueuedTimestamp >= 0 ? elapsed(now() - job.OldestQueuedTimestamp) : "");
 
 /** When the first of its schedules fires; -1 if none will. */
 export function nextInstant(job) {
@@ -39,7 +29,7 @@ export function nextInstant(job) {
 }
 
 export const jobBadges = (job) => [
-  job.OverdueSinceTimestamp >= 0 && badge("Overdue", "bad"),
+  (job.Overdue || job.OverdueSinceTimestamp >= 0) && badge("Overdue", "bad"),
   job.Pause && badge("Paused", "waiting"),
   job.Limit && badge(`Limited to ${job.Limit.Limit}`, "waiting"),
   job.Removed && badge("Removed"),
@@ -48,19 +38,11 @@ export const jobBadges = (job) => [
 /** The pool that has every job. */
 export const ALL_POOL = "all";
 
-const isGroupJob = (job) => isGroup(job.Definition);
-
-/** How many runs of these jobs can be active at once, within their limits and pools. A group is in no pool. */
-export function usableSlots(jobs, pools = []) {
-  const ownSlots = (some) =>
-    some.reduce((total, job) => total + Math.min(job.NumberParallelJob, job.Limit?.Limit ?? Infinity), 0);
-  const within = (name, slots) => Math.min(slots, pools.find((pool) => pool.Name === name)?.Slots || Infinity);
-  const byPool = Map.groupBy(
-    jobs.filter((job) => !isGroupJob(job)),
-    (job) => job.Definition.Pool,
-  );
-  const pooled = [...byPool].reduce((total, [name, members]) => total + within(name, ownSlots(members)), 0);
-  return within(ALL_POOL, pooled) + ownSlots(jobs.filter(isGroupJob));
+/** How many runs of a job can be active at once, within its limit and its pools. A group is in no pool. */
+export function usableSlots(job, pools = []) {
+  const own = Math.min(job.NumberParallelJob, job.Limit?.Limit ?? Infinity);
+  const slotsOf = (name) => pools.find((pool) => pool.Name === name)?.Slots || Infinity;
+  return isGroup(job.Definition) ? own : Math.min(own, slotsOf(job.Definition.Pool), slotsOf(ALL_POOL));
 }
 
 /** A viewer without the right `read` does not see the pools, which may allow fewer slots. */
@@ -93,35 +75,34 @@ export const describeLapse = ({ OverdueSinceTimestamp: since, LastSuccessTimesta
   last >= 0 ? [". The last one was at ", time(last), "."] : ".",
 ];
 
-/** Beside other jobs, groups are counted separately, since their items hold the slots. */
-function runningFigure(jobs, pools) {
-  const groups = jobs.every(isGroupJob) ? [] : jobs.filter(isGroupJob);
-  const others = jobs.filter((job) => !groups.includes(job));
-  const usable = usableSlots(others, pools);
-  const slots = `of ${atMost(usable)}${count(usable, "slot")}`;
-  const activeGroups = sum(groups, "Occupied");
-  return {
-    label: "Running",
-    value: number(sum(others, "Occupied")),
-    detail: activeGroups ? `${slots}, and ${count(activeGroups, "group")}` : slots,
-  };
+/** What one job has of the `Totals` of `GET /jobs/overview`. */
+export const loadOf = (job, pools) => ({
+  Occupied: job.Occupied,
+  Slots: usableSlots(job, pools),
+  Groups: 0,
+  Queued: job.Queued,
+  OldestQueuedTimestamp: job.OldestQueuedTimestamp >= 0 ? job.OldestQueuedTimestamp : null,
+});
+
+function queueDetail({ Queued: queued, OldestQueuedTimestamp: oldest }) {
+  if (oldest !== null) return `oldest for ${elapsed(now() - oldest)}`;
+  return queued ? "not due yet" : "nothing waits";
 }
 
-/** The figures of these jobs. With a `name`, they lead to the runs of that job only. */
-export function summary(jobs, stats, period, name, pools) {
+/** The figures of all jobs. With a `name`, they are those of that job, and lead to its runs only. */
+export function summary(load, stats, period, name) {
   const { succeeded, failed } = totals(stats?.rows ?? []);
-  const [longest] = jobs
-    .filter((job) => job.OldestQueuedTimestamp >= 0)
-    .sort((one, other) => one.OldestQueuedTimestamp - other.OldestQueuedTimestamp);
   const list = (status, from) => runsUrl({ job: name, status, from });
+  const slots = `of ${atMost(load.Slots)}${count(load.Slots, "slot")}`;
   return figures([
-    { ...runningFigure(jobs, pools), href: list(ACTIVE) },
     {
-      label: "Queued",
-      value: number(sum(jobs, "Queued")),
-      detail: longest ? `oldest for ${oldestWait(longest)}` : sum(jobs, "Queued") ? "not due yet" : "nothing waits",
-      href: list("Queued"),
+      label: "Running",
+      value: number(load.Occupied),
+      // Groups are counted separately, since their items hold the slots.
+      detail: load.Groups ? `${slots}, and ${count(load.Groups, "group")}` : slots,
+      href: list(ACTIVE),
     },
+    { label: "Queued", value: number(load.Queued), detail: queueDetail(load), href: list("Queued") },
     {
       label: "Succeeded",
       value: stats ? number(succeeded) : "…",

@@ -62,18 +62,6 @@ export async function loadStats(range, query) {
 export const statsSource = (period, query, end) =>
   new Source(() => loadStats(rangeOf(period, end), query), STATS_INTERVAL);
 
-/**
- * The same for all jobs, with each job's totals in `jobRows`. The chart is shown without those too.
- * The requests follow each other, because together they would take both of the node's threads for queries.
- */
-export const overviewStatsSource = (period) =>
-  new Source(async () => {
-    const range = rangeOf(period);
-    const stats = await loadStats(range, { sum: "jobs" });
-    const byJob = await loadStats(range, { sum: "steps" }).catch(() => null);
-    return { ...stats, jobRows: byJob?.rows };
-  }, STATS_INTERVAL);
-
 export function totals(rows) {
   const sum = (key) => rows.reduce((total, row) => total + (row[key] ?? 0), 0);
   return { succeeded: sum("Succeeded"), failed: sum("Failed"), stopped: sum("Deleted") + sum("Cancelled") };

@@ -1,4 +1,4 @@
-// The pools, as `GET /jobs/status` has them.
+// The pools, as `GET /pools` has them.
 
 import { openPoolPause, resumePool } from "../dialogs/queues.js";
 import { lazy } from "../lib/dom.js";

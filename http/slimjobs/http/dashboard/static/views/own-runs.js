@@ -25,7 +25,7 @@ export function ownRunsView(name) {
     });
   const jobColumns = [
     { title: "Job", kind: "lead name", cell: (job) => [jobLink(job.Name), jobBadges(job)] },
-    { title: "Slots", cell: (job) => slotsMeter(job.Occupied, usableSlots([job], state.value.Pools)) },
+    { title: "Slots", cell: (job) => slotsMeter(job.Occupied, usableSlots(job, state.value.Pools)) },
     { title: "Actions", kind: "controls corner", cell: trigger },
   ];
 

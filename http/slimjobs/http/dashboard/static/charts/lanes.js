@@ -1,0 +1,216 @@
+// The lanes of the overview: each job's runs, skipped times and coming times, on one time axis that all jobs share.
+//
+// A run is a bar as wide as it took. Anything but a success also has a sign, so that colour is not the only difference.
+// The node merges dense marks into a band, which is drawn as a row of strokes and cannot be mistaken for one long run.
+
+import { h, svg } from "../lib/dom.js";
+import { count, duration, shortTime } from "../lib/format.js";
+import { percentage, positionIn, timeTicks } from "./axes.js";
+import { SIGN_SIZE, sign } from "./due-times.js";
+
+/**
+ * @typedef {{from: number, now: number, to: number}} Axis
+ * @typedef {"Succeeded" | "Failed" | "Cancelled" | "Running" | "Skipped" | "Coming"} Kind
+ * @typedef {object} Mark one entry of a `Lane` of `GET /jobs/overview`
+ * @property {Kind} Kind
+ * @property {number} From
+ * @property {number} To
+ * @property {number} Count how many runs or times it stands for
+ * @property {string} [Id] the run, or the schedule of a skipped or coming time; a band has none
+ * @property {boolean} [isLong] set by the page, for a run that took unusually long
+ */
+
+const MAX_TICKS = 10;
+const BAR_HEIGHT = 12;
+const MIN_BAR_WIDTH = 3;
+
+/** Below this percentage of the axis, a mark may be thinner than `MIN_BAR_WIDTH`, and gets a bar of that width. */
+const THIN = 1.5;
+
+/** The area that takes a click for a mark, however thin the mark is. */
+const REACH = { x: -4, y: -12, width: 11, height: 24 };
+
+/** A tick has no label within this distance of the label "now", in percent of the axis. */
+const NOW_LABEL_ROOM = 7;
+
+/**
+ * The kinds in the order in which they are drawn, so a failure is on top. `sign` is one of the signs of due times.
+ *
+ * @type {Record<Kind, {tone: string, noun: string, sign?: Parameters<typeof sign>[0]}>}
+ */
+const KINDS = {
+  Coming: { tone: "neutral", noun: "coming time" },
+  Succeeded: { tone: "good", noun: "successful run" },
+  Cancelled: { tone: "neutral", noun: "cancelled run", sign: "Cancelled" },
+  Skipped: { tone: "neutral", noun: "skipped time", sign: "Skipped" },
+  Running: { tone: "busy", noun: "active run", sign: "Unfinished" },
+  Failed: { tone: "bad", noun: "failed run", sign: "Failed" },
+};
+
+/** @param {Mark} mark */
+const layerOf = (mark) => Object.keys(KINDS).indexOf(mark.Kind);
+
+/** @param {Mark} mark */
+export const isScheduledTime = (mark) => mark.Kind === "Coming" || mark.Kind === "Skipped";
+
+/** @param {Mark} mark */
+function describe(mark) {
+  const start = shortTime(mark.From);
+  if (!mark.Id) return `${count(mark.Count, KINDS[mark.Kind].noun)} from ${start} to ${shortTime(mark.To)}`;
+  if (mark.Kind === "Coming") return `Due at ${start}`;
+  if (mark.Kind === "Skipped") return `Skipped at ${start}`;
+  if (mark.Kind === "Running") return `Running since ${start}`;
+  return `${mark.Kind} after ${duration(mark.To - mark.From)}, started at ${start}`;
+}
+
+/**
+ * Shapes whose origin is at this position of the axis, and whose sizes are pixels.
+ *
+ * @param {number} position
+ * @param {unknown[]} shapes
+ */
+const at = (position, ...shapes) => svg("svg", { x: percentage(position) }, shapes);
+
+/**
+ * The sign of a kind, centred on the origin. A success has none.
+ *
+ * @param {Kind} kind
+ */
+function signOf(kind) {
+  if (kind === "Coming") return svg("circle", { class: "coming", r: 3 });
+  const name = KINDS[kind].sign;
+  return name && svg("g", { transform: `translate(0 ${-SIGN_SIZE / 2})` }, sign(name, -SIGN_SIZE / 2));
+}
+
+/**
+ * @param {string | number} x
+ * @param {string | number} width
+ */
+const bar = (x, width) => svg("rect", { class: "mark", x, y: -BAR_HEIGHT / 2, width, height: BAR_HEIGHT, rx: 1 });
+
+/**
+ * @param {string | number} x1
+ * @param {string | number} x2
+ */
+const band = (x1, x2) => svg("line", { class: "band", x1, x2 });
+
+/** @param {Mark} mark */
+const toneOf = (mark) => (mark.isLong ? "waiting" : KINDS[mark.Kind].tone);
+
+/**
+ * A band has a sign at its first and its last time. A single run has it at its end.
+ *
+ * @param {Axis} axis
+ * @param {Mark} mark
+ */
+function shapesOf(axis, mark) {
+  const left = positionIn(axis, mark.From);
+  const right = positionIn(axis, mark.To);
+  const ends = { x1: percentage(left), x2: percentage(right) };
+  const reach = [svg("line", { class: "reach", ...ends }), at(left, svg("rect", { class: "reach", ...REACH }))];
+  const stub = !isScheduledTime(mark) && right - left < THIN && at(left, bar(0, MIN_BAR_WIDTH));
+  if (mark.Id) {
+    const run = !isScheduledTime(mark) && bar(ends.x1, percentage(right - left));
+    return [reach, run, stub, at(right, signOf(mark.Kind))];
+  }
+  const lastSign = mark.Kind !== "Coming" && at(right, signOf(mark.Kind));
+  return [reach, band(ends.x1, ends.x2), stub, at(left, signOf(mark.Kind)), lastSign];
+}
+
+/**
+ * The keyboard passes over the marks. It reaches the same runs through the row's links.
+ *
+ * @param {Axis} axis
+ * @param {Mark} mark
+ * @param {string} href
+ */
+function markLink(axis, mark, href) {
+  const text = describe(mark);
+  const attributes = { href, tabindex: -1, "aria-label": text, "data-tip": text, "data-kind": mark.Kind };
+  return svg("a", { key: `${mark.Kind} ${mark.From}`, class: toneOf(mark), ...attributes }, shapesOf(axis, mark));
+}
+
+/**
+ * @param {number} position
+ * @param {string} name
+ */
+function verticalLine(position, name) {
+  const x = percentage(position);
+  return svg("line", { class: name, x1: x, x2: x, y1: 0, y2: "100%" });
+}
+
+/**
+ * @param {Axis} axis
+ * @param {Mark[]} marks
+ * @param {(mark: Mark) => string} urlOf where a mark leads
+ */
+export function laneChart(axis, marks, urlOf) {
+  const present = positionIn(axis, axis.now);
+  const layered = marks.toSorted((one, other) => layerOf(one) - layerOf(other));
+  return svg(
+    "svg",
+    { class: "job-lane" },
+    svg("rect", { class: "future", x: percentage(present), width: percentage(100 - present), height: "100%" }),
+    timeTicks(axis, MAX_TICKS).map((tick) => verticalLine(tick.position, "grid")),
+    verticalLine(present, "now"),
+    svg(
+      "svg",
+      { y: "50%" },
+      layered.map((mark) => markLink(axis, mark, urlOf(mark))),
+    ),
+  );
+}
+
+/**
+ * The labels above the lanes. A narrow screen leaves out every second one.
+ *
+ * @param {Axis} axis
+ */
+export function laneAxis(axis) {
+  const present = positionIn(axis, axis.now);
+  /** @type {(position: number, text: string, name: string | false) => SVGElement} */
+  const label = (position, text, name) => svg("text", { class: name, x: percentage(position), y: 13 }, text);
+  const labels = timeTicks(axis, MAX_TICKS).map((tick, index) => {
+    const hasRoom = Math.abs(tick.position - present) >= NOW_LABEL_ROOM;
+    return hasRoom && label(tick.position, tick.label, index % 2 === 1 && "minor");
+  });
+  return svg("svg", { class: "lane-axis", "aria-hidden": "true" }, labels, label(present, "now", "now"));
+}
+
+/**
+ * The entries of the legend, each with a test for the marks that it explains.
+ *
+ * @type {[string, Kind | "Long" | "Band", (mark: Mark) => unknown][]}
+ */
+const LEGEND = [
+  ["Succeeded", "Succeeded", (mark) => mark.Kind === "Succeeded"],
+  ["Many runs", "Band", (mark) => !mark.Id && !isScheduledTime(mark)],
+  ["Unusually long", "Long", (mark) => mark.isLong],
+  ["Failed", "Failed", (mark) => mark.Kind === "Failed"],
+  ["Cancelled", "Cancelled", (mark) => mark.Kind === "Cancelled"],
+  ["Skipped", "Skipped", (mark) => mark.Kind === "Skipped"],
+  ["Running", "Running", (mark) => mark.Kind === "Running"],
+  ["Due", "Coming", (mark) => mark.Kind === "Coming"],
+];
+
+/** @param {Kind | "Long" | "Band"} name */
+function sample(name) {
+  if (name === "Succeeded") return svg("g", { class: "good" }, bar(0, 4));
+  if (name === "Band") return svg("g", { class: "good" }, band(-7, 7));
+  if (name === "Long") return svg("g", { class: "waiting" }, bar(-7, 14));
+  return svg("g", { class: KINDS[name].tone }, signOf(name));
+}
+
+/**
+ * Explains the shapes that occur among these marks.
+ *
+ * @param {Mark[]} marks
+ */
+export function laneLegend(marks) {
+  const half = SIGN_SIZE / 2;
+  const box = { width: SIGN_SIZE, height: SIGN_SIZE, viewBox: `${-half} ${-half} ${SIGN_SIZE} ${SIGN_SIZE}` };
+  const entries = LEGEND.filter(([, , explains]) => marks.some(explains)).map(([text, name]) =>
+    h("li", { key: text }, svg("svg", { ...box, "aria-hidden": "true" }, sample(name)), text),
+  );
+  return entries.length > 0 && h("ul", { class: "legend signs" }, entries);
+}

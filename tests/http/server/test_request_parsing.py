@@ -35,6 +35,7 @@ REFUSED = {
     "no version": (request(b"GET /"), 400),
     "HTTP/2": (request(b"GET / HTTP/2.0"), 505),
     "target that is not ASCII": (request(b"GET /\xc3\xa9 HTTP/1.1"), 400),
+    "lines without CR": (b"GET / HTTP/1.1\nhost: x\n\n", 400),
     "no host": (b"GET / HTTP/1.1\r\n\r\n", 400),
     "two hosts": (request(b"GET / HTTP/1.1", b"host: y"), 400),
     "gzip before chunked": (request(POST, b"transfer-encoding: gzip, chunked", body=CHUNKS), 501),

@@ -45,7 +45,7 @@ from slimjobs.http.routes.schedules.references import with_whole_alias
 from slimjobs.http.routes.service.dashboard import FILES_PREFIX
 from slimjobs.http.routes.table import route_of
 from slimjobs.http.routes.triggers import hooks
-from slimjobs.http.server.adapter import IS_LATE
+from slimjobs.http.server.adapter import HAS_WHOLE_BODY, IS_LATE
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, BodyBudget, BufferedBody
 from slimjobs.http.server.client_stream import CLIENT_STREAM
 from slimjobs.http.short_way import ShortWay
@@ -187,7 +187,12 @@ class Application:
             await responder.send_response(refusal)
             return
         budget = self._internal_bodies if context.rights.has_role else self._external_bodies
-        body = BufferedBody(receive, budget if scope["method"] in WITH_BODY else None, context.caller.address)
+        body = BufferedBody(
+            receive,
+            budget if scope["method"] in WITH_BODY else None,
+            context.caller.address,
+            has_arrived=scope.get("state", {}).get(HAS_WHOLE_BODY, False),
+        )
         self._in_progress[kind] += 1
         try:
             with self._api.metrics.memory.reservation(share) as reservation:

@@ -55,6 +55,9 @@ _ESSENTIAL: Final = re.compile(
 IS_LATE: Final = "slimjobs.is_late"
 """The key of a function in the `state` of a request's ASGI scope. See `RequestContext.is_late`."""
 
+HAS_WHOLE_BODY: Final = "slimjobs.has_whole_body"
+"""The key there that says whether the whole body had arrived when the application was called."""
+
 CONFIG: Final = Config.from_mapping(
     errorlog=None,
     include_server_header=False,
@@ -113,6 +116,7 @@ class AsgiRequest(TaskGroup, ABC):
     async def run_app(self) -> None:
         """Run the application and log its errors. `is_complete` then tells whether the response was sent whole."""
         self._scope["state"][IS_LATE] = partial(self._is_late, trio.current_time())
+        self._scope["state"][HAS_WHOLE_BODY] = self._has_whole_body
         try:
             if not self._is_disconnected:
                 await self._context.app(self._scope, self.receive, self.send)

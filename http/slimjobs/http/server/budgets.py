@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import cached_property
 from typing import Final
 
@@ -121,13 +122,16 @@ class BufferedBody:
     """The body of one request from this address. If `budget` is None, the route takes no body, and it is dropped.
 
     `exceeded` names the limit for which it was refused, and `needed` is the memory for handling it.
+    A body that `has_arrived` is read without a cancel scope, since nothing waits.
     """
 
-    def __init__(self, receive: ASGIReceiveCallable, budget: BodyBudget | None, address: str = "") -> None:
+    def __init__(
+        self, receive: ASGIReceiveCallable, budget: BodyBudget | None, address: str = "", *, has_arrived: bool = False
+    ) -> None:
         self._receive = receive
         self._budget = budget
         self._address = address
-        self._upload = trio.CancelScope()
+        self._upload = None if has_arrived else trio.CancelScope()
         self.taken = self.needed = 0
         self.exceeded = ""
 
@@ -139,7 +143,7 @@ class BufferedBody:
     @property
     def has_timed_out(self) -> bool:
         """Whether the body did not arrive within the time that `read` gave it."""
-        return self._upload.cancelled_caught and not self.exceeded
+        return self._upload is not None and self._upload.cancelled_caught and not self.exceeded
 
     # Every stalled upload holds this coroutine, and would hold each one that it calls.
     async def read(
@@ -150,8 +154,9 @@ class BufferedBody:
         Call it only once.
         """
         collected, is_complete = bytearray(), False
-        self._upload.deadline = trio.current_time() + seconds
-        with self._upload:
+        if self._upload is not None:
+            self._upload.deadline = trio.current_time() + seconds
+        with self._upload or nullcontext():
             while not (is_complete or self.exceeded):
                 if (event := await self._receive())["type"] != "http.request" or self.exceeded:
                     return None
@@ -187,7 +192,8 @@ class BufferedBody:
         """Refuse the unfinished upload because of this limit."""
         self.exceeded = limit
         self.release()
-        self._upload.cancel()
+        if self._upload is not None:
+            self._upload.cancel()
 
     async def wait_for_disconnect(self) -> None:
         """Drop what is left of the body, until the client has left."""

@@ -5,11 +5,9 @@ from __future__ import annotations
 import json
 import shutil
 import socket
-import ssl
-from contextlib import asynccontextmanager
+from functools import partial
 
 import pytest
-import structlog.testing
 import trio
 import trio.testing
 from h2.errors import ErrorCodes
@@ -21,7 +19,7 @@ from slimjobs.core.node.stalls import StallDetector
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.http.application import create_app
 from slimjobs.http.context import ApiSettings
-from slimjobs.http.server import CertificateUnusable, ConnectionLimits, ServerCertificate, listen, port_of, serve
+from slimjobs.http.server import CertificateUnusable, ConnectionLimits, ServerCertificate
 from slimjobs.http.server.adapter_http2 import GOAWAY_SECONDS, PING_SECONDS, RESETS
 from slimjobs.http.server.client_stream import HANDSHAKE_SECONDS, WRITE_SECONDS
 from slimjobs.http.server.listener import GRACE_SECONDS
@@ -29,8 +27,9 @@ from slimjobs.http.server.request_body import ChunkedBody, SizedBody
 from slimjobs.http.server.request_head import HEAD_BYTES
 from tests.eventlog.transport.support.certificates import Authority, openssl
 from tests.http.support.applications import DEFAULT_LIMITS, HELLO, endless, fails_midway, hello, respond, serving
-from tests.http.support.client import LOOPBACK, Client, exchange, until_closed
+from tests.http.support.client import LOOPBACK, exchange, until_closed
 from tests.http.support.http2_client import Http2Client
+from tests.http.support.https import serving_https
 from tests.timing import stall
 
 
@@ -45,46 +44,9 @@ def files(authority):
     return authority.files("localhost")
 
 
-class HttpsClient(Client):
-    def __init__(self, port, stop, authority):
-        super().__init__(port, stop)
-        self._authority = authority
-
-    async def secure(self, protocol="http/1.1"):
-        context = ssl.create_default_context(cafile=self._authority)
-        context.set_alpn_protocols([protocol])
-        stream = trio.SSLStream(await self.connect(), context, server_hostname="localhost", https_compatible=True)
-        await stream.do_handshake()
-        assert stream.selected_alpn_protocol() == protocol
-        return stream
-
-    @asynccontextmanager
-    async def http2(self):
-        async with await self.secure("h2") as stream:
-            yield Http2Client(stream)
-
-
 @pytest.fixture
 def https(files):
-    """Serves an application. No connection may fail with an exception."""
-
-    @asynccontextmanager
-    async def serve_https(app, limits=DEFAULT_LIMITS, certificate=None, stalls=None):
-        listeners, stop = await listen("127.0.0.1", 0), trio.Event()
-        certificate = certificate or ServerCertificate(files.certificate, files.key)
-        with structlog.testing.capture_logs() as logged:
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(serve, app, listeners, limits, stop, None, certificate, stalls)
-                client = HttpsClient(port_of(listeners), stop, files.authority)
-                client.logged = logged
-                try:
-                    with trio.fail_after(300):
-                        yield client
-                finally:
-                    stop.set()
-        assert [line for line in logged if line["event"] == "a connection failed"] == []
-
-    return serve_https
+    return partial(serving_https, files)
 
 
 def routed(**apps):

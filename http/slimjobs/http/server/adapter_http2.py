@@ -21,7 +21,7 @@ from hypercorn.protocol.h2 import H2Protocol
 from hypercorn.trio.task_group import TaskGroup
 from hypercorn.typing import ASGIReceiveEvent, ASGISendEvent, ConnectionState, HTTPResponseStartEvent
 
-from slimjobs.http.server.adapter import CONFIG, WORKER, AsgiRequest, ServerContext
+from slimjobs.http.server.adapter import CONFIG, SAFE_METHODS, WORKER, AsgiRequest, ServerContext
 from slimjobs.http.server.client_stream import READ_BYTES, WRITE_SECONDS, ClientStream
 from slimjobs.http.server.request_head import HEAD_BYTES
 
@@ -213,6 +213,8 @@ class _Http2Request(AsgiRequest):
         if not is_body and (buffer := self._buffers.get(self._stream_id)) is not None and buffer.buffer:
             self.cancel_scope.cancel()  # the client has reset the stream while a part waits for the window
         await super()._put(event)
+        if self._is_disconnected and self._scope["method"] in SAFE_METHODS:
+            self.cancel_scope.cancel()  # nobody wants the result, and the application may not be watching
         self.changed.unpark_all()
         while is_body and len(self._body) > READ_BYTES and not (self._is_disconnected or self.is_responding):
             await self.changed.park()

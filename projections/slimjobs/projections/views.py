@@ -226,7 +226,7 @@ class SchedulePage(msgspec.Struct, frozen=True, tag="SchedulePage"):
     next_due: int | None
     """When the first of all matches fires."""
     jobs: tuple[str, ...]
-    """The names that have schedules, whether or not these match."""
+    """The names that have schedules, whether or not these match. Empty in a search within one job."""
     owing: tuple[OwingJob, ...]
 
 

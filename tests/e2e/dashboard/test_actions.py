@@ -287,9 +287,9 @@ def test_queue_is_limited(page, served):
 @pytest.mark.usefixtures("failing_requests")  # an update may ask for what has just been removed
 def test_schedule_is_added_run_paused_and_removed(page, served):
     visit(page, f"{served.url}/#schedules")
-    page.get_by_label("Job of the new schedule").select_option("timed")
     press(page, "Add schedule")
     form = page.get_by_role("dialog")
+    form.get_by_label("Job", exact=True).select_option("timed")
     form.get_by_label("Schedule", exact=True).fill("30 6 1 1 *")
     form.get_by_label("Time zone").fill("Europe/Paris")
     form.get_by_label("Arguments").fill("42")
@@ -299,6 +299,7 @@ def test_schedule_is_added_run_paused_and_removed(page, served):
     assert (schedule["Schedule"], schedule["TimeZone"], schedule["Args"]) == ("30 6 1 1 *", "Europe/Paris", ["42"])
     listed = row(page, "timed")
     listed.get_by_role("button", name="Run now").click()
+    confirm(page, "Run now")
     expect(page.get_by_text("Triggered timed")).to_be_visible()
     assert [run["Args"] for run in runs_of(served, "timed")] == [["42"]]
     for name, next_name, is_paused in (("Pause", "Resume", True), ("Resume", "Pause", False)):

@@ -197,8 +197,7 @@ def test_many_schedules_take_few_requests_and_all_can_be_found(page, served, sho
     assert sorted(seen) == [each["Args"][0] for each in SCHEDULES["tenants"]]
     assert page.url.endswith("#schedules?job=tenants&page=5")
 
-    # The status of all jobs has only the first 100 schedules of each.
-    page.get_by_role("search").get_by_role("combobox").select_option("")
+    page.get_by_role("search").get_by_role("combobox").first.select_option("")
     expect(pager).to_contain_text(f"1 to 50 of {TENANTS + 3}")
     page.get_by_role("searchbox").fill(seen[-1].upper())
     press(page, "Search")
@@ -209,7 +208,7 @@ def test_many_schedules_take_few_requests_and_all_can_be_found(page, served, sho
 
 def test_schedules_are_filtered_by_the_url(page, show):
     for query, jobs in {
-        "q=every+day": ["nightly"],
+        "q=03:00": ["nightly"],
         "q=0+4+1": ["monthly"],
         "job=nightly&page=500": ["nightly"],
         "job=nightly&q=june": [],

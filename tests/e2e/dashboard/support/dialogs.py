@@ -20,6 +20,15 @@ def _add_schedule(page):
     expect(page.locator(".preview li")).to_have_count(5)
 
 
+def _edit_schedule(page):
+    page.get_by_role("button", name="Edit").click()
+    expect(page.locator(".preview li")).to_have_count(5)
+
+
+def _explain_declared_schedule(page):
+    page.get_by_role("row").filter(has_text="Configuration").get_by_role("button", name="Edit").first.click()
+
+
 def _cancel_selection(page):
     page.get_by_label("Select all runs of this page").check()
     press(page, "Cancel")
@@ -37,6 +46,9 @@ DIALOGS = {
     "limit": ("job", lambda page: press(page, "Limit queue")),
     "delete": ("running-run", lambda page: press(page, "Delete")),
     "remove-schedule": ("schedule", lambda page: page.get_by_role("button", name="Remove").click()),
+    "edit-schedule": ("schedule", _edit_schedule),
+    "declared-schedule": ("schedules", _explain_declared_schedule),
+    "run-now": ("schedule", lambda page: page.get_by_role("button", name="Run now").click()),
     "selection": ("runs", _cancel_selection),
     "sign-in": ("overview", _sign_in),
 }

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from itertools import chain, islice
 from typing import Final
 
@@ -52,6 +53,8 @@ class _SearchText:
     def is_in(self, schedule: Schedule, shown: tuple[str, ...]) -> bool:
         """`shown` names the parameters whose values every role may see."""
         plan = schedule.plan
+        if self._time_of_day is not None and _names_time(plan.expression, *self._time_of_day.groups()):
+            return True
         arguments = " ".join([*(plan.overrides.args or ()), *self._assignments(schedule, shown)])
         texts = [schedule.job, f"{plan.expression} {plan.time_zone}", arguments]
         if self._viewer.has_role:
@@ -62,8 +65,6 @@ class _SearchText:
             texts.append("paused")
         if self._part in "\n".join(texts).lower() or schedule.schedule == self._id:
             return True
-        if self._time_of_day is not None:
-            return _names_time(plan.expression, *self._time_of_day.groups())
         return self._part in "ended" and self._has_ended(schedule)
 
     def names(self, schedule: Schedule, shown: tuple[str, ...]) -> bool:
@@ -82,6 +83,7 @@ class _SearchText:
         return is_after_end(schedule.plan, self._now_ms) if schedule.is_paused else schedule.has_ended
 
 
+@lru_cache(maxsize=64)  # many schedules share their expression
 def _names_time(expression: str, hour: str, minute: str) -> bool:
     """Whether the expression lists this hour and this minute. Steps and ranges do not count."""
     minutes, hours = MACROS.get(expression.strip(), expression).split()[:2]
@@ -89,19 +91,18 @@ def _names_time(expression: str, hour: str, minute: str) -> bool:
 
 
 def _lists(field: str, number: str) -> bool:
-    digits = number.lstrip("0")
-    return digits in field and any(item.lstrip("0") == digits for item in field.split(","))
+    return number.lstrip("0") in [item.lstrip("0") for item in field.split(",")]
 
 
 def page_of_schedules(state: State, query: SearchSchedules, now_ms: int) -> SchedulePage:
     """The caller of this function checks the right to `query.job`."""
     viewer = query.rights
-    jobs = sorted(access.usable_jobs(state, viewer, Right.READ, state.schedules.by_job))
+    jobs = [] if query.job else sorted(access.usable_jobs(state, viewer, Right.READ, state.schedules.by_job))
     end = query.offset + query.limit
     ranks: tuple[list[Schedule], ...] = ([], [], [], [])
     total = 0
     next_due = None
-    for schedule, is_exact in _matches(state, query, jobs if query.job is None else [query.job], now_ms):
+    for schedule, is_exact in _matches(state, query, [query.job] if query.job else jobs, now_ms):
         total += 1
         is_failing = viewer.has_role and (last_time_failed(schedule.ledger) or _owes_time(state, schedule))
         rank = ranks[(0 if is_exact else 2) + (0 if is_failing else 1)]

@@ -56,7 +56,7 @@ class OwingJobJson(msgspec.Struct, frozen=True, rename="pascal"):
 class SchedulePageJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A page of the `Total` schedules that match. `NextTimestamp` is when the first of them all fires, if any will.
 
-    `Jobs` has the first 1,000 names that have schedules, whatever the filters are.
+    Without `job`, `Jobs` has the first 1,000 names that have schedules, whether or not these match.
     With `owing`, `Owing` has an entry for each job on the page.
     """
 

@@ -68,8 +68,8 @@ function showError(form, error) {
  *
  * @param {object} options
  * @param {string} options.title
- * @param {string} options.action the text of the button that submits
- * @param {(values: Record<string, string>) => Promise<unknown>} options.submit
+ * @param {string} [options.action] the text of the button that submits. Without one, the dialog only informs
+ * @param {(values: Record<string, string>) => Promise<unknown>} [options.submit]
  * @param {boolean} [options.isDestructive] then the focus starts on the button that closes the form
  * @param {{text: string, run: Function}} [options.secondary] another button; it works like `submit`, but the form stays
  */
@@ -111,7 +111,7 @@ export function openDialog({ title, action, submit, isDestructive, secondary }, 
     buttons(
       close,
       secondary && button(secondary.text, () => attempt(secondary.run)),
-      h("button", { class: isDestructive ? "destructive" : "primary" }, action),
+      action && h("button", { class: isDestructive ? "destructive" : "primary" }, action),
     ),
   );
   const dialog = h("dialog", { "aria-labelledby": "dialog-title" }, form);

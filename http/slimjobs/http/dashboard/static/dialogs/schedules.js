@@ -1,70 +1,29 @@
 // Adding, pausing, running and removing schedules.
 
-import { ApiError, bodyOf, create, request, send } from "../lib/api.js";
+import { create, send } from "../lib/api.js";
 import { describeSchedule } from "../lib/cron.js";
-import { h, render } from "../lib/dom.js";
-import { ZONE, fullTime, relative } from "../lib/format.js";
+import { h } from "../lib/dom.js";
+import { ZONE } from "../lib/format.js";
 import { may, mayUse } from "../lib/service.js";
 import { currentUrl, jobUrl, navigate, scheduleUrl } from "../lib/urls.js";
+import { inputOf } from "../parts/parameters.js";
 import { perform, warn } from "../parts/toasts.js";
-import { button, quiet, runLink, scheduleLink, select } from "../parts/widgets.js";
-import { field, fieldRow, input, markField, openDialog } from "./dialog.js";
+import { button, runLink, scheduleLink, select } from "../parts/widgets.js";
+import { field, fieldRow, input, openDialog } from "./dialog.js";
+import { openEditSchedule, subjectOf } from "./edit-schedule.js";
 import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
+import { timesFields } from "./schedule-times.js";
 
-const TYPING_PAUSE_MS = 250;
 const POLICIES = [
   ["Allow", "Start another run"],
   ["Forbid", "Skip the new run"],
   ["Replace", "Replace that run"],
 ];
 
-/** The next instants of a schedule, as the service computes them. */
-export async function nextInstants({ Schedule: schedule, TimeZone: timeZone, NotBefore, NotAfter }, count) {
-  const query = { schedule, timeZone, notBefore: NotBefore, notAfter: NotAfter, count };
-  return (await bodyOf(await request("GET", "schedule-preview", { query }))).Instants;
-}
-
-export const instantList = (instants) =>
-  h(
-    "ol",
-    { class: "instants" },
-    instants.map((at) => h("li", { key: at }, h("span", null, fullTime(at)), quiet(relative(at)))),
-  );
-
-export function openAddSchedule(job, definition) {
-  const preview = h("div", { class: "preview", role: "status" });
-  const showHint = () => render(preview, quiet("Its next runs appear here, in your time."));
-  let timer;
-  const showPreview = async () => {
-    const [own, errors] = [timer, {}];
-    try {
-      const times = Object.fromEntries(timeControls.map((control) => [control.name, control.value.trim()]));
-      const instants = times.Schedule && (await nextInstants(times, 5));
-      if (own !== timer) return;
-      const words = () => h("strong", null, describeSchedule(times));
-      if (instants) render(preview, instants.length ? [words(), instantList(instants)] : "It would never fire.");
-      else showHint();
-    } catch (error) {
-      if (!(error instanceof ApiError)) throw error;
-      if (own !== timer) return;
-      for (const { pointer, detail } of error.errors) errors[pointer] = detail;
-      if (timeControls.some((control) => errors[`/${control.name}`])) showHint();
-      else render(preview, quiet(error.message));
-    }
-    for (const control of timeControls) markField(control, errors[`/${control.name}`] ?? "");
-  };
-  const on = {
-    input() {
-      clearTimeout(timer);
-      timer = setTimeout(showPreview, TYPING_PAUSE_MS);
-    },
-  };
-  const expression = input("Schedule", { class: "mono", placeholder: "30 6 * * MON-FRI", on });
-  const zone = input("TimeZone", { value: ZONE, list: "zones", placeholder: "The service's default", on });
-  const firstDay = input("NotBefore", { type: "date", on });
-  const lastDay = input("NotAfter", { type: "date", on });
-  const timeControls = [expression, zone, firstDay, lastDay];
-  const submit = async ({ StartingDeadlineSeconds: deadline, NotBefore: start, ...values }) => {
+/** Each of the `jobs` has a `Name` and a `Definition`. If there are several, the form lets the viewer choose. */
+export function openAddSchedule(jobs) {
+  const [first] = jobs;
+  const submit = async ({ Job: job = first.Name, StartingDeadlineSeconds: deadline, NotBefore: start, ...values }) => {
     const body = { ...overridesOf(values), Schedule: values.Schedule.trim() };
     if (start) body.NotBefore = start; // `overridesOf` would read it as a trigger's time
     if (deadline.trim()) body.StartingDeadlineSeconds = numberOrText(deadline);
@@ -75,41 +34,53 @@ export function openAddSchedule(job, definition) {
   const more = fieldRow(
     field("If an earlier run is unfinished", select({ name: "ConcurrencyPolicy" }, POLICIES, "Allow")),
     field(
-      "Starting deadline",
+      "Allowed lateness",
       input("StartingDeadlineSeconds", { inputmode: "numeric" }),
       "Seconds that a run may be triggered late.",
     ),
   );
-  showHint();
+  const inputFields = ({ Definition }) => h("div", { class: "contents" }, overrideFields(Definition, { more }));
+  let shownFields = inputFields(first);
+  const change = (_, { value }) => {
+    const previous = shownFields;
+    shownFields = inputFields(jobs.find((job) => job.Name === value));
+    previous.replaceWith(shownFields);
+  };
+  const names = jobs.map(({ Name }) => [Name, Name]);
   openDialog(
-    { title: `Add a schedule to ${job}`, action: "Add schedule", submit },
-    fieldRow(field("Schedule", expression, "Minute, hour, day, month, weekday; or @daily."), field("Time zone", zone)),
-    fieldRow(field("First day", firstDay, "Optional."), field("Last day", lastDay, "Optional. It is included.")),
-    h(
-      "datalist",
-      { id: "zones" },
-      [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((value) => h("option", { value })),
-    ),
-    preview,
-    overrideFields(definition, { more }),
+    { title: jobs.length > 1 ? "Add a schedule" : `Add a schedule to ${first.Name}`, action: "Add schedule", submit },
+    jobs.length > 1 && field("Job", select({ name: "Job", on: { change } }, names, first.Name)),
+    timesFields({ Schedule: "", TimeZone: ZONE }),
+    shownFields,
   );
 }
 
 /** Triggers a run of a schedule: for now, or to make up for an instant at which it started none. */
-export const runSchedule = ({ Name: job, Id: id }, instant) =>
-  perform(`run ${id} ${instant}`, async () => {
-    const { Id, Warnings, remark } = await create(`job-schedules/${job}/${id}/run`, { query: { for: instant } });
-    warn(Warnings);
-    return [remark, `Triggered ${job}: `, runLink(job, Id)];
-  });
+async function triggerRun({ Name: job, Id: id }, instant) {
+  const { Id, Warnings, remark } = await create(`job-schedules/${job}/${id}/run`, { query: { for: instant } });
+  warn(Warnings);
+  return [remark, `Triggered ${job}: `, runLink(job, Id)];
+}
+
+export const runSchedule = (schedule, instant) =>
+  perform(`run ${schedule.Id} ${instant}`, () => triggerRun(schedule, instant));
+
+function openRunNow(schedule) {
+  const ownInput = inputOf(schedule, 300);
+  openDialog(
+    { title: `Run ${subjectOf(schedule)} now?`, action: "Run now", submit: () => triggerRun(schedule) },
+    h("p", null, "This starts an extra run", ownInput && [" with ", ownInput], ". It belongs to no scheduled time."),
+    h("p", null, `The schedule stays as it is: ${describeSchedule(schedule)}.`),
+  );
+}
 
 /** The buttons for one schedule. Only its source can remove a declared one, and only internal callers can pause it. */
 export function scheduleButtons(schedule, kind) {
   const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
   if (!mayUse("operate")) return [];
   const path = `job-schedules/${job}/${id}`;
-  const subject = schedule.Alias ? `${job}/${schedule.Alias}` : job;
-  const runNow = () => runSchedule({ Name: job, Id: id });
+  const subject = subjectOf(schedule);
+  const edit = () => openEditSchedule(schedule, (instant) => runSchedule(schedule, instant));
   const toggle = () =>
     perform(path, async () => {
       await send("POST", `${path}/${isPaused ? "resume" : "pause"}`);
@@ -129,7 +100,8 @@ export function scheduleButtons(schedule, kind) {
   const named = (text, click, key) =>
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${subject}` });
   return [
-    named("Run now", runNow),
+    named("Run now", () => openRunNow(schedule)),
+    may("operate") && named("Edit", edit),
     (source === "Api" || may("operate")) && named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
     source === "Api" && named("Remove", remove),
   ];

@@ -1,11 +1,13 @@
 // Schedules in a table, and the next instants and the ledger of one.
 
 import { DUE_TIMES_SHOWN, dueTimesStrip } from "../charts/due-times.js";
-import { instantList, nextInstants, runSchedule, scheduleButtons } from "../dialogs/schedules.js";
+import { instantList, nextInstants } from "../dialogs/schedule-times.js";
+import { runSchedule, scheduleButtons } from "../dialogs/schedules.js";
 import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { count, duration, fullTime } from "../lib/format.js";
 import { may } from "../lib/service.js";
+import { runUrl, scheduleUrl } from "../lib/urls.js";
 import { addRuns, latestDueTimes, loadFires } from "./due-times.js";
 import { errorText, loadErrors } from "./errors.js";
 import { inputOf } from "./parameters.js";
@@ -17,6 +19,7 @@ import {
   buttons,
   jobLink,
   joined,
+  link,
   note,
   quiet,
   runLink,
@@ -45,6 +48,16 @@ export async function withDueTimes(schedules) {
   return all;
 }
 
+/** How its last time went, with a link to that run. If the viewer gets no outcome, only when it last fired. */
+function lastOutcome({ Name: job, Id: id, LastOutcome: last, LastExecutionTimestamp: firedAt, OwedSince: owedSince }) {
+  const isOwedNews = owedSince >= 0 && !(last?.Status === "Failed" && last.ScheduledTimestamp === owedSince);
+  const owed = isOwedNews && h("div", { class: "bad" }, "Owes a run since ", time(owedSince));
+  if (!last) return [time(firedAt), owed];
+  const word = status(last.Status, last.Status === "Unfinished" ? "busy" : undefined);
+  const href = last.Id ? runUrl(job, last.Id) : scheduleUrl(job, id);
+  return [link(href, word), " ", quiet(time(last.ScheduledTimestamp)), owed];
+}
+
 /** Schedules that have `dueTimes` show them as a strip. */
 export const schedulesTable = (schedules, emptyText, hasJob) =>
   table(
@@ -66,11 +79,11 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
       },
       { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
       { title: "Recent due times", kind: "plain", cell: (each) => each.dueTimes && dueTimesStrip(each, each.dueTimes) },
+      { title: "Last", cell: lastOutcome },
       {
         title: "Next",
         cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))],
       },
-      { title: "Last", cell: (each) => !each.dueTimes && time(each.LastExecutionTimestamp) },
       { title: "Source", kind: "optional", cell: sourceName },
       { title: "Added by", kind: "text optional", cell: (each) => each.Owner },
       { title: "Actions", kind: "controls", cell: (each) => buttons(scheduleButtons(each, "small")) },

@@ -14,12 +14,11 @@ const RELATIONS = [
 /**
  * There is no card if no other job starts this one.
  *
- * @param {string} name
- * @param {{Name: string, Definition: Partial<Record<Key, string[]>>}[]} jobs all jobs, as in `GET /jobs/status`
+ * @param {Partial<Record<Key, string[]>>} [starters] `StartedBy` of the job's status
  */
-export function startersCard(name, jobs) {
+export function startersCard(starters = {}) {
   const pairs = RELATIONS.flatMap(([label, key]) => {
-    const links = jobs.filter((job) => job.Definition[key]?.includes(name)).map((job) => jobLink(job.Name));
+    const links = (starters[key] ?? []).map(jobLink);
     return links.length ? [[label, joined(links, ", ")]] : [];
   });
   return pairs.length > 0 && card("Started by", null, facts(pairs));

@@ -8,9 +8,8 @@ import { may } from "../lib/service.js";
 import { runUrl } from "../lib/urls.js";
 import { absence } from "./absence.js";
 import { isGroup } from "./definition.js";
-import { errorText, withErrors } from "./errors.js";
+import { errorDetail, errorText, withErrors } from "./errors.js";
 import { loadFailedItems } from "./groups.js";
-import { nextInstant } from "./jobs.js";
 import { inputOf } from "./parameters.js";
 import { RUN_COLUMNS, ranFor } from "./runs.js";
 import {
@@ -31,6 +30,8 @@ import {
 /**
  * @typedef {import("./due-times.js").Schedule} Schedule
  * @typedef {import("./due-times.js").Run & {error?: import("./errors.js").RunError}} Run
+ * @typedef {{total: number, next: number | null, shown: Schedule[]}} Schedules how many a job has, when the first of
+ *   them fires, and some of them
  * @typedef {{last?: Run, success?: Run, failedItem?: Run}} Outcome
  * @typedef {{Command: string[], Args: string[], Image?: string, GroupOf: string[]}} Definition
  */
@@ -60,20 +61,18 @@ export async function loadOutcome(job) {
   return { last: (await withErrors([last]))[0], success, failedItem: items.find((item) => item.error) };
 }
 
-/** @param {Schedule[]} schedules */
-function when(schedules) {
-  const next = nextInstant({ Schedules: schedules });
+/** @param {Schedules} schedules */
+function when({ total, next, shown }) {
   /** @param {Schedule} schedule */
   const inWords = (schedule) => {
     const input = inputOf(/** @type {any} */ (schedule), MAX_INPUT_CHARACTERS);
     const remark = schedule.Ended ? " (ended)" : schedule.Paused && " (paused)";
-    return [describeSchedule(schedule), input && [" with ", input], next >= 0 && remark];
+    return [describeSchedule(schedule), input && [" with ", input], next !== null && remark];
   };
-  const words =
-    schedules.length > MAX_SCHEDULES_NAMED ? count(schedules.length, "schedule") : joined(schedules.map(inWords), "; ");
-  if (schedules.every((each) => each.Ended)) return [words, " ", badge("Ended")];
-  const isPaused = schedules.every((each) => each.Paused || each.Ended);
-  return [words, " ", isPaused ? badge("Paused", "waiting") : next >= 0 && quiet("· next ", ago(next))];
+  const words = total > MAX_SCHEDULES_NAMED ? count(total, "schedule") : joined(shown.map(inWords), "; ");
+  if (next !== null) return [words, " ", quiet("· next ", ago(next))];
+  if (shown.some((each) => each.Paused && !each.Ended)) return [words, " ", badge("Paused", "waiting")];
+  return [words, " ", shown.every((each) => each.Ended) && badge(total > shown.length ? "Paused or ended" : "Ended")];
 }
 
 /**
@@ -95,7 +94,7 @@ const itemText = (item) =>
 
 /**
  * @param {{Definition: Definition, Removed: boolean}} job as in `GET /jobs/status`
- * @param {Schedule[] | undefined} schedules
+ * @param {Schedules | undefined} schedules
  * @param {Run[] | undefined} runs the latest runs, including those that have not ended
  * @param {{value?: Outcome, error?: Error}} outcome a source of `loadOutcome`
  */
@@ -106,14 +105,14 @@ export function summaryCard({ Definition: definition, Removed: isRemoved }, sche
   const members = may("admin") && joined(definition.GroupOf?.map(jobLink) ?? [], ", ");
   const current = runs?.findLast((run) => !hasEnded(run) && run.StartTimestamp >= 0);
   const none = outcome.value ? absence("The history has no run that succeeded or failed.") : outcome.error?.message;
-  const error = errorText(failedItem?.error ?? last?.error);
+  const error = failedItem ? errorText(failedItem.error) : errorDetail(last?.error);
   return h(
     "section",
     { class: "card", key: "Summary", "aria-label": "Summary" },
     facts([
       isGroup(definition) ? ["Runs", ["A group of ", members || "other jobs"]] : ["Command", program],
       ["Image", definition.Image && h("code", null, definition.Image)],
-      ["Starts", schedules?.length ? when(schedules) : schedules && canRun && "When it is triggered"],
+      ["Starts", schedules?.total ? when(schedules) : schedules && canRun && "When it is triggered"],
       ["Now", current && [status(statusOf(current)), " since ", linkAt(current, current.StartTimestamp)]],
       ["Last run", last ? joined([RUN_COLUMNS.status.cell(last), ending(last)], " · ") : quiet(none)],
       ["Failed item", failedItem && itemText(failedItem)],

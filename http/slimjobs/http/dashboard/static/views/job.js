@@ -4,9 +4,9 @@ import { dueTimesLegend } from "../charts/due-times.js";
 import { openLimit, openPause, removeLimit, resume } from "../dialogs/queues.js";
 import { openAddSchedule } from "../dialogs/schedules.js";
 import { openTrigger } from "../dialogs/trigger.js";
-import { getJson } from "../lib/api.js";
+import { getJson, getNewJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { MINUTE, SECOND, count } from "../lib/format.js";
+import { SECOND, count } from "../lib/format.js";
 import { may, mayUse } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { changesUrl, queryString, runsUrl } from "../lib/urls.js";
@@ -70,23 +70,22 @@ async function loadRuns(name) {
 }
 
 async function loadSchedules(name) {
-  const all = await getJson(`job-schedules/${name}`);
-  return { all, shown: await withDueTimes(all.slice(0, MAX_SCHEDULES)) };
+  const found = await getNewJson("jobs/schedules", { job: name, limit: MAX_SCHEDULES });
+  return { total: found.Total, next: found.NextTimestamp, shown: await withDueTimes(found.Schedules) };
 }
 
 function schedulesCard(name, job, schedules) {
   const add =
     mayUse("operate") &&
     canTrigger(job) &&
-    button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
-  const content = ({ all, shown }) => [
+    button("Add schedule", () => openAddSchedule([{ ...job, Name: name }]), { kind: "small" });
+  const content = ({ total, shown }) => [
     schedulesTable(shown, "No schedules."),
     h(
       "div",
       { class: "strip-and-legend" },
       dueTimesLegend(shown.flatMap((each) => each.dueTimes)),
-      all.length > shown.length &&
-        link(`#schedules${queryString({ job: name })}`, `All ${count(all.length, "schedule")}`),
+      total > shown.length && link(`#schedules${queryString({ job: name })}`, `All ${count(total, "schedule")}`),
     ),
   ];
   return card("Schedules", add, loaded(schedules, content));
@@ -109,10 +108,6 @@ export function jobView(query, name) {
   const outcome = new Source(() => loadOutcome(name));
   const schedules = new Source(() => loadSchedules(name), 4 * SECOND);
   const changes = new Source(() => getJson("changes", { job: name, limit: 8 }), 4 * SECOND);
-  const allJobs = new Source(
-    async () => (may("admin") ? (await getJson("jobs/status", { rows: 0 })).Definitions : []),
-    MINUTE,
-  );
 
   function draw() {
     const [job] = state.value.Definitions;
@@ -142,9 +137,9 @@ export function jobView(query, name) {
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
       ...pausedPools.map((pool) => notice(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
-      summaryCard(job, schedules.value?.all, runs.value, outcome),
-      startersCard(name, allJobs.value ?? []),
-      schedules.value?.all.length ? cards : cards.toReversed(),
+      summaryCard(job, schedules.value, runs.value, outcome),
+      startersCard(state.value.StartedBy),
+      schedules.value?.total ? cards : cards.toReversed(),
       runs.value?.length !== 0 && statistics.draw(job, state.value.Pools),
       withAside(
         card("Changes", link(changesUrl({ job: name }), "All changes"), loaded(changes, changesTable)),
@@ -153,6 +148,6 @@ export function jobView(query, name) {
     ];
   }
 
-  const awaited = [runs, outcome, schedules, allJobs];
+  const awaited = [runs, outcome, schedules];
   return { title: name, required: [state], awaited, optional: [...statistics.sources, changes], draw };
 }

@@ -33,7 +33,7 @@ export function scheduleView(_, job, id) {
       ["Variables", schedule.Environments?.map((each) => each.name).join(", ")],
       ["Priority", schedule.Priority],
       ["Concurrency", schedule.ConcurrencyPolicy],
-      ["Deadline", duration(schedule.StartingDeadlineSeconds * SECOND)],
+      ["Allowed lateness", duration(schedule.StartingDeadlineSeconds * SECOND)],
       ["Source", sourceName(schedule)],
       ["Added by", schedule.Owner],
       ["Id", h("code", null, schedule.Id)],

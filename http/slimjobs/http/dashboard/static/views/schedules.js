@@ -1,68 +1,98 @@
-// `#schedules`: the schedules of all jobs, filtered and in pages.
+// `#schedules`: the schedules of all jobs, filtered and in pages. The node searches and sorts them.
 
 import { openAddSchedule } from "../dialogs/schedules.js";
-import { getJson } from "../lib/api.js";
+import { ApiError, getJson, getNewJson } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
-import { SECOND } from "../lib/format.js";
-import { mayUse } from "../lib/service.js";
+import { MINUTE, SECOND, count } from "../lib/format.js";
+import { isExternal, mayUse, refresh } from "../lib/service.js";
 import { Source } from "../lib/source.js";
+import { currentUrl, rememberUrl } from "../lib/urls.js";
 import { absence } from "../parts/absence.js";
 import { canTrigger } from "../parts/jobs.js";
 import { PAGE_SIZE, choiceFilter, filterForm, textFilter } from "../parts/lists.js";
-import { pageButtons, pageOf } from "../parts/paging.js";
-import { findSchedules } from "../parts/schedule-search.js";
+import { pageButtons } from "../parts/paging.js";
 import { schedulesTable } from "../parts/schedules.js";
-import { buttons, note, pageHeader, select } from "../parts/widgets.js";
+import { perform } from "../parts/toasts.js";
+import { button, jobLink, link, note, notice, pageHeader } from "../parts/widgets.js";
 
-function addForm(jobs, preferred) {
-  const submit = (_, form) => {
-    const job = jobs.find((each) => each.Name === form.elements.job.value);
-    openAddSchedule(job.Name, job.Definition);
-  };
-  const names = jobs.map((job) => job.Name);
-  const controls = () => [
-    select(
-      { name: "job", "aria-label": "Job of the new schedule" },
-      names.map((name) => [name, name]),
-      names.includes(preferred) ? preferred : names[0],
-    ),
-    h("button", { class: "primary" }, "Add schedule"),
-  ];
-  return jobs.length > 0 && h("form", { on: { submit } }, lazy(buttons(), [names, preferred], controls));
+const MAX_PAGE = 1_000_000;
+const NO_MATCHES = { Total: 0, Schedules: [], Jobs: [], Owing: [] };
+
+const pageInUrl = () => Math.max(1, Math.min(Math.trunc(Number(currentUrl().query.page)) || 1, MAX_PAGE));
+
+/** The page with this number, or the last one if there are fewer. */
+async function loadPage({ job, q, owing }, current) {
+  if (job && !/^\w[\w.-]*$/.test(job)) return { ...NO_MATCHES, current: 1 };
+  const offset = (current - 1) * PAGE_SIZE;
+  const found = await getNewJson("jobs/schedules", { job, q, owing, offset, limit: PAGE_SIZE });
+  const last = Math.max(1, Math.ceil(found.Total / PAGE_SIZE));
+  return current > last ? loadPage({ job, q, owing }, last) : { ...found, current };
 }
+
+/** Opens the form for this job, or with a choice of all. Only the form needs their definitions. */
+const addSchedule = (job) =>
+  perform("add a schedule", async () => {
+    const isSameUrl = rememberUrl();
+    const { Definitions: definitions } = await getJson("jobs/status", { job, rows: 0 });
+    const jobs = definitions.filter(canTrigger).map((each) => ({ ...each, Name: job || each.Name }));
+    if (!jobs.length) throw new ApiError(0, job ? `${job} has nothing to run.` : absence("No job can be triggered."));
+    if (isSameUrl()) openAddSchedule(jobs);
+  });
 
 function filters(query, names) {
   const choices = names.map((name) => [name, name]);
   return filterForm([
     choiceFilter("Job", "job", query, choices),
-    textFilter("Text", "q", query, "Job, alias, time, input or “paused”", "search"),
+    !isExternal() && choiceFilter("Show", "owing", query, [["true", "Those that owe a time"]]),
+    textFilter("Text", "q", query, "Job, alias, input, “02:30” or “paused”", "search"),
   ]);
 }
 
+/** A job with only one such schedule needs no line. That schedule's row leads to its failed or skipped time. */
+const owingNotice = ({ Job: job, Count: schedules, MakeUpCommand: command }) =>
+  schedules > 1 &&
+  notice(
+    `owing ${job}`,
+    "bad",
+    [jobLink(job), `: ${count(schedules, "schedule")} owe a time.`],
+    command && [" To make up for them: ", h("code", null, command)],
+  );
+
 export function schedulesView(query) {
-  const source = new Source(async () => {
-    const { Definitions: jobs } = await getJson("jobs/status", { rows: 0 });
-    const names = [...new Set(jobs.flatMap((job) => job.Schedules.map((each) => each.Name)))];
-    return { jobs, names, ...(await findSchedules(jobs, query)) };
+  let requestedPage;
+  const source = new Source(() => {
+    requestedPage = pageInUrl();
+    return loadPage(query, requestedPage);
   }, 4 * SECOND);
+  // A search within one job does not name the other jobs, which the filter offers.
+  const unfiltered = query.job ? new Source(() => getNewJson("jobs/schedules", { limit: 1 }), MINUTE) : source;
 
   function draw() {
-    const { jobs, names, matches, lacksUndefinedJobs } = source.value;
-    const page = pageOf(matches, PAGE_SIZE, "page");
-    const emptyText = absence(query.job || query.q ? "No schedule matches." : "No schedules.");
+    const { Schedules: items, Total: total, Owing: owing, current } = source.value;
+    const names = unfiltered.value?.Jobs ?? [];
+    const emptyText = absence(query.job || query.q || query.owing ? "No schedule matches." : "No schedules.");
+    const add = mayUse("operate") && button("Add schedule", () => addSchedule(query.job), { kind: "primary" });
     return [
-      pageHeader("Schedules", null, mayUse("operate") && addForm(jobs.filter(canTrigger), query.job)),
+      pageHeader("Schedules", null, add),
       lazy(h("div", { key: "filters" }), [query, names], () => filters(query, names)),
+      owing.map(owingNotice),
       h(
         "section",
         { class: "card", "aria-label": "All schedules" },
-        schedulesTable(page.items, emptyText, true),
-        pageButtons(page, "schedules"),
-        lacksUndefinedJobs &&
-          note("Some jobs without a definition may be missing here. Their own pages have their schedules."),
+        schedulesTable(items, emptyText, true),
+        pageButtons({ items, parameter: "page", current, size: PAGE_SIZE, total }, "schedules"),
       ),
     ];
   }
 
-  return { title: "Schedules", section: "Schedules", required: [source], draw };
+  // The pager changes the URL, and only draws the view again.
+  function afterDraw() {
+    if (requestedPage === pageInUrl()) return;
+    requestedPage = pageInUrl();
+    refresh();
+  }
+
+  const drawMissing = () => Object.keys(query).length > 0 && note(link("#schedules", "All schedules"));
+  const awaited = query.job ? [unfiltered] : [];
+  return { title: "Schedules", section: "Schedules", required: [source], awaited, draw, afterDraw, drawMissing };
 }

@@ -1,0 +1,126 @@
+// The fields that say when a schedule is due, with a preview of its next times. Adding and editing share them.
+
+import { ApiError, bodyOf, request } from "../lib/api.js";
+import { describeSchedule } from "../lib/cron.js";
+import { h, render } from "../lib/dom.js";
+import { fullTime, relative } from "../lib/format.js";
+import { quiet } from "../parts/widgets.js";
+import { field, fieldRow, input, markField } from "./dialog.js";
+
+/** @typedef {{Schedule: string, TimeZone?: string, NotBefore?: string, NotAfter?: string}} Times */
+
+const TYPING_PAUSE_MS = 250;
+const PREVIEWED_TIMES = 5;
+
+/**
+ * The keys of a schedule that these fields have. An empty one is undefined, so that JSON leaves it out.
+ *
+ * @param {Partial<Times>} values
+ * @returns {Times}
+ */
+export const timesOf = (values) => ({
+  Schedule: values.Schedule?.trim() ?? "",
+  TimeZone: values.TimeZone?.trim() || undefined,
+  NotBefore: values.NotBefore?.trim() || undefined,
+  NotAfter: values.NotAfter?.trim() || undefined,
+});
+
+/**
+ * The next instants of a schedule, as the service computes them.
+ *
+ * @param {Times} times
+ * @param {number} count
+ * @returns {Promise<number[]>}
+ */
+export async function nextInstants({ Schedule: schedule, TimeZone: timeZone, NotBefore, NotAfter }, count) {
+  const query = { schedule, timeZone, notBefore: NotBefore, notAfter: NotAfter, count };
+  return (await bodyOf(await request("GET", "schedule-preview", /** @type {any} */ ({ query })))).Instants;
+}
+
+/** @param {number[]} instants */
+export const instantList = (instants) =>
+  h(
+    "ol",
+    { class: "instants" },
+    instants.map((at) => h("li", { key: at }, h("span", null, fullTime(at)), quiet(relative(at)))),
+  );
+
+/**
+ * A bound with a time of day gets a text field. A field for dates would drop it.
+ *
+ * @param {string | undefined} bound
+ */
+const boundType = (bound) => (!bound || /^\d{4}-\d\d-\d\d$/.test(bound) ? "date" : "text");
+
+/**
+ * @param {HTMLInputElement} control
+ * @param {string} dayLabel
+ * @param {string} timeLabel
+ */
+const boundField = (control, dayLabel, timeLabel) =>
+  control.type === "date"
+    ? field(dayLabel, control, "Optional. It is included.")
+    : field(timeLabel, control, "Optional. A day, or a time with an offset.");
+
+const zoneList = () =>
+  h(
+    "datalist",
+    { id: "zones" },
+    [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((value) => h("option", { value })),
+  );
+
+/**
+ * What the preview shows for these times, and the service's errors in them by pointer.
+ *
+ * @param {Times} times
+ * @returns {Promise<{content: unknown, errors: Record<string, string>}>}
+ */
+async function previewOf(times) {
+  const hint = quiet("Its next runs appear here, in your time.");
+  if (!times.Schedule) return { content: hint, errors: {} };
+  try {
+    const instants = await nextInstants(times, PREVIEWED_TIMES);
+    const list = [h("strong", null, describeSchedule(/** @type {any} */ (times))), instantList(instants)];
+    return { content: instants.length ? list : "It would never fire.", errors: {} };
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    const errors = Object.fromEntries(error.errors.map((each) => [each.pointer, each.detail]));
+    const isAtField = Object.keys(times).some((key) => errors[`/${key}`]);
+    return { content: isAtField ? hint : quiet(error.message), errors };
+  }
+}
+
+/** @param {Times} initial */
+export function timesFields(initial) {
+  const preview = h("div", { class: "preview", role: "status" });
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  let timer;
+  const showPreview = async () => {
+    const ownTimer = timer;
+    const values = Object.fromEntries(controls.map((control) => [control.name, control.value]));
+    const { content, errors } = await previewOf(timesOf(values));
+    if (ownTimer !== timer) return; // the viewer has typed again
+    render(preview, content);
+    for (const control of controls) markField(control, errors[`/${control.name}`] ?? "");
+  };
+  const on = {
+    input() {
+      clearTimeout(timer);
+      timer = setTimeout(showPreview, TYPING_PAUSE_MS);
+    },
+  };
+  /** @type {(name: keyof Times, attributes: object) => HTMLInputElement} */
+  const controlFor = (name, attributes) => input(name, { value: initial[name], on, ...attributes });
+  const expression = controlFor("Schedule", { class: "mono", placeholder: "30 6 * * MON-FRI" });
+  const zone = controlFor("TimeZone", { list: "zones", placeholder: "The service's default" });
+  const start = controlFor("NotBefore", { type: boundType(initial.NotBefore) });
+  const end = controlFor("NotAfter", { type: boundType(initial.NotAfter) });
+  const controls = [expression, zone, start, end];
+  showPreview();
+  return [
+    fieldRow(field("Schedule", expression, "Minute, hour, day, month, weekday; or @daily."), field("Time zone", zone)),
+    fieldRow(boundField(start, "First day", "Start"), boundField(end, "Last day", "End")),
+    zoneList(),
+    preview,
+  ];
+}

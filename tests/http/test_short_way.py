@@ -15,11 +15,13 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
+from werkzeug.exceptions import HTTPException
 from werkzeug.sansio.request import Request
 
 from slimjobs.core.node.clock import SystemClock
 from slimjobs.http import framework
 from slimjobs.http.reads import sharing
+from slimjobs.http.routes.matching import find_route
 from slimjobs.http.routes.parameters import parse_query
 from slimjobs.http.routes.table import ROUTES
 from slimjobs.http.routes.triggers import triggers
@@ -169,6 +171,36 @@ async def test_every_spelling_of_a_path_is_routed_as_by_quart(route, ways, servi
         for target in spellings(route.path.format(name="fibonacci", id=RUN)):
             await ways.compare(client, "GET", target)
     assert route in ways.taken
+
+
+def found_by_quart(urls, method, path):
+    try:
+        name, values = urls.match(path, method)
+    except HTTPException:
+        return None
+    return name, dict(values)
+
+
+def test_routes_are_found_as_in_the_url_map_of_quart():
+    urls = framework._url_map().bind("")
+    odd = ["", "x", "X", ".", "x\n", "cancel\n", "%2F", "{id}"]
+    words = sorted({word for route in ROUTES for word in route.path.split("/")} | set(odd))
+    paths = set()
+    for route in ROUTES:
+        segments = route.path.split("/")
+        for position, word in product(range(1, len(segments) + 1), words):
+            paths.add("/".join([*segments[:position], word, *segments[position + 1 :]]))
+        for position, word in product(range(1, len(segments)), odd):
+            paths.add("/".join([*segments[:position], word, *segments[position:]]))
+    for method, path, end in product(("GET", "POST"), sorted(paths), ("", "/")):
+        expected = found_by_quart(urls, method, path + end)
+        found = find_route(method, path + end)
+        if found is not None and found[0] in triggers.group.routes:
+            assert expected is None or expected[0] == "trigger", path  # a trigger also takes an empty name
+        elif expected is not None and expected[0] == "trigger":
+            assert found is None, path  # Quart responds with 404
+        else:
+            assert (found and (found[0].name, found[1])) == expected, f"{method} {path + end!r}"
 
 
 async def test_quart_keeps_long_polls_and_other_methods(ways, internal_client):

@@ -103,7 +103,7 @@ class Application:
         self._hidden_proxy = hidden_proxy
         self._api = api
         self._framework = QuartApp(api)
-        self._short_way = ShortWay(api, self._framework)
+        self._short_way = ShortWay(api, self._framework.max_body_bytes)
         self._request_log = RequestLog()
         settings = api.settings
         self._trust = TrustPolicy(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from contextvars import ContextVar
 from functools import cache, partial
@@ -19,6 +19,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responses import NO_CONTENT, WITHOUT_CONTENT, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes.declaration import WITH_BODY, Route
+from slimjobs.http.routes.matching import RUN_SEGMENT
 from slimjobs.http.routes.parameters import RawRequest, parse_query
 from slimjobs.http.routes.schedules.references import alias_hint
 from slimjobs.http.routes.table import ROUTES
@@ -41,9 +42,9 @@ class AnyPath(PathConverter):
 
 
 class NoAction(BaseConverter):
-    """The segment after `/runs`, unless it names an action on many runs. Those paths support only POST."""
+    """See `RUN_SEGMENT`."""
 
-    regex = "(?!(?:cancel|retry|delete)$)[^/]+"
+    regex = RUN_SEGMENT.pattern
     part_isolating = True
 
 
@@ -71,8 +72,6 @@ class QuartApp(QuartTrio):
         super().__init__("slimjobs.http", static_folder=None)
         self._api = api
         self.url_map = _url_map()
-        self._urls = self.url_map.bind("")
-        self._routes = {route.name: route for route in ROUTES}
         self.max_body_bytes = max(api.settings.max_body_bytes, api.settings.max_batch_bytes)
         self.config["MAX_CONTENT_LENGTH"] = self.max_body_bytes
         self.config["BODY_TIMEOUT"] = BODY_SECONDS
@@ -80,22 +79,6 @@ class QuartApp(QuartTrio):
         self.config["RESPONSE_TIMEOUT"] = None
         self.register_error_handler(HTTPException, self._http_problem)
         self.view_functions.update({route.name: partial(self._dispatch, route) for route in ROUTES}, trigger=_not_found)
-
-    def find_route(self, method: str, path: str) -> tuple[Route, Mapping[str, str]] | None:
-        """The route that declares this method and path, and the values in the path.
-
-        None where Quart has more to do: for errors, HEAD and OPTIONS, and for a target that is a whole URL.
-        """
-        if not path.startswith("/"):
-            return None
-        if method == "POST" and (trigger := triggers.match(path)) is not None:
-            return trigger
-        try:
-            name, path_values = self._urls.match(path, method)
-        except HTTPException:
-            return None
-        route = self._routes.get(name)
-        return (route, path_values) if route is not None and route.method == method else None
 
     # From version 0.23 on, Quart passes its context as the first argument of this method and the next.
     async def make_default_options_response(self, *_: object) -> Response:

@@ -1,7 +1,7 @@
 """Serves the routes that are declared as `short` without Quart, which would cost more than all their other work.
 
-Take `GET /job/backup/ID`. `match` finds its route in Quart's URL map, and `serve` calls `Route.respond` in the task of
-the connection. With `?wait=30`, the same request goes to Quart, whose second task notices when the client leaves.
+Take `GET /job/backup/ID`. `match` finds its route, and `serve` calls `Route.respond` in the task of the connection.
+With `?wait=30`, the same request goes to Quart, whose second task notices when the client leaves.
 A trigger stays here even if it waits: a command must get its response, so nothing may cancel it.
 """
 
@@ -14,11 +14,12 @@ import structlog
 import trio
 
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.framework import BODY_SECONDS, QuartApp
+from slimjobs.http.framework import BODY_SECONDS
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responder import Responder
 from slimjobs.http.responses import HttpResponse, StreamingResponse
 from slimjobs.http.routes.declaration import Route
+from slimjobs.http.routes.matching import find_route
 from slimjobs.http.routes.parameters import RawRequest, parse_query
 from slimjobs.http.routes.triggers import triggers
 from slimjobs.http.server.budgets import BufferedBody
@@ -38,13 +39,13 @@ class ShortRequest(NamedTuple):
 class ShortWay:
     """Finds and serves the requests that bypass Quart."""
 
-    def __init__(self, api: ApiContext, framework: QuartApp) -> None:
+    def __init__(self, api: ApiContext, max_body_bytes: int) -> None:
         self._api = api
-        self._framework = framework
+        self._max_body_bytes = max_body_bytes
 
     def match(self, method: str, path: str, query_string: bytes) -> ShortRequest | None:
         """The request if it takes the short way; None if it is for Quart."""
-        found = self._framework.find_route(method, path)
+        found = find_route(method, path)
         if found is None:
             return None
         route, path_values = found
@@ -79,7 +80,7 @@ class ShortWay:
         if route.body is not None:
             limit = route.body_limit(self._api.settings)
             if triggers.takes_items(self._api, context, path_values.get("name", "")):
-                limit = self._framework.max_body_bytes
+                limit = self._max_body_bytes
             content_length = headers.get(b"content-length", b"")
             if content_length.isdigit() and int(content_length) > limit:
                 return too_large(limit, context.path)

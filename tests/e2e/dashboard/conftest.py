@@ -17,12 +17,18 @@ def browser():
 
 
 @pytest.fixture
-def context(browser, request):
+def timezone():
+    """The viewer's zone. Its offset is no whole number of hours."""
+    return "Asia/Kolkata"
+
+
+@pytest.fixture
+def context(browser, request, timezone):
     """The test fails on an exception in any page, and on any warning or error in a console.
 
     Chromium logs each failed request there, so a test that provokes one asks for `failing_requests`.
     """
-    opened, wrong = browser.new_context(viewport=WIDE, timezone_id="Asia/Kolkata"), []
+    opened, wrong = browser.new_context(viewport=WIDE, timezone_id=timezone), []
     opened.set_default_timeout(1000 * HANG_SECONDS)
 
     def record(message):

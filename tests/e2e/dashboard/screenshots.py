@@ -11,12 +11,13 @@ from pathlib import Path
 
 from tests.e2e.dashboard.support.browser import NARROW, WIDE, chromium, keep_signed_in, visit
 from tests.e2e.dashboard.support.dialogs import DIALOGS
+from tests.e2e.dashboard.support.morning import morning
 from tests.e2e.dashboard.support.past import TOKEN
 from tests.e2e.dashboard.support.showcase import showcase
 
 IMAGES = Path(__file__).parents[3] / "docs" / "images"
 DOCUMENTED = {
-    "overview": ("light", 1280, 1092),
+    "overview": ("light", 1440, 972),
     "job": ("dark", 1280, 948),
     "runs": ("light", 1280, 404),
     "run": ("light", 1280, 662),
@@ -25,7 +26,7 @@ DOCUMENTED = {
     "trigger": ("light", 1280, 1150),
 }
 """The theme and the window's size for each image."""
-VIEW_OF_IMAGE = {"job": "nightly-job"}
+VIEW_OF_IMAGE = {"overview": "morning", "job": "nightly-job"}
 
 
 def show(page, views, name):
@@ -40,8 +41,15 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--all", type=Path, metavar="DIRECTORY")
     everything = parser.parse_args().all
-    with tempfile.TemporaryDirectory() as directory, showcase(Path(directory)) as shown, chromium() as browser:
-        page, views = browser.new_page(timezone_id="Europe/Paris"), shown.views()
+    with (
+        tempfile.TemporaryDirectory() as showcase_directory,
+        tempfile.TemporaryDirectory() as morning_directory,
+        showcase(Path(showcase_directory)) as shown,
+        morning(Path(morning_directory)) as cron_node,
+        chromium() as browser,
+    ):
+        page = browser.new_page(timezone_id="Europe/Paris")
+        views = shown.views() | {"morning": cron_node.url}
         keep_signed_in(page, TOKEN)
         for name in [*views, *DIALOGS] if everything else DOCUMENTED:
             show(page, views, name if everything else VIEW_OF_IMAGE.get(name, name))

@@ -14,7 +14,7 @@ def test_description_is_shown_as_text_and_found(page, tmp_path):
     with node(tmp_path, jobs) as served:
         visit(page, f"{served.url}/#/")
         page.get_by_label("Find a job").fill("invoices")
-        expect(card(page, "Jobs").locator("tbody tr")).to_contain_text([TEXT])
+        expect(card(page, "Jobs").locator(".job-summary")).to_have_text("Sends <b>Invoices</b> & reminders. …")
         expect(card(page, "Jobs").locator("tbody tr")).to_have_count(1)
         card(page, "Jobs").get_by_role("link", name="billing").click()
         expect(page.locator(".description")).to_have_text(TEXT)
@@ -41,13 +41,14 @@ def test_only_web_addresses_become_links_wherever_a_description_is_shown(page, t
     with node(tmp_path, {"billing": {**SLEEPS, "Description": text, "Parameters": parameters}}) as served:
         form = page.get_by_role("dialog")
 
-        def expect_links(description):
+        def expect_links(description, text=text, addresses=addresses):
             assert description.text_content() == text
             expect(description.locator("*")).to_have_text(addresses)
             assert [each.get_attribute("href") for each in description.locator("*").all()] == addresses
 
         visit(page, f"{served.url}/#/")
-        expect_links(page.locator(".job-summary"))
+        shortened = served.get("/jobs/overview")["Jobs"][0]["Description"]
+        expect_links(page.locator(".job-summary"), shortened, [each for each in addresses[:7] if each in shortened])
         visit(page, f"{served.url}/#/billing")
         expect_links(page.locator(".description"))
         press(page, "Trigger")

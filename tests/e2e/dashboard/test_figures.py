@@ -1,6 +1,7 @@
-"""The overview's slots and pools, and the failure rate of the job `default`."""
+"""The overview's slots and pools, and the lane of the job `default`."""
 
 import json
+import re
 
 import pytest
 from playwright.sync_api import expect
@@ -45,7 +46,7 @@ def test_slots_are_those_that_pools_and_limits_allow(page, served):
     expect(running).to_have_text("Running1of 2 slots")
     visit(page, served.url)
     expect(running).to_have_text("Running1of 8 slots")
-    expect(job_row(page, "import").locator(".meter")).to_have_text("1 of 2")
+    expect(job_row(page, "import").locator(".badge")).to_have_text("1 running")
     served.client.limit_queue("resize", 3)
     expect(running).to_contain_text("of 6 slots")  # one of `default`, two of `db` and three of `resize`
     post(served, "/job/album", {"Items": [{}]})
@@ -53,10 +54,9 @@ def test_slots_are_those_that_pools_and_limits_allow(page, served):
 
 
 def test_pools_and_their_jobs_are_bounded(page, served):
-    status = served.get("/jobs/status")
     jobs = [f"job-{number}" for number in range(30)]
-    status["Pools"] = [status["Pools"][1] | {"Name": f"pool-{number}", "Jobs": jobs} for number in range(12)]
-    page.route("**/jobs/status?*", lambda route: route.fulfill(json=status))
+    many = [served.get("/pools")[1] | {"Name": f"pool-{number}", "Jobs": jobs} for number in range(12)]
+    page.route("**/pools", lambda route: route.fulfill(json=many))
     visit(page, served.url)
     pools = card(page, "Pools")
     expect(pools.locator("tbody tr")).to_have_count(10)
@@ -66,9 +66,15 @@ def test_pools_and_their_jobs_are_bounded(page, served):
 
 
 def test_default_has_the_failures_of_undeclared_names_but_not_of_removed_jobs(page, served):
-    for code in ("0", "0", "0", "1"):
-        ended(served, "undeclared", code)
+    *succeeded, failed = [ended(served, "undeclared", code) for code in ("0", "0", "0", "1")]
     visit(page, served.url)
-    rate = job_row(page, "default").locator("a.bad")
-    expect(rate).to_have_attribute("data-tip", "1 of 4 runs")
-    expect(rate).to_have_text("25%")
+    lane = job_row(page, "default").locator(".job-lane")
+    expect(lane.locator("a")).to_have_count(2)
+    expect(lane.locator("[data-kind=Failed]")).to_have_accessible_name(re.compile("^Failed after"))
+    lane.locator("[data-kind=Failed] .sign").click()
+    expect(page.get_by_role("heading", level=1)).to_contain_text(re.compile(f"undeclared.*{failed}"))
+    page.go_back()
+    band = lane.locator("[data-kind=Succeeded]")
+    expect(band).to_have_accessible_name(re.compile("^3 successful runs"))
+    page.goto(f"{served.url}/{band.get_attribute('href')}")  # the failure's sign covers so short a band
+    expect(page.locator("td.run-id a")).to_have_text(succeeded[::-1])

@@ -80,7 +80,8 @@ def no_fallback_poll(context):
 @pytest.mark.usefixtures("no_fallback_poll")
 def test_updates_appear_and_link_to_output(page, served):
     visit(page, served.url)
-    expect(page.get_by_text("No active runs.")).to_be_visible()
+    expect(page.locator(".figures a", has_text="Running").locator("strong")).to_have_text("0")
+    expect(card(page, "Running")).to_have_count(0)
     expect(page.locator("#nodes")).to_contain_text("leader")
     running, waiting = served.trigger("greet", "first"), served.trigger("greet", "second")
     card(page, "Queued").get_by_text(waiting).click()
@@ -307,10 +308,12 @@ def test_only_end_of_log_is_read(page, served):
 def test_page_works_without_history(start, page, served):
     run = start("counts")
     problem = {"detail": "The history is being rebuilt."}
-    page.route(
-        re.compile(r"\d/(runs|stats|changes|jobs/recent)"), lambda route: route.fulfill(status=503, json=problem)
-    )
+    page.route(re.compile(r"\d/(runs|stats|changes)"), lambda route: route.fulfill(status=503, json=problem))
+    overview = served.get("/jobs/overview")
+    overview["Jobs"] = [job | {"Lane": None, "UsualMilliseconds": None} for job in overview["Jobs"]]
+    page.route("**/jobs/overview?*", lambda route: route.fulfill(json=overview))
     visit(page, served.url)
+    expect(row(card(page, "Jobs"), "counts")).to_contain_text("The history is not available.")
     expect(card(page, "Outcomes")).to_contain_text("being rebuilt")
     card(page, "Running").get_by_role("link", name=run).click()
     expect(page.get_by_role("log")).to_contain_text("line 1")
@@ -351,7 +354,7 @@ def test_page_survives_leader_kill_and_loss_of_quorum(page, tmp_path):
         expect(row(card(page, "Runs"), "typed before")).to_contain_text("Succeeded")
         other.kill()
         expect(page.get_by_role("alert")).to_contain_text("There is no leader")
-        with page.expect_request("**/jobs/status?*") as sent:
+        with page.expect_request("**/jobs/overview?*") as sent:
             page.get_by_role("link", name="Overview").click()
         assert "consistency=stale" in sent.value.url
         expect(row(card(page, "Jobs"), "greet")).to_be_visible()

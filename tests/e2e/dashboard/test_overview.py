@@ -7,10 +7,13 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 from playwright.sync_api import expect
 
-from tests.e2e.dashboard.support.browser import NARROW, card, keep_signed_in, press, visit
+from tests.e2e.dashboard.support.browser import NARROW, card, confirm, keep_signed_in, press, visit
 from tests.e2e.dashboard.support.cron_jobs import cron_jobs, kinds_by_name
-from tests.e2e.dashboard.support.jobs import post
+from tests.e2e.dashboard.support.jobs import SUCCEEDS, post
 from tests.e2e.dashboard.support.past import DAY, START_MS, TOKEN, TRIGGER_TOKEN
+from tests.support.builds import EIGHTH_CODE, extract_release
+from tests.support.nodes import node
+from tests.support.processes import until
 
 NAMES = sorted(kinds_by_name(200))
 RECOVERED = NAMES[0]
@@ -45,10 +48,10 @@ READ_ALL_PAGES = """(list, selector) => {
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
-    with cron_jobs(tmp_path_factory.mktemp("cron"), len(NAMES), all_failing=True, past_ms=DAY) as node:
-        node.until_status(RECOVERED, node.trigger(RECOVERED), "Succeeded")
-        node.settle()
-        yield node
+    with cron_jobs(tmp_path_factory.mktemp("cron"), len(NAMES), all_failing=True, past_ms=DAY) as running:
+        running.until_status(RECOVERED, running.trigger(RECOVERED), "Succeeded")
+        running.settle()
+        yield running
 
 
 @pytest.fixture
@@ -65,26 +68,29 @@ def test_failures_come_first_and_pages_reach_every_job(page, served):
     page.set_viewport_size(NARROW)
     visit(page, served.url)
     headings = page.get_by_role("heading", level=2).all_inner_texts()
-    assert headings[:2] == ["Needs attention", "Latest failures"]
+    assert headings[:2] == ["Needs attention", "Jobs"]
     attention = card(page, "Needs attention")
     expect(attention.locator(".run-error").first).to_be_in_viewport()
-    assert page.locator("main tbody tr").count() == 8 + 20 + 1  # failures, jobs and the pool
+    assert page.locator("main tbody tr").count() == 20 + 1  # jobs and the pool
 
     entries = served.get("/attention")
     first = attention.locator("> ul a.job").all_inner_texts()
     assert len(first) <= 5 * len({(each["Kind"], each["Severity"]) for each in entries})
     attention.get_by_text(f"{len(entries) - len(first)} more").click()
+    press(attention, "Show all")
+    expect(attention.get_by_role("button", name="Next")).to_be_visible()
     pages = attention.evaluate(READ_ALL_PAGES, "details a.job")
     assert max(map(len, pages)) == 20
     named = first + [name for names in pages for name in names]
     assert sorted(named) == sorted(each["Job"] for each in entries)
     assert set(named) == set(NAMES[1:])
 
-    press(card(page, "Jobs"), "Next")
-    expect(listed(page).first).to_be_in_viewport()
-    expect(card(page, "Jobs").get_by_role("button", name="Next")).to_be_focused()
-    pages = card(page, "Jobs").evaluate(READ_ALL_PAGES, "a.job")
-    assert pages == [[*NAMES[1:], RECOVERED][start : start + 20] for start in range(20, 200, 20)]
+    for start in range(20, 200, 20):
+        press(card(page, "Jobs"), "Next")
+        expect(listed(page)).to_have_text([*NAMES[1:], RECOVERED][start : start + 20])
+        expect(listed(page).first).to_be_in_viewport()
+        expect(card(page, "Jobs").get_by_role("button", name="Next")).to_be_focused()
+    expect(card(page, "Jobs").get_by_role("button", name="Next")).to_be_disabled()
 
 
 def test_page_is_loading_until_it_knows_what_needs_attention(page, served):
@@ -97,13 +103,18 @@ def test_every_failure_has_its_error_and_no_request_names_many_runs(page, served
     """The header `Link` of a page that was cut repeats the ids, and nginx by default takes only 4 KiB of headers."""
     asked = []
     page.on("request", lambda sent: asked.extend(parse_qs(urlsplit(sent.url).query).get("id", [])))
-    visit(page, served.url)
-    page.locator(".strip .mark").first.wait_for()
+    visit(page, f"{served.url}/#/?attention=all")
     attention = card(page, "Needs attention")
     shown = attention.locator("> ul .run-error").all_text_contents()
-    shown += [error for errors in attention.evaluate(READ_ALL_PAGES, "details .run-error") for error in errors]
+    attention.locator("summary").click()
+    failing = len(NAMES) - 1
+    while len(shown) < failing:
+        folded = attention.locator("details .run-error")
+        expect(folded).to_have_count(min(20, failing - len(shown)))
+        shown += folded.all_text_contents()
+        attention.get_by_role("button", name="Next").dispatch_event("click")
     assert sorted(shown) == sorted(kind.error for name, kind in kinds_by_name(200).items() if name != RECOVERED)
-    assert max(len(ids.split(",")) for ids in asked) == 50
+    assert max(len(ids.split(",")) for ids in asked) <= 50
 
 
 def test_role_trigger_has_pages_of_jobs(context, served):
@@ -148,18 +159,104 @@ def test_order_search_and_page_are_in_the_url(page, served):
         expect(listed(page)).to_have_text(dumps)
 
 
+def test_typing_goes_on_while_responses_are_late(page, served):
+    visit(page, served.url)
+    held = []
+    page.route("**/jobs/overview?q=*", lambda route: held.append(route))
+    search = page.get_by_label("Find a job")
+    search.press("s")
+    until(lambda: page.title() and held, "the page asks")
+    page.keyboard.type("item")
+    assert len(held) == 1  # so no response can overtake another
+
+    held.pop().continue_()
+    until(lambda: page.title() and held, "the page asks again")
+    assert "q=sitem&" in held[0].request.url
+    page.keyboard.type("ap-1")
+    held.pop().continue_()
+    page.unroute("**/jobs/overview?q=*")
+    expect(listed(page)).to_have_text([name for name in NAMES if name.startswith("sitemap-1")])
+    expect(search).to_have_value("sitemap-1")
+    expect(search).to_be_focused()
+
+
+def test_refresh_of_a_thousand_failing_jobs_loads_under_300_kb(page, tmp_path):
+    responses = []
+    page.on("requestfinished", lambda sent: responses.append(sent.response()))
+    with cron_jobs(tmp_path, 1000, all_failing=True, past_ms=DAY) as large:
+        visit(page, large.url)
+        expect(card(page, "Jobs")).to_contain_text("1 to 20 of 1,000")
+        expect(card(page, "Pools")).to_be_visible()
+        # A slow machine may have read a route twice, so the largest response of each counts.
+        sizes = Counter()
+        for response in [each for each in responses if each.request.resource_type == "fetch" and each.status == 200]:
+            url = urlsplit(response.url)
+            key = url.path, *sorted(parse_qs(url.query)), *parse_qs(url.query).get("id", [])
+            sizes[key] = max(sizes[key], len(response.body()))
+        page.goto("about:blank")
+    paths = {path for path, *_ in sizes}
+    assert {"/jobs/overview", "/attention", "/stats", "/pools"} <= paths
+    assert not paths & {"/jobs/status", "/jobs/recent"}
+    assert sizes.total() < 300_000, sizes
+    print("SIZES", sizes.total(), sizes)
+
+
+@pytest.mark.usefixtures("failing_requests")
+def test_older_node_is_named_and_the_rows_stay(page, served, tmp_path):
+    """During a rolling upgrade, a load balancer sends the page's requests to either release."""
+    with node(tmp_path / "data", build=extract_release(tmp_path / "released", release=EIGHTH_CODE)) as old:
+
+        def ask_older_node(route):
+            url = urlsplit(route.request.url)
+            route.fulfill(response=route.fetch(url=f"{old.url}{url.path}?{url.query}", headers={}))
+
+        page.route("**/jobs/overview?*", ask_older_node)
+        visit(page, served.url)
+        expect(page.get_by_role("main")).to_contain_text("An older node has responded")
+        expect(card(page, "Jobs")).to_have_count(0)
+        page.unroute_all(behavior="wait")
+        expect(listed(page)).to_have_count(20)
+
+        page.route("**/jobs/overview?*", ask_older_node)
+        page.get_by_label("Find a job").fill("sitemap")
+        expect(page.locator(".notice", has_text="out of date")).to_contain_text("An older node has responded")
+        expect(listed(page)).to_have_count(20)
+        page.unroute_all(behavior="wait")
+        expect(listed(page)).to_have_text([name for name in NAMES if name.startswith("sitemap")])
+        expect(page.locator(".notice", has_text="out of date")).to_have_count(0)
+
+
+def test_new_user_gets_no_empty_cards(page, tmp_path):
+    headings = page.get_by_role("heading", level=2)
+    with node(tmp_path / "empty") as empty:
+        visit(page, empty.url)
+        expect(headings).to_have_text(["Jobs"])
+        expect(card(page, "Jobs")).to_contain_text("There are no jobs. Declare them in the jobs configuration.")
+        expect(page.locator(".figures")).to_have_count(0)
+        page.goto("about:blank")
+    with node(tmp_path / "declared", {"hello": SUCCEEDS}) as declared:
+        visit(page, declared.url)
+        expect(headings).to_have_text(["Jobs"])
+        expect(page.locator("td[data-label='Last run']")).to_have_text("None yet")
+        press(page, "Trigger hello")
+        confirm(page, "Trigger")
+        expect(page.locator("td[data-label='Last run']")).to_contain_text("Succeeded")
+        expect(page.locator(".job-lane [data-kind=Succeeded]")).to_have_count(1)
+        expect(headings).to_have_text(["Jobs", "Outcomes"])
+        page.goto("about:blank")
+
+
 def test_only_what_has_changed_is_built(page, served):
     def built(*names):
         return page.evaluate("(names) => names.map((name) => built[name] ?? 0)", names)
 
     page.clock.install(time=START_MS / 1000)
     page.add_init_script(COUNT_ELEMENTS)
-    visit(page, served.url)
+    visit(page, f"{served.url}/#/?period=30d")  # this axis moves only every half hour
     row = card(page, "Jobs").locator(f"tr[data-key={NAMES[1]}]")
-    row.locator(".strip .mark").first.wait_for()
     page.evaluate("built = {}")
     for _ in range(2):
-        next_run = row.locator("[data-label=Next]")
+        next_run = row.locator("[data-label='Next run']")
         before = next_run.inner_text()
         page.clock.fast_forward(60_000)
         expect(next_run).not_to_have_text(before)

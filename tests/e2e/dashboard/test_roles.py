@@ -107,3 +107,22 @@ def test_address_with_a_role_signs_in_as_administrator(page, served):
     expect(page.locator("#nodes")).not_to_be_empty()
     press(page, "Trigger")
     expect(page.get_by_label("Arguments")).to_be_visible()
+
+
+@pytest.mark.parametrize(
+    ("name", "jobs", "triggers"),
+    [
+        ("support", ["deploy-web", "deploy-later"], 0),
+        ("ops", ["deploy-web", "deploy-later"], 2),
+        ("root", ["deploy-web", "payroll", "deploy-later"], 3),
+    ],
+)
+def test_overview_has_the_lanes_of_the_jobs_of_a_role(page, served, failed, name, jobs, triggers):
+    keep_signed_in(page, TOKENS[name])
+    visit(page, served.url)
+    listed = card(page, "Jobs")
+    expect(listed.locator("a.job")).to_have_text(jobs)
+    expect(listed.locator("tr:has(.job-lane [data-kind=Failed]) a.job")).to_have_text(jobs[:-1])
+    expect(listed.get_by_role("button", name="Trigger")).to_have_count(triggers)
+    visit(page, f"{served.url}/#/?q=payroll")
+    expect(listed.locator("a.job")).to_have_count(jobs.count("payroll"))

@@ -29,8 +29,10 @@ def test_charts_of_many_hourly_jobs(page):
         expect(card(page, "Jobs").locator("tbody tr")).to_have_count(20)
         job, failed = max(failures.items())  # the last by name, which only the search shows
         page.get_by_label("Find a job").fill(job)
-        link = page.locator(f"[data-label^=Failed] a[href*='job={job}&']")
-        expect(link).to_have_attribute("data-tip", f"{failed} of {len(runs) // 400} runs")
+        marks = page.locator(f"tr[data-key={job}] .job-lane [data-kind=Failed]")
+        expect(marks.first).to_be_attached()
+        names = [mark.get_attribute("aria-label") for mark in marks.all()]
+        assert sum(1 if name.startswith("Failed") else int(name.split()[0]) for name in names) == failed
         page.goto("about:blank")
 
 
@@ -43,7 +45,5 @@ def test_older_node_gives_the_same_figures(page, tmp_path):
         for job in ("works", "works", "fails"):
             ended(served, job)
         with page.expect_response(lambda response: "sum=jobs" in response.url and response.status == 400):
-            visit(page, f"{served.url}/#/")
+            visit(page, f"{served.url}/#at")
         expect(card(page, "Outcomes")).to_contain_text("2 succeeded, 1 failed.")
-        rates = card(page, "Jobs").locator("[data-label^=Failed]")
-        expect(rates).to_have_text(["100%", "0%"])

@@ -2,24 +2,18 @@
 
 import csv
 import re
-import sys
 from datetime import datetime
-from pathlib import Path
 from zoneinfo import ZoneInfo
 
 import pytest
 from playwright.sync_api import expect
 
+from tests.e2e.dashboard.support.axe import overflowing, violations
 from tests.e2e.dashboard.support.browser import NARROW, card, fact, keep_signed_in, press, row, visit
 from tests.e2e.dashboard.support.dialogs import DIALOGS
 from tests.e2e.dashboard.support.past import TOKEN
 from tests.e2e.dashboard.support.showcase import KEPT_OUTPUT, VIEWS, showcase
 
-AXE = Path(sys.prefix) / "npm" / "node_modules" / "axe-core" / "axe.min.js"
-VIOLATIONS = """async () => (await axe.run({ resultTypes: ["violations"] })).violations
-    .map((each) => `${each.id}: ${each.nodes[0].html} ${each.nodes[0].failureSummary}`)"""
-OVERFLOWING = """() => [document.documentElement, ...document.querySelectorAll(".card, dialog")]
-    .filter((each) => each.scrollWidth > each.clientWidth).map((each) => each.ariaLabel ?? each.localName)"""
 LAPTOP = {"width": 1280, "height": 800}
 ZONE = ZoneInfo("Asia/Kolkata")
 
@@ -46,7 +40,6 @@ def listed_ids(scope):
 
 @pytest.mark.parametrize("name", [*VIEWS, *DIALOGS])
 def test_accessible_and_fits(page, shown, name, request):
-    assert AXE.exists(), "`make e2e` installs axe-core"
     if name in ("missing-run", "trigger"):
         request.getfixturevalue("failing_requests")
     view, open_dialog = DIALOGS.get(name, (name, None))
@@ -55,11 +48,10 @@ def test_accessible_and_fits(page, shown, name, request):
         open_dialog(page)
         expect(page.get_by_role("dialog")).to_be_visible()
     assert not re.findall(r"(?i)\b(?:ledger|instants?|undefined|NaN)\b", page.locator("body").inner_text())
-    page.evaluate(f"() => {{ {AXE.read_text()} }}")
     for theme, size in (("light", LAPTOP), ("dark", NARROW)):
         page.emulate_media(color_scheme=theme)
         page.set_viewport_size(size)
-        assert (theme, page.evaluate(VIOLATIONS), page.evaluate(OVERFLOWING)) == (theme, [], [])
+        assert (theme, violations(page), overflowing(page)) == (theme, [], [])
 
 
 def test_overview_shows_problems_and_jobs(page, shown, failing_requests):
@@ -68,20 +60,17 @@ def test_overview_shows_problems_and_jobs(page, shown, failing_requests):
     expect(card(page, "Needs attention")).to_contain_text("export-invoices failed ")
     expect(card(page, "Needs attention")).to_contain_text("the search cluster is being upgraded")
     jobs = card(page, "Jobs")
-    expect(row(jobs, "transcode").locator("[data-label=Slots]")).to_have_text("4 of 4")
-    expect(row(jobs, "transcode").locator("[data-label=Queued]")).to_have_text("3")
-    expect(row(jobs, "transcode").locator("[data-label='Oldest wait']")).to_have_text(re.compile(r"\d+ (s|min)"))
-    expect(row(jobs, "send-digest").locator("[data-label=Next]")).to_have_text(re.compile(r"in \d"))
-    steps = shown.node.get("/stats?job=export-invoices")
-    failed, succeeded = (sum(step[key] for step in steps) for key in ("Failed", "Succeeded"))
-    expect(row(jobs, "export-invoices").locator("a.bad")).to_have_text(
-        f"{int(100 * failed / (failed + succeeded) + 0.5)}%"
-    )
-    recent = next(job["Runs"] for job in shown.node.get("/jobs/recent") if job["Job"] == "export-invoices")
-    strip = row(jobs, "export-invoices").locator(".strip")
-    expect(strip.locator(".mark.bad")).to_have_count(sum(run["Status"] == "Failed" for run in recent))
-    strip.locator(".mark").first.click()
-    expect(page.get_by_role("heading", level=1)).to_contain_text(recent[0]["Id"])
+    expect(row(jobs, "transcode").locator(".badge")).to_have_text(["4 running", "3 queued"])
+    expect(row(jobs, "reindex").locator(".badge")).to_have_text(["Paused", "2 queued"])
+    expect(page.locator(".figures a", has_text="Queued")).to_contain_text(re.compile(r"oldest for \d+ (s|min)"))
+    next_run = row(jobs, "send-digest").locator("[data-label='Next run'] > *")
+    expect(next_run).to_have_text([re.compile(r"in \d"), "At 06:30 on Monday to Friday (Europe/Paris)"])
+    [last] = shown.node.get("/runs?job=export-invoices&limit=1")
+    row(jobs, "export-invoices").get_by_role("link", name="Failed", exact=True).click()
+    expect(page.get_by_role("heading", level=1)).to_contain_text(last["Id"])
+    page.go_back()
+    row(jobs, "transcode").get_by_role("link", name="3 queued").click()
+    expect(page.locator("td .status")).to_have_text(["Queued"] * 3)
 
 
 def test_period_changes_chart_and_figures(page, shown):
@@ -302,4 +291,5 @@ def test_wrong_clock_of_viewer_is_ignored(page, shown):
     page.clock.set_system_time(datetime(2020, 1, 1, tzinfo=ZONE))
     visit(page, shown.views()["run"])
     page.get_by_role("link", name="Overview").click()
-    expect(row(card(page, "Latest failures"), shown.failed)).to_contain_text(re.compile("[56] h ago"))
+    expect(row(card(page, "Jobs"), "db-dump").locator("[data-label='Last run'] time")).to_have_text("12 h ago")
+    expect(row(card(page, "Jobs"), "db-dump").locator(".job-lane [data-kind=Failed]")).to_have_count(1)

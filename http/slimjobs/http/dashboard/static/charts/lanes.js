@@ -162,7 +162,7 @@ export function laneChart(axis, marks, urlOf) {
 }
 
 /**
- * The labels above the lanes. A narrow screen leaves out every second one.
+ * The labels above the lanes. A narrow screen leaves out the minor ones.
  *
  * @param {Axis} axis
  */
@@ -171,8 +171,9 @@ export function laneAxis(axis) {
   /** @type {(position: number, text: string, name: string | false) => SVGElement} */
   const label = (position, text, name) => svg("text", { class: name, x: percentage(position), y: 13 }, text);
   const labels = timeTicks(axis, MAX_TICKS).map((tick, index) => {
-    const hasRoom = Math.abs(tick.position - present) >= NOW_LABEL_ROOM;
-    return hasRoom && label(tick.position, tick.label, index % 2 === 1 && "minor");
+    const distance = Math.abs(tick.position - present);
+    const isMinor = index % 2 === 1 || distance < 2 * NOW_LABEL_ROOM;
+    return distance >= NOW_LABEL_ROOM && label(tick.position, tick.label, isMinor && "minor");
   });
   return svg("svg", { class: "lane-axis", "aria-hidden": "true" }, labels, label(present, "now", "now"));
 }

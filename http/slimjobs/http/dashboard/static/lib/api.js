@@ -143,6 +143,8 @@ const OLDER_NODE =
 /**
  * A release that lacks a route or a parameter refuses the request. Another node may accept it, so the error that
  * replaces the refusal is a temporary one: a source keeps its value, and reads again.
+ *
+ * @returns {never}
  */
 function explainOlderNode(error) {
   const lacksRoute = error.status === 405 || (error.status === 404 && error.message.includes("path does not exist"));

@@ -6,7 +6,7 @@ import { causeText } from "../lib/causes.js";
 import { describeSchedule } from "../lib/cron.js";
 import { h, lazy } from "../lib/dom.js";
 import { MINUTE, SECOND, ZONE, count, duration, number } from "../lib/format.js";
-import { isExternal, mayUse } from "../lib/service.js";
+import { isExternal, may, mayUse } from "../lib/service.js";
 import { currentUrl, queryString, runUrl, runsUrl, scheduleUrl } from "../lib/urls.js";
 import { absence } from "./absence.js";
 import { withLinks } from "./description.js";
@@ -250,6 +250,14 @@ function controls(jobs, text, sort) {
   );
 }
 
+/** @param {number} jobs how many there are, whatever the search is */
+function emptyNote(jobs) {
+  if (jobs) return note(absence("No job has such a name or description."));
+  const command = h("code", null, "slimjobs import");
+  const advice = may("admin") && [" Declare them in the jobs configuration. ", command, " makes one from a crontab."];
+  return note(absence("There are no jobs."), advice);
+}
+
 /** @param {import("./job-rows.js").JobRows} rows */
 export function jobsCard({ overview, axis, page: current }) {
   const { Total: total, Totals: totals } = overview;
@@ -258,11 +266,10 @@ export function jobsCard({ overview, axis, page: current }) {
   const text = currentUrl().query.q ?? "";
   const { sort } = choiceInUrl();
   const page = { items: jobs, parameter: "page", current, size: PAGE_SIZE, total };
-  const emptyText = totals.Jobs ? "No job has such a name or description." : "There are no jobs.";
   const element = card("Jobs", [laneLegend(jobs.flatMap(marksOf)), controls(totals.Jobs, text, sort)]);
   element.classList.add("job-list");
   return lazy(element, [page, axis, totals.Jobs, text, sort], () => [
-    jobs.length ? jobsTable(jobs, axis) : note(absence(emptyText)),
+    jobs.length ? jobsTable(jobs, axis) : emptyNote(totals.Jobs),
     pageButtons(page, "jobs"),
   ]);
 }

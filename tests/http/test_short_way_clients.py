@@ -1,6 +1,9 @@
 """Short requests have no task that watches their client, and may never wait. Neither must harm the node."""
 
+import gc
 import threading
+import tracemalloc
+import urllib.parse
 from collections import Counter
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
@@ -174,6 +177,23 @@ async def test_half_closed_client_has_a_limited_time_for_an_export(seconds, is_w
     assert received.endswith(b"0\r\n\r\n") == is_whole
 
 
+async def test_stalled_upload_does_not_hold_its_parsed_query(internal_client):
+    query = "&".join(f"{number:x}" for number in range(2500))
+    head = f"POST /job/report?{query} HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n".encode()
+    async with await internal_client.connect() as stream:
+        tracemalloc.start()
+        try:
+            await stream.send_all(head)
+            await internal_client.get("/health")
+            gc.collect()  # empties the free lists of the interpreter
+            held = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(True, urllib.parse.__file__)])
+        finally:
+            tracemalloc.stop()
+        await stream.send_all(b"{}")
+        assert (await stream.receive_some()).startswith(b"HTTP/1.1 202 ")
+    assert sum(each.size for each in held.traces) < 2 * len(query)
+
+
 @pytest.fixture
 async def passes(nursery):
     """Counts the passes of the event loop. The node's program can make a turn in each."""
@@ -215,7 +235,9 @@ async def test_pipelined_requests_get_one_response_in_a_pass(target, client, res
 
 
 @pytest.mark.parametrize("target", NEVER_WAITING)
-async def test_streams_of_http2_hold_up_neither_the_node_nor_other_clients(target, node, secure_client, responses_by_pass):
+async def test_streams_of_http2_hold_up_neither_the_node_nor_other_clients(
+    target, node, secure_client, responses_by_pass
+):
     streams = CONFIG.h2_max_concurrent_streams
     is_flooding = True
 

@@ -29,11 +29,14 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http
 
 
 class ShortRequest(NamedTuple):
-    """A request that takes the short way."""
+    """A request that takes the short way.
+
+    Its query is not parsed: a stalled upload would hold the result, which may be forty times as large.
+    """
 
     route: Route
     path_values: Mapping[str, str]
-    query: Mapping[str, list[str]]
+    query_string: bytes
 
 
 class ShortWay:
@@ -49,10 +52,9 @@ class ShortWay:
         if found is None:
             return None
         route, path_values = found
-        if not route.short:
+        if not route.short or route.is_long_poll(parse_query(query_string)):
             return None
-        query = parse_query(query_string)
-        return None if route.is_long_poll(query) else ShortRequest(route, path_values, query)
+        return ShortRequest(route, path_values, query_string)
 
     async def serve(
         self,
@@ -75,7 +77,7 @@ class ShortWay:
     async def _respond(
         self, request: ShortRequest, headers: Mapping[bytes, bytes], context: RequestContext, buffered: BufferedBody
     ) -> HttpResponse | StreamingResponse | None:
-        route, path_values, query = request
+        route, path_values, query_string = request
         body: bytes | None = b""
         if route.body is not None:
             limit = route.body_limit(self._api.settings)
@@ -89,8 +91,9 @@ class ShortWay:
                 return too_large(limit, context.path)
         if body is None:
             return plain_problem(408, DETAILS[408], context.path) if buffered.has_timed_out else None
+        raw = RawRequest(route.method, path_values, parse_query(query_string), headers, body)
         try:
-            return await route.respond(self._api, context, RawRequest(route.method, path_values, query, headers, body))
+            return await route.respond(self._api, context, raw)
         except Exception:  # the client must get a response after any error
             log.exception("a route failed", method=route.method, path=context.path)
             return plain_problem(500, DETAILS[500], context.path)

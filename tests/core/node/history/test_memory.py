@@ -13,6 +13,7 @@ from slimjobs.core.node.history import api, live
 from slimjobs.core.node.history.live import READERS
 from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.core.node.memory.reservations import READ_BYTES, Reservation, Share
+from slimjobs.core.node.read_queue import ReadQueue
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded
@@ -93,8 +94,10 @@ async def test_queries_without_memory_run_one_at_a_time(tmp_path, monkeypatch):
 
 
 async def test_turn_that_comes_at_the_deadline_is_a_timeout(tmp_path, monkeypatch):
+    acquire = ReadQueue.acquire
+
     async def acquire_late(turns):
-        turns.acquire_nowait()
+        await acquire(turns)
         with trio.CancelScope(shield=True):  # a task that has been woken runs a little later
             await trio.sleep(2 * live.QUERY_SECONDS)
 
@@ -102,6 +105,6 @@ async def test_turn_that_comes_at_the_deadline_is_a_timeout(tmp_path, monkeypatc
         await node.history.read(lambda _: None, viewer=ADMINISTRATOR)
         with monkeypatch.context() as patch:
             patch.setattr(live, "QUERY_SECONDS", 0.01)
-            patch.setattr(trio.Semaphore, "acquire", acquire_late)
+            patch.setattr(ReadQueue, "acquire", acquire_late)
             with pytest.raises(api.HistoryTimeout):
                 await node.history.read(lambda _: None, viewer=ADMINISTRATOR)

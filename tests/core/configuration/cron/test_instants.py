@@ -13,6 +13,8 @@ from slimjobs.core.configuration.cron import CronExpression, Timetable, parse_cr
 from tests.core.configuration.support.wall_clock import brute_force_instants, ms
 from tests.support.work import lines_of
 
+HOUR_MS = 3_600_000
+
 
 def utc(text: str) -> int:
     return ms(datetime.fromisoformat(text).replace(tzinfo=UTC))
@@ -136,6 +138,28 @@ def test_instants_match_brute_force(zone: str) -> None:
                     counted = timetable.count(found[first], found[last])
                     assert counted == len(found[first:]) - len(found[last:]) + 1, (expression.text, zone, day)
                     assert timetable.latest(found[last] + 59_999, found[first]) == found[last]
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize(
+    ("zone", "days"), [*CHANGES.items(), ("Pacific/Apia", ("2011-12-30",)), ("America/Havana", ("2026-11-01",))]
+)
+def test_bursts_have_each_instant_once(zone: str, days: tuple[str, ...]) -> None:
+    choice = random.Random(zone)
+    around_changes = map(parse_cron, ("30 2 * * *", "0 2,3 * * *", "*/20 * * * *", "30 0,1 * * *"))
+    for expression in (*around_changes, *islice(expressions(len(zone)), 4)):
+        timetable = Timetable(expression, zone)
+        for midnight in map(utc, days):
+            instants = list(timetable.upto(midnight - 13 * HOUR_MS, midnight + 30 * HOUR_MS))
+            for begin in range(midnight - 12 * HOUR_MS, midnight + 18 * HOUR_MS, HOUR_MS // 2):
+                end = begin + choice.choice((0, 1, HOUR_MS, 12 * HOUR_MS))
+                span = choice.choice((1, 90_000, HOUR_MS, 48 * HOUR_MS))
+                left = [instant for instant in instants if begin <= instant <= end]
+                for first, last, count in timetable.bursts(begin, end, span):
+                    assert (first, last) == (left[0], left[count - 1]), (expression.text, begin, end)
+                    assert last - first < span
+                    del left[:count]
+                assert not left, (expression.text, begin, end)
 
 
 @pytest.mark.slow

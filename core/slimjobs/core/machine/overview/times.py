@@ -24,6 +24,7 @@ MAX_SKIPS: Final = 10_000
 """After so many rows of a job's ledgers, each further schedule adds only its latest skip."""
 
 SCHEDULES_PER_STEP: Final = 250
+SKIPS_PER_STEP: Final = 250
 TIMINGS_PER_STEP: Final = 10
 
 
@@ -39,7 +40,7 @@ class _Timing(NamedTuple):
     not_after: str | None = None
 
 
-def in_steps(state: State, jobs: Sequence[str]) -> Iterator[list[Schedule]]:
+def _in_steps(state: State, jobs: Sequence[str]) -> Iterator[list[Schedule]]:
     """The schedules of these names, in lists that each take one step. Those that are removed meanwhile are left out."""
     ids = [schedule for job in jobs for schedule in state.schedules.by_job.get(job, ())]
     for start in range(0, len(ids), SCHEDULES_PER_STEP):
@@ -50,7 +51,7 @@ def in_steps(state: State, jobs: Sequence[str]) -> Iterator[list[Schedule]]:
 def next_time(state: State, jobs: Sequence[str]) -> Generator[None, None, int | None]:
     """When the first schedule of these names is due. Paused and ended ones are not."""
     firsts = []
-    for schedules in in_steps(state, jobs):
+    for schedules in _in_steps(state, jobs):
         due = [each.next_due for each in schedules if each.paused_since == NEVER and each.next_due != NEVER]
         if due:
             firsts.append(min(due))
@@ -62,10 +63,14 @@ def next_time(state: State, jobs: Sequence[str]) -> Generator[None, None, int | 
 def marks_of_times(state: State, jobs: Sequence[str], axis: Axis) -> Generator[None, None, list[Mark]]:
     """The marks of the schedules of these names."""
     times = _Times(axis, state.level)
-    for schedules in in_steps(state, jobs):
+    for schedules in _in_steps(state, jobs):
+        skips_before = times.skips
         for schedule in schedules:
             times.add_skipped(schedule)
             times.add_coming(schedule)
+            if times.skips - skips_before >= SKIPS_PER_STEP:
+                skips_before = times.skips
+                yield
         if len(schedules) == SCHEDULES_PER_STEP:
             yield
     yield from times.compute_timings()
@@ -79,7 +84,7 @@ class _Times:
         self.lane = LaneBuilder(axis)
         self._axis = axis
         self._level = level
-        self._skips = 0
+        self.skips = 0
         self._timings: dict[MarkKind, dict[_Timing, tuple[int, ScheduleId]]] = {
             MarkKind.SKIPPED: {},
             MarkKind.COMING: {},
@@ -89,14 +94,14 @@ class _Times:
     def add_skipped(self, schedule: Schedule) -> None:
         axis, plan = self._axis, schedule.plan
         for first, last, count in ledger.skips(schedule.ledger):
-            self._skips += 1
+            self.skips += 1
             if first == last:
                 self._add(MarkKind.SKIPPED, first, last, count, schedule.schedule)
             elif last >= axis.from_ms and first < axis.to_ms:
                 timing = _Timing(plan.expression, plan.time_zone, first, last, count)
                 if not self._count_timing(MarkKind.SKIPPED, timing, schedule):
                     self._add_whole_range(timing, 1)
-            if self._skips > MAX_SKIPS:
+            if self.skips > MAX_SKIPS:
                 return
 
     def add_coming(self, schedule: Schedule) -> None:

@@ -7,10 +7,13 @@ If the history cannot answer, the rows are returned without its part.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Final, TypeVar
 
 import msgspec
+import trio
 from msgspec.structs import asdict, replace
 
 from slimjobs.core.decide.errors import Refusal
@@ -28,9 +31,10 @@ from slimjobs.http.routes import examples, parameters
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.runs.history import START_HEADERS
 from slimjobs.http.routes.runs.history_lists import start_headers
+from slimjobs.http.routes.runs.runs import HISTORY_SECONDS
 from slimjobs.projections.history.marks import Axis, Mark, MarkKind, lane_of
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
-from slimjobs.projections.history.views import HistoryCondition, HistoryResult, HistoryStatus
+from slimjobs.projections.history.views import HistoryCondition, HistoryResult, HistoryStart, HistoryStatus
 from slimjobs.projections.views import RunRow, ScheduleRow
 
 MAX_AXIS_DAYS: Final = 366
@@ -195,7 +199,8 @@ async def show_overview(api: ApiContext, context: RequestContext, arguments: par
         active=[_run_json(run, viewer) for run in page.oldest_active],
         queue=[_run_json(run, viewer) for run in page.oldest_queued],
     )
-    return json_response(200, overview, index, () if past is None else start_headers(past.start))
+    start = HistoryStart(at=axis.now_ms) if past is None else past.start  # without the history, no past is covered
+    return json_response(200, overview, index, start_headers(start))
 
 
 def _axis(arguments: parameters.RouteArguments, now_ms: int) -> Axis:
@@ -214,12 +219,11 @@ def _axis(arguments: parameters.RouteArguments, now_ms: int) -> Axis:
 async def _from_history(
     api: ApiContext, viewer: Rights, index: int, query: Callable[[HistoryQueries], _T]
 ) -> _T | None:
-    """The result as of at least this index; None if the query fails. It does not wait for a store that is rebuilt."""
+    """The result as of at least this index; None if the query fails. It waits little for a store that is rebuilt."""
     is_ready = api.service.history.health.condition in (HistoryCondition.COMPLETE, HistoryCondition.GAPS)
-    try:
-        return await api.service.history.read(query, viewer=viewer, wait=is_ready, read_index=index)
-    except HistoryError:
-        return None
+    with trio.move_on_after(math.inf if is_ready else HISTORY_SECONDS), suppress(HistoryError):
+        return await api.service.history.read(query, viewer=viewer, read_index=index)
+    return None
 
 
 def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> OverviewJobJson:

@@ -44,16 +44,17 @@ _IS_FAILURE: Final = f"status = {_FAILED} AND {NOT_SUCCEEDED} AND reason IS NOT 
 
 # Times are enough for a run that clearly ended before the dismissal. Decoding the others finds their place in the log.
 _IS_DISMISSED: Final = """EXISTS (
-    SELECT 1 FROM dismissals
-    WHERE dismissals.job IN (runs.job, (SELECT name FROM definitions WHERE number = runs.definition))
+    SELECT 1 FROM dismissals WHERE dismissals.job = {job}
     AND dismissals.seq > runs.seq AND (runs.ended_at < dismissals.at OR failure_seq(runs.body) < dismissals.seq))"""
+
+_DEFINITION_NAME: Final = "(SELECT name FROM definitions WHERE number = runs.definition)"
+"""It differs from the job's name for a run of `Default`, whose dismissal covers all names that ran under it."""
 
 _JOB_IS_REMOVED: Final = f"""EXISTS (
     SELECT 1 FROM definitions WHERE number = runs.definition AND replaced IS NOT NULL
     AND NOT EXISTS (SELECT 1 FROM subjects WHERE key = '{value_key(ChangeTopic.DEFINITION, "")}' || name))"""
 
 _FAILED_ITEMS: Final = f"SELECT 1 FROM {ITEMS.format('runs.id')} AND {NOT_SUCCEEDED}"
-_ITEMS_ARE_RETRIED: Final = f"EXISTS ({_FAILED_ITEMS}) AND NOT EXISTS ({_FAILED_ITEMS} AND NOT {has_retry('item')})"
 
 
 def newest_unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int | None, count: int) -> list[int]:
@@ -100,7 +101,8 @@ def _candidates(scope: Scope, matching: Conditions) -> Conditions:
         f"""CASE WHEN {is_settled("runs.schedule")} THEN 0
         WHEN {has_retry("runs")} THEN 0
         WHEN typeof(schedule) = 'text' AND {has_visible_group} THEN 0
-        WHEN {_IS_DISMISSED} THEN 0
+        WHEN {_IS_DISMISSED.format(job="runs.job")} THEN 0
+        WHEN {_IS_DISMISSED.format(job=_DEFINITION_NAME)} THEN 0
         WHEN {_JOB_IS_REMOVED} THEN 0
         ELSE 1 END""",
         *seen.parameters,
@@ -121,12 +123,14 @@ def _unresolved_among(tables: Tables, scope: Scope, batch: list[int], *, once_pe
             FROM work CROSS JOIN runs AS other INDEXED BY runs_by_original
             WHERE other.retry_of = work.id AND NOT has_succeeded
         ) SELECT 1 FROM work WHERE is_later)"""
+    items_are_retried = f"""EXISTS ({_FAILED_ITEMS})
+        AND NOT EXISTS ({_FAILED_ITEMS} AND ({seen.sql} AND {has_retry("item")}) IS NOT TRUE)"""
     select = f"""SELECT seq, job FROM runs WHERE seq IN {EACH} AND CASE
         WHEN {is_settled(origin_schedule("runs"))} THEN 0
         WHEN retry_of IS NOT NULL AND {has_later_retry} THEN 0
-        WHEN {_ITEMS_ARE_RETRIED} THEN 0
+        WHEN {items_are_retried} THEN 0
         ELSE NOT is_replaced(body) END"""
-    rows = tables.tuples(tuple[int, str], "seq, job", select, (json_array(batch), *seen.parameters))
+    rows = tables.tuples(tuple[int, str], "seq, job", select, (json_array(batch), *seen.parameters * 2))
     for seq, job in sorted(rows, reverse=True):
         if (
             not once_per_job

@@ -11,7 +11,7 @@ from typing import Final
 
 import click
 
-from slimjobs.client import AttentionItem, Client, ClientError, RequestRefused, ServerTooOld
+from slimjobs.client import AttentionItem, Client, ClientError, RequestInvalid, RequestRefused, ServerTooOld
 from slimjobs.core.attention import AttentionKind
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import Row, connect, default_installation, read_json, sign_in_advice
@@ -19,6 +19,7 @@ from slimjobs.deploy.cli.printing.attention_text import failing_text, fold, make
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, with_local_times
 from slimjobs.deploy.cli.reports.failures import error_lines
+from slimjobs.deploy.cli.reports.further_failures import further_failure_lines, read_further_failures
 from slimjobs.deploy.cli.sources.older_attention import derive_attention
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.cli.sources.service_status import read_jobs
@@ -44,6 +45,9 @@ def status(url: str, as_json: bool) -> None:
     and problems of the service, such as an invalid configuration. Notices, such as a paused schedule, do not
     change the exit code. In a pipe and with --json, they go to stderr.
 
+    A terminal also shows up to three failures of the last 24 hours that nobody has retried or dismissed, even if
+    the job has succeeded since with another input. They do not change the exit code either.
+
     Also exits with 1 if the private jobs are hidden because a token was refused, or because the service that is
     installed on this machine needs sudo.
     """
@@ -54,6 +58,9 @@ def status(url: str, as_json: bool) -> None:
     # Scripts match the released lines, so only a terminal folds them, and shows the next try and the error.
     is_for_people = is_for_terminal() and not as_json
     lines = list(_terminal_lines(client, faults)) if is_for_people else [_line(each, _text(each)) for each in faults]
+    further = _further_lines(client, faults) if is_for_people else []
+    if further:
+        lines = [*(lines or ["no open faults"]), *further]
     running, queued = _count_runs(client)
     external = _external_caller(client)
     needs_sudo = external is not None and default_installation(url) is not None
@@ -94,6 +101,17 @@ def _terminal_lines(client: Client, faults: list[AttentionItem]) -> Iterator[str
                 yield f"  {errors[fault.subject]}"
         if command := next(filter(None, (each.entry.make_up_command for each in of_job)), None):
             yield f"{job}: {make_up_text(command)}"
+
+
+def _further_lines(client: Client, faults: list[AttentionItem]) -> list[str]:
+    """The unresolved failures, or why they are unknown. Nothing for an older node, which cannot tell."""
+    of_faults = {each.subject for each in faults if each.kind == AttentionKind.RUN_FAILED and each.subject}
+    try:
+        return further_failure_lines(read_further_failures(client, of_faults))
+    except (ServerTooOld, RequestInvalid):
+        return []
+    except ClientError as error:
+        return [f"recent failures cannot be read: {error}"]
 
 
 def _line(fault: AttentionItem, text: str) -> str:

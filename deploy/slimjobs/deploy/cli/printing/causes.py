@@ -1,0 +1,99 @@
+"""Says why a run failed in the user's words: "exit 1", "timed out after 90 min", "out of memory".
+
+The dashboard has the same words in `lib/causes.js`. One table of cases tests both. They are for terminals only, since
+scripts search piped output for the service's own reasons.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from slimjobs.deploy.cli.client import Row
+
+_WORDS: Final = {
+    "BackoffLimitExceeded": "no attempts left",
+    "Cancelled": "cancelled",
+    "ClusterRecovered": "outcome lost in a recovery",
+    "ContainerCannotRun": "could not start",
+    "ContainerLost": "container lost",
+    "ContainerStatusUnknown": "container lost",
+    "CreateRejected": "could not be created",
+    "DeadlineExceeded": "timed out",
+    "DeletionByPodGC": "machine lost",
+    "DeletionByTaintManager": "evicted",
+    "Evicted": "evicted",
+    "EvictionByEvictionAPI": "evicted",
+    "Failed": "no reason given",
+    "FailedIndexes": "some of its pods failed",
+    "ImagePullBackOff": "image could not be pulled",
+    "Interrupted": "stopped from outside",
+    "ItemsFailed": "items failed",
+    "JobVanished": "deleted from outside",
+    "KeeperLost": "its supervisor was killed",
+    "Lost": "disappeared",
+    "MaxFailedIndexesExceeded": "too many of its pods failed",
+    "NodeLost": "node stopped or lost",
+    "NodeShutdown": "machine shut down",
+    "OOMKilled": "out of memory",
+    "PodDeleted": "pod deleted",
+    "PodFailurePolicy": "ended by its failure policy",
+    "PreemptionByScheduler": "preempted",
+    "StartDeadlineExceeded": "did not start in time",
+    "StartError": "could not start",
+    "Terminated": "machine shut down",
+    "TerminationByKubelet": "evicted",
+}
+"""The reasons of runs and of attempts."""
+
+_ENDED_BY_ATTEMPT: Final = ("BackoffLimitExceeded", "PodFailurePolicy")
+"""The reasons of a run whose cause is the end of its last attempt."""
+
+_PLAIN_EXITS: Final = ("", "Error", "Completed")
+"""The reasons of an attempt whose exit code says more."""
+
+_LAST_ATTEMPT: Final = re.compile(r"(?:the only attempt failed|attempts failed, the last): ([\w:]+)")
+
+
+def cause_text(run: Row) -> str:
+    """The cause of a failed run of `GET /runs`. A reason that has no words here stays as it is.
+
+    Only `Failure`, which comes with the parameter `tail`, tells why the last attempt ended.
+    """
+    reason: str = run["Reason"]
+    start = run.get("StartTimestamp", -1)
+    seconds = (run.get("FinishTimestamp", -1) - start) // 1000
+    if reason == "DeadlineExceeded" and start >= 0 and seconds > 0:
+        return f"timed out after {_rounded_down(seconds)}"
+    items = run.get("Progress")
+    if reason == "ItemsFailed" and items and items["Failed"]:
+        return f"{items['Failed']:,} of {items['Total']:,} item{'' if items['Total'] == 1 else 's'} failed"
+    if reason in _ENDED_BY_ATTEMPT:
+        of_attempt = _attempt_reason(run)
+        if of_attempt.startswith("Init:"):
+            return "init container failed"
+        if of_attempt not in _PLAIN_EXITS:
+            return _WORDS.get(of_attempt, of_attempt)
+        if run.get("ExitCode"):
+            return f"exit {run['ExitCode']}"
+    return _WORDS.get(reason, reason)
+
+
+def output_has_error(run: Row) -> bool:
+    """Whether the run's last line of output can be its error. A killed program has printed only its progress."""
+    return run["Reason"] in _ENDED_BY_ATTEMPT and _attempt_reason(run) in (*_PLAIN_EXITS, "StartError")
+
+
+def _attempt_reason(run: Row) -> str:
+    found = _LAST_ATTEMPT.search(run.get("Failure", ""))
+    return found[1] if found else ""
+
+
+def _rounded_down(seconds: int) -> str:
+    """A run ends a little after its deadline. Rounding down gives the number that the user has set."""
+    if seconds < 120:
+        return f"{seconds} s"
+    if seconds < 7200:
+        return f"{seconds // 60} min"
+    hours, minutes = divmod(seconds // 60, 60)
+    return f"{hours} h {minutes} min" if minutes else f"{hours} h"

@@ -1,0 +1,86 @@
+"""The failures that `slimjobs status` shows in a terminal below the faults.
+
+A job's next success ends its fault, even if that run had another input. So one customer's failed invoice would
+otherwise vanish behind the next customer's. The node decides which failures are unresolved, and this chooses among them
+as the dashboard's `further-failures.js` does.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection
+from typing import Final, NamedTuple
+
+from slimjobs.client import Client
+from slimjobs.core.terminal_text import plain_text
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.printing.causes import cause_text, output_has_error
+from slimjobs.deploy.cli.printing.run_text import input_text
+from slimjobs.deploy.cli.printing.tables import local_time, truncate
+from slimjobs.deploy.cli.reports.failures import LAST_LINES
+
+MAX_SHOWN: Final = 3
+MAX_READ: Final = 30
+PERIOD_MS: Final = 86_400_000
+
+
+class FurtherFailures(NamedTuple):
+    runs: list[Row]
+    """The runs to show, with their errors. The one that failed last comes first."""
+    has_more: bool
+
+
+def read_further_failures(client: Client, of_faults: Collection[str]) -> FurtherFailures:
+    """The unresolved failures of the last 24 hours, but for the runs with these ids. Raises `ClientError`.
+
+    Each job's latest failure has priority, so that a job which fails every minute hides no other.
+    """
+    since = int(time.time() * 1000) - PERIOD_MS
+
+    def read(unresolved: str, limit: int) -> list[Row]:
+        return _list_runs(client, f"unresolved={unresolved}&from={since}&limit={limit}")
+
+    found = read("latest", min(MAX_READ, len(of_faults) + MAX_SHOWN + 1))
+    if found and sum(run["Id"] not in of_faults for run in found) <= MAX_SHOWN:
+        found += read("all", MAX_READ)
+    chosen = _choose(found, of_faults)
+    has_more = any(run["Id"] not in of_faults and run["Id"] not in chosen for run in found)
+    runs = _list_runs(client, f"id={','.join(chosen)}&tail={LAST_LINES}") if chosen else []
+    return FurtherFailures(sorted(runs, key=lambda run: -run["FinishTimestamp"]), has_more)
+
+
+def _list_runs(client: Client, query: str) -> list[Row]:
+    """Asks each node only once, so that `status` does not wait for a history that is unavailable."""
+    return list(client.transport.request("GET", f"/runs?{query}", pauses=client.transport.new_pauses()).body)
+
+
+def _choose(runs: list[Row], of_faults: Collection[str]) -> list[str]:
+    """The ids of the first runs that differ from each other and from the faults' runs in their job or input."""
+    shown = {(run["Job"], input_text(run)) for run in runs if run["Id"] in of_faults}
+    chosen = []
+    for run in runs:
+        work = run["Job"], input_text(run)
+        if work not in shown:
+            chosen.append(run["Id"])
+        shown.add(work)
+    return chosen[:MAX_SHOWN]
+
+
+def further_failure_lines(failures: FurtherFailures) -> list[str]:
+    """Two lines for each run, like those of a fault, and how to get rid of them."""
+    lines = []
+    for run in failures.runs:
+        subject = " ".join(filter(None, (run["Job"], truncate(input_text(run)))))
+        lines.append(f"{subject}: failed at {local_time(run['FinishTimestamp'])}; slimjobs retry {run['Id']}")
+        lines.append(f"  {_error(run)}")
+    if failures.has_more:
+        lines.append("more failures are unresolved; they are among: slimjobs history --failed --since 24h")
+    if failures.runs:
+        lines.append("if you do not need this work: slimjobs dismiss JOB")
+    return lines
+
+
+def _error(run: Row) -> str:
+    output = plain_text(run.get("Output", "")) if output_has_error(run) else ""
+    last_line = output.rstrip().rpartition("\n")[2].strip().expandtabs()
+    return ": ".join(filter(None, (cause_text(run), truncate(last_line))))

@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import expect
 
 from slimjobs.testing import Simulation
-from tests.e2e.dashboard.support.browser import card, fact, row, visit
+from tests.e2e.dashboard.support.browser import card, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, ended, post, runs_of
 from tests.support.nodes import node, slimjobs
 from tests.support.processes import until
@@ -41,21 +41,19 @@ def test_lines_are_those_of_status_and_failures_hide_no_pause(page, served):
     status = json.loads(slimjobs("status", "--json", "--url", served.url).stdout)
     visit(page, served.url)
     attention = card(page, "Needs attention")
-    for text in ("paused is paused", "limited is limited to 1 slot", "The pool all is paused"):
+    for text in ("paused is paused", "limited is limited to 1", "The pool 'all' is paused"):
         expect(attention.get_by_text(text)).to_be_visible()
     attention.get_by_text("3 more").click()
     jobs = attention.locator("li p > a:first-child").all_inner_texts()
     assert sorted(jobs) == sorted(status["Jobs"]) == sorted(JOBS.keys() - {"fixed"})
     expect(attention.locator("li:has(a)")).to_have_count(len(jobs) + len(status["Problems"]))
-    expect(page.get_by_role("heading", level=2)).to_contain_text(["Needs attention", "Running", "Jobs"])
 
 
 def test_retried_run_leads_to_its_retry(page, served):
     retry, failed = (run["Id"] for run in runs_of(served, "fixed"))
-    visit(page, served.url)
-    failure = row(card(page, "Latest failures"), failed)
+    visit(page, f"{served.url}/#runs?job=fixed")
+    failure = row(card(page, "Results"), failed)
     expect(failure).to_contain_text("Retried")
-    expect(failure.get_by_role("button")).to_have_count(0)
     failure.get_by_role("link", name=failed).click()
     expect(page.get_by_role("button", name="Retry again")).to_be_visible()
     expect(page.locator(".page-header .primary")).to_have_text("Open retry")
@@ -78,14 +76,16 @@ def test_next_try_is_named_until_it_is_cancelled(page, served):
     expect(line).to_have_count(0)
 
 
-def test_notice_comes_last_with_its_remedy_and_ends_by_itself(page, served):
+def test_notice_of_a_pause_comes_last_and_offers_resume(page, served):
     schedule = served.client.request("POST", "/job-schedules/fixed", {"Schedule": "@daily", "Paused": True}).body["Id"]
     visit(page, served.url)
     last = card(page, "Needs attention").get_by_role("listitem").last
     expect(last).to_contain_text("Notice: fixed: its schedule '@daily' has been paused since")
-    expect(last.locator("code")).to_have_text(f"slimjobs schedule resume fixed/{schedule}")
-    served.client.request("DELETE", f"/job-schedules/fixed/{schedule}")
+    expect(last).not_to_contain_text("slimjobs")
+    press(last, "Resume the schedule of fixed")
     expect(last).to_contain_text("is limited")
+    assert not served.get(f"/job-schedules/fixed/{schedule}")["Paused"]
+    served.client.request("DELETE", f"/job-schedules/fixed/{schedule}")
 
 
 def test_lines_offer_their_run_and_a_dismissal(page, served):
@@ -103,6 +103,7 @@ def test_lines_offer_their_run_and_a_dismissal(page, served):
     cluster["Members"].append(cluster["Members"][0] | {"Name": "lost", "LastContactMs": -1})
     page.route(re.compile(r"\d/cluster"), lambda route: route.fulfill(json=cluster))
     page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=entries))
+    page.route(re.compile("unresolved="), lambda route: route.fulfill(json=[]))
     visit(page, served.url)
     attention = card(page, "Needs attention")
     controls = ["Changes", "Open run", "Dismiss", "Dismiss", "Open run"]
@@ -147,4 +148,51 @@ def test_failure_counts_the_failing_schedules_and_names_the_newest(page):
         attention = card(page, "Needs attention")
         expect(attention).to_contain_text("report (globex) failed")
         expect(attention).to_contain_text("2 schedules are failing, the newest is globex.")
+        expect(attention.locator("code")).to_have_text(simulation.client.attention()[0].make_up_command)
         page.close()  # it would poll the ended simulation
+
+
+def test_many_skipped_or_paused_schedules_of_a_job_share_one_line(page):
+    paused = [{"Schedule": f"{minute} 1 * * *"} for minute in range(20)]
+    with Simulation({"Configurations": {job: {"Command": [job]} for job in ("report", "rest")}}) as simulation:
+        client = simulation.client
+        for number in range(30):
+            body = {"Schedule": "0 1 * * *", "StartingDeadlineSeconds": 60, "Args": [str(number)]}
+            client.request("PUT", f"/job-schedules/report/customer-{number}", body)
+        for schedule in paused:
+            client.request("POST", "/job-schedules/rest", {**schedule, "Paused": True})
+        simulation.outage(2 * 3600)
+        simulation.advance(60)
+        visit(page, simulation.url)
+        attention = card(page, "Needs attention")
+        expect(attention.get_by_role("listitem")).to_contain_text(
+            ["30 schedules are affected", "20 schedules are paused"]
+        )
+        expect(attention.get_by_role("listitem")).to_have_count(2)
+        expect(attention.locator("summary")).to_have_count(0)
+        expect(attention.locator("code")).to_have_text(client.attention()[0].make_up_command)
+        attention.get_by_role("link", name="Open schedules").click()
+        expect(card(page, "All schedules").get_by_role("button", name="Resume")).to_have_count(20)
+        page.close()
+
+
+@pytest.mark.parametrize("count", [60, pytest.param(1000, marks=pytest.mark.release_check)])
+def test_many_failing_jobs_are_counted_but_loaded_only_on_request(page, count):
+    names = [f"job-{number:04}" for number in range(count)]
+    jobs = {name: {"Command": ["work"], "BackoffLimit": 0} for name in names}
+    with Simulation({"Configurations": jobs}) as simulation:
+        for name in names:
+            simulation.job(name, exit_codes=[1], output="a line of the stack, with its file and its number\n" * 20)
+            simulation.client.trigger(name)
+        simulation.advance(60)
+        responses = []
+        page.on("response", lambda got: re.search(r"/attention|/runs\?", got.url) and responses.append(got))
+        visit(page, simulation.url)
+        assert sum(int(got.headers.get("content-length", 0)) for got in responses) in range(10_000, 80_000)
+        attention = card(page, "Needs attention")
+        attention.get_by_text(f"{count - 5:,} more").click()
+        press(attention, "Show all")
+        press(attention, "Next")
+        expect(attention.locator("details .run-error")).to_have_count(20)
+        expect(attention.locator("details li").first).to_contain_text(f"{names[25]} failed")
+        page.close()

@@ -5,6 +5,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
+from slimjobs.testing import Simulation
 from tests.e2e.dashboard.support.browser import NARROW, card, keep_signed_in, press, row, visit
 from tests.e2e.dashboard.support.jobs import post, runs_of
 from tests.support.nodes import node
@@ -27,9 +28,9 @@ JOBS = {
     "album": {"GroupOf": ["item"], **PRIVATE},
 }
 ERRORS = {
-    "album": "1 of 1 items did not succeed",
+    "album": "",
     "item": "bad item",
-    "silent": "Error with exit code 3",
+    "silent": "",
     "long": f"{'x' * 300}…",
     "dump": MARKUP,
 }
@@ -73,13 +74,12 @@ def test_lists_show_errors_and_read_each_output_once(page, served):
     page.set_viewport_size(NARROW)
     assert page.evaluate("document.documentElement.scrollWidth") == NARROW["width"]
 
-    row(page, "album").get_by_text(ERRORS["album"]).click()
+    row(page, "album").get_by_text("1 of 1 item").click()
     expect(errors_in(card(page, "Failed items"))).to_have_text([ERRORS["item"]])
     page.evaluate("location.hash = '#/'")
-    for job in ("dump", "silent"):
-        line = card(page, "Needs attention").get_by_role("listitem").filter(has_text=job)
-        expect(line.locator(".run-error")).to_have_text(ERRORS[job])
-    expect(card(page, "Latest failures")).to_contain_text(MARKUP)
+    lines = card(page, "Needs attention").get_by_role("listitem")
+    expect(lines.filter(has_text="dump").locator(".run-error")).to_have_text(MARKUP)
+    expect(lines.filter(has_text="silent")).to_contain_text("(exit 3)")
     page.evaluate("location.hash = '#/dump'")
     expect(errors_in(card(page, "Runs"))).to_have_text([MARKUP])
     [dump] = runs_of(served, "dump")
@@ -123,3 +123,19 @@ def test_older_node_still_lists_its_runs(page, served):
     visit(page, f"{served.url}/#runs")
     expect(row(page, "dump")).to_contain_text("exit 3")
     expect(errors_in(page)).to_have_count(0)
+
+
+def test_last_line_before_a_timeout_is_no_error_and_the_page_of_the_run_has_the_reason(page):
+    job = {"Command": ["export"], "ActiveDeadlineSeconds": 5400}
+    with Simulation({"Configurations": {"export": job}}) as simulation:
+        simulation.job("export", takes=9000, output="row 5 of 9\n")
+        run = simulation.client.trigger("export")
+        simulation.advance(6000)
+        assert simulation.client.request("GET", "/runs?tail=1").body[0]["Output"] == "row 5 of 9\n"
+        for view in ("/", "runs", "/export"):
+            visit(page, f"{simulation.url}/#{view}")
+            expect(page.get_by_role("main")).to_contain_text("timed out after 90 min")
+            expect(page.get_by_role("main")).not_to_contain_text(re.compile("row 5|DeadlineExceeded"))
+        visit(page, f"{simulation.url}/#/export/{run.id}")
+        expect(page.get_by_role("main")).to_contain_text("DeadlineExceeded")
+        page.close()  # it would poll the ended simulation

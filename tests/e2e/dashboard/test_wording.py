@@ -13,6 +13,7 @@ from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import Rights
 from tests.e2e.dashboard.support.browser import card, fact, row, visit
 from tests.eventlog.events.support.samples import AT, EVENTS
+from tests.support.causes import CASES
 from tests.support.jobs import HeldJob, held_command
 from tests.support.nodes import node
 
@@ -80,6 +81,37 @@ def test_every_event_reads_as_a_sentence(apply):
     for text in apply("parts/sentences.js", "module.eventSentence(each)[0].textContent", events):
         assert re.fullmatch(r"[A-Z][a-z]* .+\.", text)
         assert not re.search("undefined|null|NaN|Object|instant|ledger", text)
+
+
+def test_causes_have_the_words_of_the_command_line(apply):
+    found = apply(
+        "lib/causes.js", "[module.causeText(each), module.outputHasError(each)]", (case.run for case in CASES)
+    )
+    assert found == [[case.words, case.output_has_error] for case in CASES]
+
+
+def test_only_what_the_service_adds_to_a_cause_is_its_detail(apply):
+    details = {
+        "BackoffLimitExceeded: the only attempt failed: Error with exit code 1": "",
+        "BackoffLimitExceeded: 2 attempts failed, the last: StartError (no file (x))": "no file (x)",
+        "DeadlineExceeded: not finished 5 s after its start": "",
+        "ImagePullBackOff: no such image": "no such image",
+        "JobVanished": "",
+    }
+    expression = "module.causeDetail({ Reason: each.split(':')[0], Failure: each })"
+    assert apply("lib/causes.js", expression, details) == list(details.values())
+
+
+def test_one_column_has_one_form_of_date(apply):
+    days_ago = {
+        (0, 0): r"\d\d:\d\d:\d\d",
+        (0, 1): r"(\w+ \d+|\d{4}-\d\d-\d\d) [\d:]+",
+        (0, 1, 400): r"[\d-]{10} [\d:]+",
+    }
+    column = "{ title: 'At', cell: (days) => module.time(Date.now() - days * 86400000) }"
+    expression = f"[...module.table([{column}], each, String).querySelectorAll('td')].map((cell) => cell.textContent)"
+    for texts, form in zip(apply("parts/widgets.js", expression, map(list, days_ago)), days_ago.values(), strict=True):
+        assert all(re.fullmatch(form, text) for text in texts), texts
 
 
 def test_failure_is_named_once(apply):

@@ -38,12 +38,14 @@ const WORDS = new Map([
   ["Lost", "disappeared"],
   ["MaxFailedIndexesExceeded", "too many of its pods failed"],
   ["NodeLost", "node stopped or lost"],
+  ["NodeShutdown", "machine shut down"],
   ["OOMKilled", "out of memory"],
   ["PodDeleted", "pod deleted"],
   ["PodFailurePolicy", "ended by its failure policy"],
   ["PreemptionByScheduler", "preempted"],
   ["StartDeadlineExceeded", "did not start in time"],
   ["StartError", "could not start"],
+  ["Terminated", "machine shut down"],
   ["TerminationByKubelet", "evicted"],
 ]);
 
@@ -53,7 +55,8 @@ const ENDED_BY_ATTEMPT = ["BackoffLimitExceeded", "PodFailurePolicy"];
 /** The reasons of an attempt whose exit code says more. */
 const PLAIN_EXITS = ["", "Error", "Completed"];
 
-const LAST_ATTEMPT = /(?:the only attempt failed|attempts failed, the last): (\w+)(?: with exit code -?\d+)?(?: \((.*)\))?/s;
+const LAST_ATTEMPT =
+  /(?:the only attempt failed|attempts failed, the last): ([\w:]+)(?: with exit code -?\d+)?(?: \((.*)\))?/s;
 
 /** @param {FailedRun} run */
 const attemptReason = (run) => run.Failure?.match(LAST_ATTEMPT)?.[1] ?? "";
@@ -76,12 +79,15 @@ function roundedDown(ms) {
  * @param {FailedRun} run
  */
 export function causeText(run) {
-  const { Reason: reason, ExitCode: code, StartTimestamp: start = -1, FinishTimestamp: end = -1, Progress: items } = run;
+  const { Reason: reason, ExitCode: code, Progress: items } = run;
+  const { StartTimestamp: start = -1, FinishTimestamp: end = -1 } = run;
   if (reason === "DeadlineExceeded" && start >= 0 && end - start >= SECOND)
     return `timed out after ${roundedDown(end - start)}`;
-  if (reason === "ItemsFailed" && items?.Failed) return `${number(items.Failed)} of ${count(items.Total, "item")} failed`;
+  if (reason === "ItemsFailed" && items?.Failed)
+    return `${number(items.Failed)} of ${count(items.Total, "item")} failed`;
   if (ENDED_BY_ATTEMPT.includes(reason)) {
     const ofAttempt = attemptReason(run);
+    if (ofAttempt.startsWith("Init:")) return "init container failed";
     if (!PLAIN_EXITS.includes(ofAttempt)) return WORDS.get(ofAttempt) ?? ofAttempt;
     if (code) return `exit ${code}`;
   }

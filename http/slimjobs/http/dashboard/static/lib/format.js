@@ -48,12 +48,22 @@ export function offset(ms) {
     : "UTC";
 }
 
-/** The time, with as much of the date as differs from today's, and its offset if that is not the present one. */
-export function shortTime(ms) {
-  const [at, today] = [new Date(ms), new Date(now())];
+/**
+ * The time, with as much of the date as differs from today's, and its offset if that is not the present one.
+ * With `formOf`, it has as much of the date as that time needs.
+ */
+export function shortTime(ms, formOf = ms) {
+  const [at, today] = [new Date(formOf), new Date(now())];
   const time = offset(ms) === offset(now()) ? clock(ms) : `${clock(ms)} ${offset(ms)}`;
   if (isoDate(at) === isoDate(today)) return time;
-  return `${at.getFullYear() === today.getFullYear() ? day(ms) : isoDate(at)} ${time}`;
+  return `${at.getFullYear() === today.getFullYear() ? day(ms) : isoDate(new Date(ms))} ${time}`;
+}
+
+/** The one of these times whose `shortTime` has most of the date; undefined if all are of today. */
+export function mostDated(times) {
+  const today = new Date(now());
+  const ofOtherDays = times.filter((ms) => isoDate(new Date(ms)) !== isoDate(today));
+  return ofOtherDays.find((ms) => new Date(ms).getFullYear() !== today.getFullYear()) ?? ofOtherDays[0];
 }
 
 /** "Mon 2026-03-02 14:05:09 UTC+1" */

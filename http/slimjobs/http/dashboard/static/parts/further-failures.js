@@ -68,20 +68,22 @@ export async function loadFurtherFailures(ofFaults) {
 export const allFailuresLink = ({ hasMore, from }) =>
   hasMore && link(runsUrl({ unresolved: "all", from }), "All unresolved failures");
 
+/** @type {(text: string, label: string, click: () => unknown) => HTMLElement} */
+const smallButton = (text, label, click) => button(text, click, /** @type {object} */ ({ kind: "small", label }));
+
 /** @param {Failure} run */
 export function failureLine(run) {
   const input = inputOf(/** @type {any} */ (run), MAX_INPUT_CHARACTERS);
   const failed = link(runUrl(run.Job, run.Id), "failed ", ago(run.FinishTimestamp));
   const cause = quiet(`(${run.error?.cause ?? causeText(run)})`);
-  const dismiss = () => openDismissal({ Name: run.Job });
   return h(
     "li",
     { key: `further ${run.Id}`, class: "further" },
     h("span", { class: "bad" }, icon("warning")),
     h("p", null, jobLink(run.Job), " ", input && [input, " "], failed, " ", cause, " ", errorDetail(run.error)),
     may("operate") && [
-      button("Retry", () => retryRun(run, false), { kind: "small", label: `Retry ${run.Id}` }),
-      button("Dismiss", dismiss, { kind: "small", label: `Dismiss failures of ${run.Job}` }),
+      smallButton("Retry", `Retry ${run.Id}`, () => retryRun(run, false)),
+      smallButton("Dismiss", `Dismiss failures of ${run.Job}`, () => openDismissal({ Name: run.Job })),
     ],
   );
 }

@@ -4,12 +4,12 @@ import { openDismissal, resume, resumePool } from "../dialogs/queues.js";
 import { ApiError, getNewJson, InterruptedError, send } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
 import { DAY, now, number } from "../lib/format.js";
-import { isUnreachable, may, service } from "../lib/service.js";
+import { isUnreachable, may, refresh, service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { changesUrl, currentUrl, queryString, runUrl, runsUrl, urlWith } from "../lib/urls.js";
+import { changesUrl, currentUrl, queryString, runUrl, runsUrl } from "../lib/urls.js";
 import { errorDetail, loadErrors } from "./errors.js";
 import { allFailuresLink, failureLine, loadFurtherFailures } from "./further-failures.js";
-import { pageButtons, pageOf } from "./paging.js";
+import { changeQuery, pageButtons, pageOf } from "./paging.js";
 import { runsWithIds } from "./run-ids.js";
 import { isDelayed } from "./runs.js";
 import { perform } from "./toasts.js";
@@ -210,7 +210,7 @@ async function loadEntries() {
   return { open, rest, unread, detailedPage: page.current };
 }
 
-/** One source reads both lists. If they were of different ages, a failure whose fault has just ended would be in neither. */
+/** One source reads both lists. If their ages differed, a failure whose fault has just ended could be in neither. */
 async function loadAttention(known) {
   const entries = await loadEntries();
   const ofFaults = new Set([...entries.open, ...entries.rest].filter(isFailure).map((entry) => entry.Subject));
@@ -242,13 +242,16 @@ export function attentionHeading({ attention }) {
 }
 
 function foldedLines(page, unread) {
-  const showAll = opens(urlWith({ attention: "all" }), "Show all", "Show all that needs attention");
+  const showAll = () => {
+    changeQuery({ attention: "all" });
+    refresh();
+  };
   return h(
     "details",
     null,
     h("summary", null, `${number(page.total + unread)} more`),
     lines(page.items.map(line)),
-    unread ? h("div", { class: "pager" }, showAll) : pageButtons(page, "what needs attention"),
+    unread ? h("div", { class: "pager" }, button("Show all", showAll)) : pageButtons(page, "what needs attention"),
   );
 }
 

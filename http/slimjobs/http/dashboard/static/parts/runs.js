@@ -55,6 +55,7 @@ function statusDetail(run) {
   if (run.Status === "Running") return run.Attempts > 1 && `attempt ${run.Attempts}`;
   if (statusOf(run) === "Retrying") return `after attempt ${run.Attempts}`;
   if (statusOf(run) !== run.Status) return "";
+  if (run.Status === "ImagePullBackOff") return "cannot pull its image";
   return shorten(run.Status === "Failed" ? (run.error?.cause ?? causeText(run)) : run.Reason, 40);
 }
 

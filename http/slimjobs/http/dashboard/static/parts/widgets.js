@@ -1,7 +1,7 @@
 // The elements that all views are made of.
 
 import { h, lazy, svg } from "../lib/dom.js";
-import { fullTime, relative, shortTime, shorten } from "../lib/format.js";
+import { fullTime, mostDated, relative, shortTime, shorten } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
 import { jobUrl, navigate, runUrl, scheduleUrl } from "../lib/urls.js";
 
@@ -173,6 +173,17 @@ function opening(url) {
 
 const cellOf = ({ title, kind, cell }, row) => h("td", { key: title, class: kind, "data-label": title }, cell(row));
 
+/** Gives the times in a column's cells one form: if one of them needs its date or year, all get it. */
+function withOneFormOfDate(cells) {
+  const instant = (element) => Date.parse(element.dateTime);
+  const times = cells
+    .flatMap((cell) => [...cell.querySelectorAll("time")])
+    .filter((element) => element.textContent === shortTime(instant(element)));
+  const formOf = mostDated(times.map(instant));
+  for (const element of times) element.textContent = shortTime(instant(element), formOf);
+  return cells;
+}
+
 function tableOf(shownColumns, rowElements) {
   const heads = shownColumns.map(({ title, kind, head }) =>
     h(
@@ -201,7 +212,7 @@ export function table(allColumns, rows, keyOf, emptyText, urlOf) {
   if (!rows.length) return note(emptyText);
   const shown = allColumns
     .filter(Boolean)
-    .map((column) => ({ ...column, cells: rows.map((row) => cellOf(column, row)) }))
+    .map((column) => ({ ...column, cells: withOneFormOfDate(rows.map((row) => cellOf(column, row))) }))
     .filter(({ cells }) => cells.some((cell) => cell.hasChildNodes()));
   const cellsAt = (index) => shown.map(({ cells }) => cells[index]);
   return tableOf(

@@ -11,7 +11,7 @@ from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.aliases import id_of_alias
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleSkipped, SkipReason
-from tests.e2e.dashboard.support.browser import card, fact, keep_signed_in, press, row, visit
+from tests.e2e.dashboard.support.browser import NARROW, WIDE, card, fact, keep_signed_in, press, row, visit
 from tests.e2e.dashboard.support.past import DAY, SECOND, START_MS, TOKEN, made_up_past, node_at
 
 MAX_REFRESH_BYTES = 300_000
@@ -84,6 +84,16 @@ def test_refresh_loads_little(page, served, view):
     assert sum(sizes.values()) < MAX_REFRESH_BYTES, sizes
 
 
+@pytest.mark.parametrize("view", ["schedules", "/report"])
+def test_buttons_need_no_sideways_scrolling(page, served, view):
+    keep_signed_in(page, TOKEN)
+    visit(page, f"{served.url}/#{view}")
+    table = page.locator(".card:has(td.alias)")
+    for size in (WIDE, {"width": 1280, "height": 800}, NARROW):
+        page.set_viewport_size(size)
+        assert table.evaluate("(each) => each.scrollWidth - each.clientWidth") == 0, size
+
+
 def test_failing_schedule_comes_first_and_leads_to_its_run(page, served):
     keep_signed_in(page, READER)
     visit(page, f"{served.url}/#schedules")
@@ -93,7 +103,7 @@ def test_failing_schedule_comes_first_and_leads_to_its_run(page, served):
     run = served.get("/job-schedules/backup/broken")["LastOutcome"]["Id"]
     expect(page.get_by_role("heading", level=1)).to_contain_text(run)
     visit(page, f"{served.url}/#schedules")
-    page.get_by_label("Show").select_option("Those that owe a time")
+    page.get_by_label("Show").select_option("Owing a time")
     expect(page.locator("td.alias")).to_have_text(["broken"])
 
 
@@ -109,7 +119,7 @@ def test_owed_times_are_counted_with_the_command_that_makes_them_up(page, served
     [command] = {each["MakeUpCommand"] for each in served.get("/attention") if each["Job"] == "report"} - {None}
     expect(page.locator(".notice")).to_contain_text("report: 9,000 schedules owe a time")
     expect(page.locator(".notice code")).to_have_text(command)
-    expect(row(page, "customer-10")).to_contain_text(re.compile("Skipped.*Owes a run since"))
+    expect(row(page, "customer-10")).to_contain_text(re.compile("Skipped.*Owes a time"))
     press(page, "Next")
     expect(page.locator("td.alias").first).to_have_text("customer-50")
 

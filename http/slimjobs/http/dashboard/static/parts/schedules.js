@@ -48,15 +48,20 @@ export async function withDueTimes(schedules) {
   return all;
 }
 
+const owedBadge = ({ OwedSince: since }) =>
+  since >= 0 && h("span", { "data-tip": `Since ${fullTime(since)}` }, badge("Owes a time", "bad"));
+
 /** How its last time went, with a link to that run. If the viewer gets no outcome, only when it last fired. */
-function lastOutcome({ Name: job, Id: id, LastOutcome: last, LastExecutionTimestamp: firedAt, OwedSince: owedSince }) {
-  const isOwedNews = owedSince >= 0 && !(last?.Status === "Failed" && last.ScheduledTimestamp === owedSince);
-  const owed = isOwedNews && h("div", { class: "bad" }, "Owes a run since ", time(owedSince));
-  if (!last) return [time(firedAt), owed];
+function lastOutcome({ Name: job, Id: id, LastOutcome: last, LastExecutionTimestamp: firedAt }) {
+  if (!last) return [time(firedAt)];
   const word = status(last.Status, last.Status === "Unfinished" ? "busy" : undefined);
-  const href = last.Id ? runUrl(job, last.Id) : scheduleUrl(job, id);
-  return [link(href, word), " ", quiet(time(last.ScheduledTimestamp)), owed];
+  return [link(last.Id ? runUrl(job, last.Id) : scheduleUrl(job, id), word), quiet(time(last.ScheduledTimestamp))];
 }
+
+const lastCell = (schedule) => [
+  joined([...lastOutcome(schedule), owedBadge(schedule)]),
+  schedule.dueTimes && h("div", null, dueTimesStrip(schedule, schedule.dueTimes)),
+];
 
 /** Schedules that have `dueTimes` show them as a strip. */
 export const schedulesTable = (schedules, emptyText, hasJob) =>
@@ -78,15 +83,18 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
         ],
       },
       { title: "Arguments", kind: "text plain arguments", cell: (each) => inputOf(each, 120) },
-      { title: "Recent due times", kind: "plain", cell: (each) => each.dueTimes && dueTimesStrip(each, each.dueTimes) },
-      { title: "Last", cell: lastOutcome },
+      { title: "Last", kind: "wraps", cell: lastCell },
       {
         title: "Next",
+        kind: "wraps",
         cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))],
       },
-      { title: "Source", kind: "optional", cell: sourceName },
-      { title: "Added by", kind: "text optional", cell: (each) => each.Owner },
-      { title: "Actions", kind: "controls", cell: (each) => buttons(scheduleButtons(each, "small")) },
+      {
+        title: "Source",
+        kind: "text optional source",
+        cell: (each) => [sourceName(each), each.Owner && [" ", quiet(`by ${each.Owner}`)]],
+      },
+      { title: "Actions", kind: "controls wraps", cell: (each) => buttons(scheduleButtons(each, "small")) },
     ],
     schedules,
     (each) => each.Id,

@@ -43,7 +43,7 @@ function filters(query, names) {
   const choices = names.map((name) => [name, name]);
   return filterForm([
     choiceFilter("Job", "job", query, choices),
-    !isExternal() && choiceFilter("Show", "owing", query, [["true", "Those that owe a time"]]),
+    !isExternal() && choiceFilter("Show", "owing", query, [["true", "Owing a time"]]),
     textFilter("Text", "q", query, "Job, alias, input, “02:30” or “paused”", "search"),
   ]);
 }

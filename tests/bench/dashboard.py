@@ -1,6 +1,7 @@
 """The dashboard in Chromium, in front of a node with a long queue and a long history.
 
 python -m tests.bench.dashboard [HISTORY QUEUED]      other sizes than those of `make bench`
+python -m tests.bench.overview                        only the last part, with many jobs and schedules
 """
 
 import statistics
@@ -9,6 +10,7 @@ import tempfile
 import time
 from pathlib import Path
 
+from tests.bench import overview
 from tests.bench.cpu_time import processor_seconds
 from tests.bench.history import rebuild
 from tests.bench.table import Row, print_table
@@ -93,6 +95,8 @@ def main(history=1_000_000, queued=50_000):
             for name, target in {
                 "/jobs/status?rows=5": "/jobs/status?rows=5",
                 "/jobs/recent": "/jobs/recent",
+                "/jobs/overview": "/jobs/overview",
+                "/jobs/overview, 30 days": f"/jobs/overview?from={now - 30 * 86_400_000}",
                 "/jobs/at, now": f"/jobs/at?time={now}",
                 "/jobs/at, two weeks ago": f"/jobs/at?time={now - 14 * 86_400_000}",
                 "/runs for a slot timeline": f"/runs?job={BLOCKED[0]}&started=true&from={now - 86_400_000}",
@@ -117,7 +121,7 @@ def main(history=1_000_000, queued=50_000):
                 for context in contexts:
                     context.close()
             served.stop()
-    return rows
+    return rows + overview.main()
 
 
 if __name__ == "__main__":

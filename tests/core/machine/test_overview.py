@@ -8,7 +8,8 @@ from msgspec.structs import replace
 
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.overview import times
-from slimjobs.core.machine.overview.page import JobOrder, PageRequest, page_of_jobs
+from slimjobs.core.machine.overview.page import page_of_jobs
+from slimjobs.core.machine.overview.views import JobOrder, PageRequest
 from slimjobs.eventlog.events.definitions import Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleSkipped, SkipReason

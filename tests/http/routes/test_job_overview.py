@@ -84,7 +84,7 @@ def test_each_try_is_a_mark_and_so_is_a_run_that_never_started():
     with simulation({}, Configurations=jobs) as sim:
         sim.job("flaky", takes=MINUTE, exit_codes=[1, 0])
         trigger(sim, "flaky")
-        waiting = trigger(sim, "late", {"DelaySeconds": DAY})
+        waiting = trigger(sim, "late", {"NotBefore": "2030-03-30T00:00:00Z"})
         sim.advance(2 * HOUR)
         call(sim, "POST", f"/runs/{waiting}/cancel")
         first, second = row(sim, "flaky", (0, 3 * HOUR))["Lane"]

@@ -15,7 +15,7 @@ The modules here start and run the machine:
 - Starting: `host` detects the environment, and `startup` opens the directory, with `lock`.
 - Running: `service` is what `http` may use. `machine_service` and `program` implement it, with `clock` and `selection`.
   `stalls` keeps a request that has waited in a frozen node from undoing later ones. `read_queue` makes reads
-  wait for their turn.
+  wait for their turn, and `state_reads` builds a large view in steps.
 - Effects: `orchestrator_tasks` carries them out, with `output_tail`, `followed_output` and `declared_services`.
 - Reports: `problem_log` writes log messages. `attention` and `runner_attention` collect what needs attention.
 

@@ -32,9 +32,10 @@ async def read_in_steps(
         return _RELOADED
     steps = read(state)
     try:
-        while True:
+        while machine.state is state:
             next(steps)
             await trio.lowlevel.checkpoint()
+        return _RELOADED
     except StopIteration as end:
         view: _T = end.value
     # A leader's state is ahead of what is committed. Either the commit follows, or the state is rebuilt.

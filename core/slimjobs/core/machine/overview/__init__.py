@@ -5,6 +5,7 @@ loop. So these functions are generators, or *steps*: they yield after a few mill
 result at the end. The state may change at each `yield`. They therefore keep no iterator over one of its tables, and
 expect that a job, schedule or run has gone when they look it up again.
 
+- `views` has the request and the result
 - `page` searches, sorts and adds up the jobs, and builds the rows of the page
 - `loads` counts a job's queued and active runs, as far as the caller may see them
 - `times` finds the skipped and the coming times of a job's schedules

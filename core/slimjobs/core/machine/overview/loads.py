@@ -6,9 +6,10 @@ import heapq
 from collections.abc import Generator, Iterable, Sequence
 from functools import cache
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
 
 from slimjobs.core.decide import access
+from slimjobs.core.machine.overview.views import Load
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.visibility import count_runs, places_outside, private_places
@@ -29,13 +30,6 @@ OLDEST_RUNS: Final = 8
 RUNS_PER_STEP: Final = 500
 
 DatedRun = tuple[int, RunId]
-
-
-class Load(NamedTuple):
-    """The unfinished runs of one definition."""
-
-    occupied: int = 0
-    queued: int = 0
 
 
 IDLE: Final = Load()

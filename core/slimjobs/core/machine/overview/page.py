@@ -5,107 +5,32 @@ A job is a definition here. Names without one belong to Default, with their runs
 
 from __future__ import annotations
 
-import enum
 import math
 from collections import Counter
-from collections.abc import Generator, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from itertools import islice
-from typing import Final, NamedTuple
-
-import msgspec
+from typing import Final
 
 from slimjobs.core.decide import access
 from slimjobs.core.machine.overview import times
-from slimjobs.core.machine.overview.loads import IDLE, DatedRun, Load, LoadCounter
+from slimjobs.core.machine.overview.loads import IDLE, DatedRun, LoadCounter
+from slimjobs.core.machine.overview.views import JobOrder, JobPage, JobRow, Load, OverviewTotals, PageRequest, RunOfJob
 from slimjobs.core.machine.requests.reads import without_hidden_group
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
-from slimjobs.eventlog.events.roles import Right, Rights
+from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import CANCELLED
-from slimjobs.projections.history.marks import Axis, Mark
 from slimjobs.projections.history.views import LastEnd
 from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.schedules.listing import schedule_row
 from slimjobs.projections.state import DEFAULT_DEFINITION, Run, State, Version, queued_numbers, unpack_finished
-from slimjobs.projections.views import Restriction, RunRow, RunStatus, ScheduleRow
+from slimjobs.projections.views import RunStatus
 
 JOBS_PER_STEP: Final = 100
 
 MAX_SEARCHED_RUNS: Final = 20
 """If the history has no last run of a job, so many of its ended runs in the state are searched for one."""
-
-
-class JobOrder(enum.StrEnum):
-    """Which jobs come first. Equal ones are in the order of their names."""
-
-    FAILING = "failing"  # those that are overdue, or whose last run has failed
-    NAME = "name"
-    FAILED = "failed"  # by the share of failures
-    RUNNING = "running"
-    QUEUED = "queued"
-    ENDED = "ended"
-    NEXT = "next"
-
-
-class PageRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What a caller asks for, and what the history has for that caller."""
-
-    viewer: Rights
-    text: str
-    order: JobOrder
-    offset: int
-    limit: int
-    axis: Axis
-    last_ends: Mapping[str, LastEnd]
-    failure_rates: Mapping[str, float]
-
-
-class RunOfJob(NamedTuple):
-    job: str
-    row: RunRow
-
-
-class JobRow(msgspec.Struct, frozen=True, kw_only=True):
-    """What the state has of a job on the page."""
-
-    version: Version
-    is_removed: bool
-    is_overdue: bool
-    pause: Restriction | None
-    limit: Restriction | None
-    load: Load
-    last_run: RunOfJob | None
-    """For the case that the history has none."""
-    schedule_count: int
-    only_schedule: ScheduleRow | None
-    next_due: int | None
-    marks: Sequence[Mark]
-    """The skipped and the coming times."""
-
-
-class OverviewTotals(msgspec.Struct, frozen=True, rename="pascal"):
-    """Sums over all jobs that the caller may see.
-
-    Beside other jobs, active groups are counted in `Groups` and not in `Occupied`, since their items hold the slots.
-    `Slots` is how many runs can be active at once, within limits and the pools that the caller may see.
-    `OldestQueuedTimestamp` is when the longest wait of a due run began.
-    """
-
-    jobs: int
-    occupied: int
-    slots: int
-    groups: int
-    queued: int
-    oldest_queued_timestamp: int | None
-
-
-class JobPage(msgspec.Struct, frozen=True, kw_only=True):
-    matches: int
-    rows: Sequence[JobRow]
-    totals: OverviewTotals
-    oldest_active: Sequence[RunOfJob]
-    oldest_queued: Sequence[RunOfJob]
 
 
 def page_of_jobs(state: State, request: PageRequest) -> Generator[None, None, JobPage]:

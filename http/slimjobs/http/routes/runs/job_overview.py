@@ -17,7 +17,7 @@ import trio
 from msgspec.structs import asdict, replace
 
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.machine.overview.page import JobOrder, JobRow, OverviewTotals, PageRequest, RunOfJob, page_of_jobs
+from slimjobs.core.machine.overview.views import JobOrder, JobRow, OverviewTotals, PageRequest, RunOfJob
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, JobPast
 from slimjobs.core.node.history.rendering import LastRunJson
 from slimjobs.core.node.memory.reservations import current_reservation
@@ -159,6 +159,8 @@ group: Final = RouteGroup("history", right=Right.SEE)
     shared=True,
 )
 async def show_overview(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
+    from slimjobs.core.machine.overview.page import page_of_jobs  # a node that nobody looks at saves its memory
+
     viewer = context.rights
     axis = _axis(arguments, api.service.wall_ms)
     index = api.service.settled if arguments[parameters.STALE] else context.read_index or await api.service.read_index()

@@ -188,7 +188,8 @@ class LaneQuery:
                 other_start, other_end, _ = spans.get(number, (start, end, ""))  # from another version
                 spans[number] = min(start, other_start), max(end, other_end), hex_id
         for number, (start, end, hex_id) in spans.items():
-            count = outcomes[number] - lane.count_in(MarkKind.FAILED, number)
+            # The failures may include runs whose definition the history lacks, which `outcomes` does not count.
+            count = max(outcomes[number] - lane.count_in(MarkKind.FAILED, number), 1)
             lane.add(_mark(MarkKind.SUCCEEDED, start, end, count, hex_id))
 
     def _from_sums(self, job: str) -> LaneBuilder:

@@ -14,13 +14,12 @@ from slimjobs.core.decide.runs.retries import ItemsToRetry
 from slimjobs.core.json.memory_cost import Shape, cost
 from slimjobs.core.node.history import api, rendering
 from slimjobs.core.node.history.queries import conditions as history_conditions
-from slimjobs.core.node.history.queries import last_runs, overview, retries, work_status
+from slimjobs.core.node.history.queries import overview, retries, work_status
 from slimjobs.core.node.history.queries.after_failure import after_failures
 from slimjobs.core.node.history.queries.comparison import ComparisonQuery
 from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_and_retries, result_fields, run_detail
 from slimjobs.core.node.history.queries.failures import failure_fields, while_they_fit
 from slimjobs.core.node.history.queries.groups import progress_of, without_hidden_groups
-from slimjobs.core.node.history.queries.lanes import LaneQuery
 from slimjobs.core.node.history.queries.parameter_filter import parameter_error
 from slimjobs.core.node.history.queries.schedule_runs import newest_of_schedule
 from slimjobs.core.node.history.queries.triggers import TriggerReader
@@ -446,14 +445,19 @@ class HistoryReader:
         """See `HistoryQueries`."""
         return overview.last_failures(self.tables, self._scope)
 
+    # These three import their modules on first use, so a node that nobody looks at saves the memory.
     @_query
     def last_ends(self) -> dict[str, views.LastEnd]:
         """See `HistoryQueries`."""
+        from slimjobs.core.node.history.queries import last_runs
+
         return last_runs.last_ends(self.tables, self._scope, self._take_memory)
 
     @_query
     def failure_rates(self, from_ms: int, to_ms: int) -> dict[str, float]:
         """See `HistoryQueries`."""
+        from slimjobs.core.node.history.queries import last_runs
+
         return last_runs.failure_rates(self.tables, self._scope, from_ms, to_ms, self._is_cancelled, self._take_memory)
 
     @_query
@@ -461,12 +465,14 @@ class HistoryReader:
         self, last_ends: Mapping[str, views.LastEnd | None], axis: Axis
     ) -> views.HistoryResult[dict[str, api.JobPast]]:
         """See `HistoryQueries`."""
+        from slimjobs.core.node.history.queries import lanes, last_runs
+
         axis = axis._replace(now_ms=max(axis.now_ms, self.progress.at))  # a run may have ended since the request came
-        lanes = LaneQuery(self.tables, self._scope, list(last_ends), axis, self._is_cancelled).lanes()
+        marks = lanes.LaneQuery(self.tables, self._scope, list(last_ends), axis, self._is_cancelled).lanes()
         pasts = {}
         for name, end in last_ends.items():
             last_run, usual_ms = last_runs.with_usual_duration(self.tables, self._scope, end, self._take_memory)
-            pasts[name] = api.JobPast(last_run, usual_ms, lanes[name])
+            pasts[name] = api.JobPast(last_run, usual_ms, marks[name])
         return self._result(pasts)
 
     @_query

@@ -1,0 +1,94 @@
+"""The request for a page of jobs, and its result. Of this package, a node loads only this file at its start."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from slimjobs.eventlog.events.roles import Rights
+from slimjobs.projections.history.marks import Axis, Mark
+from slimjobs.projections.history.views import LastEnd
+from slimjobs.projections.state import Version
+from slimjobs.projections.views import Restriction, RunRow, ScheduleRow
+
+
+class JobOrder(enum.StrEnum):
+    """Which jobs come first. Equal ones are in the order of their names."""
+
+    FAILING = "failing"  # those that are overdue, or whose last run has failed
+    NAME = "name"
+    FAILED = "failed"  # by the share of failures
+    RUNNING = "running"
+    QUEUED = "queued"
+    ENDED = "ended"
+    NEXT = "next"
+
+
+class PageRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """What a caller asks for, and what the history has for that caller."""
+
+    viewer: Rights
+    text: str
+    order: JobOrder
+    offset: int
+    limit: int
+    axis: Axis
+    last_ends: Mapping[str, LastEnd]
+    failure_rates: Mapping[str, float]
+
+
+class Load(NamedTuple):
+    """The unfinished runs of one definition."""
+
+    occupied: int = 0
+    queued: int = 0
+
+
+class RunOfJob(NamedTuple):
+    job: str
+    row: RunRow
+
+
+class JobRow(msgspec.Struct, frozen=True, kw_only=True):
+    """What the state has of a job on the page."""
+
+    version: Version
+    is_removed: bool
+    is_overdue: bool
+    pause: Restriction | None
+    limit: Restriction | None
+    load: Load
+    last_run: RunOfJob | None
+    """For the case that the history has none."""
+    schedule_count: int
+    only_schedule: ScheduleRow | None
+    next_due: int | None
+    marks: Sequence[Mark]
+    """The skipped and the coming times."""
+
+
+class OverviewTotals(msgspec.Struct, frozen=True, rename="pascal"):
+    """Sums over all jobs that the caller may see.
+
+    Beside other jobs, active groups are counted in `Groups` and not in `Occupied`, since their items hold the slots.
+    `Slots` is how many runs can be active at once, within limits and the pools that the caller may see.
+    `OldestQueuedTimestamp` is when the longest wait of a due run began.
+    """
+
+    jobs: int
+    occupied: int
+    slots: int
+    groups: int
+    queued: int
+    oldest_queued_timestamp: int | None
+
+
+class JobPage(msgspec.Struct, frozen=True, kw_only=True):
+    matches: int
+    rows: Sequence[JobRow]
+    totals: OverviewTotals
+    oldest_active: Sequence[RunOfJob]
+    oldest_queued: Sequence[RunOfJob]

@@ -29,13 +29,13 @@ TIMINGS_PER_STEP: Final = 10
 
 
 class _Timing(NamedTuple):
-    """The times of an expression from `first_ms` to `last_ms`. For a skipped range, `count` is their number."""
+    """The times of an expression from `first_ms` to `last_ms`. For a skipped range, `instants` is their number."""
 
     expression: str
     zone: str
     first_ms: int
     last_ms: int
-    count: int = 0
+    instants: int = 0
     not_before: str | None = None
     not_after: str | None = None
 
@@ -146,7 +146,7 @@ class _Times:
             self._add(kind, first, last, count * schedules, schedule)
 
     def _add_whole_range(self, skipped: _Timing, schedules: int) -> None:
-        self.lane.add(Mark(MarkKind.SKIPPED, skipped.first_ms, skipped.last_ms, skipped.count * schedules))
+        self.lane.add(Mark(MarkKind.SKIPPED, skipped.first_ms, skipped.last_ms, skipped.instants * schedules))
 
     def _add(self, kind: MarkKind, first: int, last: int, count: int, schedule: ScheduleId) -> None:
         if last >= self._axis.from_ms:
@@ -156,4 +156,4 @@ class _Times:
 def _has_range(timetable: Timetable, skipped: _Timing) -> bool:
     """Whether a skipped range consists of the instants of this timetable."""
     has_ends = all(any(timetable.bursts(end, end, 1)) for end in (skipped.first_ms, skipped.last_ms))
-    return has_ends and timetable.count(skipped.first_ms, skipped.last_ms) == skipped.count
+    return has_ends and timetable.count(skipped.first_ms, skipped.last_ms) == skipped.instants

@@ -32,6 +32,7 @@ CASES = [
     Case(attempts("StartError", 127, detail=" (no such file)"), "could not start", output_has_error=True),
     Case(attempts("OOMKilled", 137), "out of memory"),
     Case(attempts("OOMKilled", 137, failures=2), "out of memory"),
+    Case({**attempts("Error", 137), "Failure": "BackoffLimitExceeded: attempt 2 failed: OOMKilled"}, "out of memory"),
     Case(attempts("Evicted", 137, detail=" (The node was low on resource: memory.)"), "evicted"),
     Case(attempts("EvictionByEvictionAPI", 143), "evicted"),
     Case(attempts("DeletionByTaintManager", None), "evicted"),

@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 from slimjobs.testing import Simulation
 from tests.e2e.dashboard.support.browser import NARROW, card, keep_signed_in, press, row, visit
-from tests.e2e.dashboard.support.jobs import post, runs_of
+from tests.e2e.dashboard.support.jobs import ended, post, runs_of
 from tests.support.nodes import node
 
 TOKENS = {name: f"a-token-of-{name}-0123456789abcdefghij" for name in ("admin", "reader", "starter")}
@@ -139,3 +139,12 @@ def test_last_line_before_a_timeout_is_no_error_and_the_page_of_the_run_has_the_
         visit(page, f"{simulation.url}/#/export/{run.id}")
         expect(page.get_by_role("main")).to_contain_text("DeadlineExceeded")
         page.close()  # it would poll the ended simulation
+
+
+def test_row_of_a_job_has_the_same_cause_as_its_fault(page, tmp_path):
+    with node(tmp_path / "data", {"typo": {"Command": [str(tmp_path / "missing")], "BackoffLimit": 0}}) as running:
+        ended(running, "typo")
+        visit(page, running.url)
+        expect(card(page, "Needs attention")).to_contain_text("(could not start)")
+        expect(row(card(page, "Jobs"), "typo")).to_contain_text("could not start")
+        page.close()  # it would poll the stopped node

@@ -26,7 +26,7 @@ def test_pool_is_shown_paused_and_resumed(page, tmp_path):
         expect(fact(page, "Pool")).to_have_text("db")
         expect(page.get_by_text("The pool db is paused since")).to_be_visible()
         page.go_back()
-        press(page, "Resume pool db")
+        press(card(page, "Pools"), "Resume pool db")
         expect(page.get_by_role("button", name="Pause pool db")).to_be_visible()
         assert served.client.pools()[1].pause is None
         page.goto("about:blank")

@@ -52,7 +52,7 @@ _ENDED_BY_ATTEMPT: Final = ("BackoffLimitExceeded", "PodFailurePolicy")
 _PLAIN_EXITS: Final = ("", "Error", "Completed")
 """The reasons of an attempt whose exit code says more."""
 
-_LAST_ATTEMPT: Final = re.compile(r"(?:the only attempt failed|attempts failed, the last): ([\w:]+)")
+_LAST_ATTEMPT: Final = re.compile(r"(?:attempt(?: \d+)? failed|attempts failed, the last): ([\w:]+)")
 
 
 def cause_text(run: Row) -> str:

@@ -68,6 +68,8 @@ def _choose(runs: list[Row], of_faults: Collection[str]) -> list[str]:
 
 def further_failure_lines(failures: FurtherFailures) -> list[str]:
     """Two lines for each run, like those of a fault, and how to get rid of them."""
+    if not failures.runs:
+        return []
     lines = []
     for run in failures.runs:
         subject = " ".join(filter(None, (run["Job"], truncate(input_text(run)))))
@@ -75,8 +77,7 @@ def further_failure_lines(failures: FurtherFailures) -> list[str]:
         lines.append(f"  {_error(run)}")
     if failures.has_more:
         lines.append("more failures are unresolved; they are among: slimjobs history --failed --since 24h")
-    if failures.runs:
-        lines.append("if you do not need this work: slimjobs dismiss JOB")
+    lines.append("if you do not need this work: slimjobs dismiss JOB")
     return lines
 
 

@@ -118,7 +118,7 @@ const roughly = (ms) => duration(ms < WHOLE_MINUTES_FROM_MS ? ms : Math.round(ms
  */
 function lastRunText(job) {
   const last = lastDuration(job);
-  const cause = job.LastRun.Status === "Failed" ? causeText(job.LastRun) : "";
+  const cause = job.LastRun.Status === "Failed" ? (job.cause ?? causeText(job.LastRun)) : "";
   const causeHasDuration = job.LastRun.Reason === "DeadlineExceeded";
   const took = last !== null && !causeHasDuration && roughly(last);
   const usual = deviation(job) !== 0 && `usually ${roughly(job.UsualMilliseconds)}`;

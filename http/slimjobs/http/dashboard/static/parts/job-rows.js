@@ -5,6 +5,7 @@ import { SECOND, now } from "../lib/format.js";
 import { redraw, service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { currentUrl } from "../lib/urls.js";
+import { loadErrors } from "./errors.js";
 
 /**
  * @typedef {import("../charts/lanes.js").Axis} Axis
@@ -73,6 +74,23 @@ async function loadInputs(runs, known) {
   return isKnown ? known : getJson("runs", { id: ids.join() }).catch(() => known);
 }
 
+/** Exit codes from this one on mean that a program was killed or could not start. */
+const FIRST_SPECIAL_EXIT_CODE = 126;
+
+/**
+ * Adds the `cause` to each last run whose exit code may mislead. Only its error tells "out of memory" from "exit 137".
+ *
+ * @param {any} overview
+ */
+async function withCauses(overview) {
+  /** @type {any[]} */
+  const jobs = overview.Jobs;
+  const failed = jobs.map((job) => job.LastRun).filter((run) => run?.Reason === "BackoffLimitExceeded");
+  const unclear = failed.filter((run) => !run.ExitCode || run.ExitCode >= FIRST_SPECIAL_EXIT_CODE);
+  const errors = await loadErrors(unclear.map((run) => run.Id));
+  return { ...overview, Jobs: jobs.map((job) => ({ ...job, cause: errors.get(job.LastRun?.Id)?.cause })) };
+}
+
 /**
  * @param {Choice} choice
  * @param {Axis} axis
@@ -84,7 +102,7 @@ async function loadPage(choice, axis) {
     const query = { q: choice.q, sort: choice.sort, ...paging, from: axis.from, to: axis.to };
     const { items: overview, gaps } = await getNewPage("jobs/overview", query);
     const lastPage = Math.max(1, Math.ceil(overview.Total / PAGE_SIZE));
-    if (page <= lastPage) return { overview, axis, page, gaps };
+    if (page <= lastPage) return { overview: await withCauses(overview), axis, page, gaps };
     page = lastPage;
   }
 }

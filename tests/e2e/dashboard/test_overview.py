@@ -74,7 +74,7 @@ def test_failures_come_first_and_pages_reach_every_job(page, served):
     assert page.locator("main tbody tr").count() == 20 + 1  # jobs and the pool
 
     entries = served.get("/attention")
-    first = attention.locator("> ul a.job").all_inner_texts()
+    first = attention.locator("> ul > li:not(.further) a.job").all_inner_texts()
     assert len(first) <= 5 * len({(each["Kind"], each["Severity"]) for each in entries})
     attention.get_by_text(f"{len(entries) - len(first)} more").click()
     press(attention, "Show all")
@@ -105,7 +105,7 @@ def test_every_failure_has_its_error_and_no_request_names_many_runs(page, served
     page.on("request", lambda sent: asked.extend(parse_qs(urlsplit(sent.url).query).get("id", [])))
     visit(page, f"{served.url}/#/?attention=all")
     attention = card(page, "Needs attention")
-    shown = attention.locator("> ul .run-error").all_text_contents()
+    shown = attention.locator("> ul > li:not(.further) .run-error").all_text_contents()
     attention.locator("summary").click()
     failing = len(NAMES) - 1
     while len(shown) < failing:
@@ -198,7 +198,6 @@ def test_refresh_of_a_thousand_failing_jobs_loads_under_300_kb(page, tmp_path):
     assert {"/jobs/overview", "/attention", "/stats", "/pools"} <= paths
     assert not paths & {"/jobs/status", "/jobs/recent"}
     assert sizes.total() < 300_000, sizes
-    print("SIZES", sizes.total(), sizes)
 
 
 @pytest.mark.usefixtures("failing_requests")
@@ -241,7 +240,7 @@ def test_new_user_gets_no_empty_cards(page, tmp_path):
         press(page, "Trigger hello")
         confirm(page, "Trigger")
         expect(page.locator("td[data-label='Last run']")).to_contain_text("Succeeded")
-        expect(page.locator(".job-lane [data-kind=Succeeded]")).to_have_count(1)
+        expect(page.locator(".job-lane a[data-kind=Succeeded]")).to_have_count(1)
         expect(headings).to_have_text(["Jobs", "Outcomes"])
         page.goto("about:blank")
 

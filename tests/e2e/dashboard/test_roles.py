@@ -122,7 +122,7 @@ def test_overview_has_the_lanes_of_the_jobs_of_a_role(page, served, failed, name
     visit(page, served.url)
     listed = card(page, "Jobs")
     expect(listed.locator("a.job")).to_have_text(jobs)
-    expect(listed.locator("tr:has(.job-lane [data-kind=Failed]) a.job")).to_have_text(jobs[:-1])
+    expect(listed.locator("tr:has(.job-lane a[data-kind=Failed]) a.job")).to_have_text(jobs[:-1])
     expect(listed.get_by_role("button", name="Trigger")).to_have_count(triggers)
     visit(page, f"{served.url}/#/?q=payroll")
     expect(listed.locator("a.job")).to_have_count(jobs.count("payroll"))

@@ -29,7 +29,7 @@ def test_charts_of_many_hourly_jobs(page):
         expect(card(page, "Jobs").locator("tbody tr")).to_have_count(20)
         job, failed = max(failures.items())  # the last by name, which only the search shows
         page.get_by_label("Find a job").fill(job)
-        marks = page.locator(f"tr[data-key={job}] .job-lane [data-kind=Failed]")
+        marks = page.locator(f"tr[data-key={job}] .job-lane a[data-kind=Failed]")
         expect(marks.first).to_be_attached()
         names = [mark.get_attribute("aria-label") for mark in marks.all()]
         assert sum(1 if name.startswith("Failed") else int(name.split()[0]) for name in names) == failed

@@ -292,4 +292,4 @@ def test_wrong_clock_of_viewer_is_ignored(page, shown):
     visit(page, shown.views()["run"])
     page.get_by_role("link", name="Overview").click()
     expect(row(card(page, "Jobs"), "db-dump").locator("[data-label='Last run'] time")).to_have_text("12 h ago")
-    expect(row(card(page, "Jobs"), "db-dump").locator(".job-lane [data-kind=Failed]")).to_have_count(1)
+    expect(row(card(page, "Jobs"), "db-dump").locator(".job-lane a[data-kind=Failed]")).to_have_count(1)

@@ -3,7 +3,7 @@
 // A run is a bar as wide as it took. Anything but a success also has a sign, so that colour is not the only difference.
 // The node merges dense marks into a band, which is drawn as a row of strokes and cannot be mistaken for one long run.
 
-import { h, svg } from "../lib/dom.js";
+import { h, lazy, svg } from "../lib/dom.js";
 import { count, duration, shortTime } from "../lib/format.js";
 import { percentage, positionIn, timeTicks } from "./axes.js";
 import { SIGN_SIZE, sign } from "./due-times.js";
@@ -185,7 +185,7 @@ export function laneAxis(axis) {
  */
 const LEGEND = [
   ["Succeeded", "Succeeded", (mark) => mark.Kind === "Succeeded"],
-  ["Many runs", "Band", (mark) => !mark.Id && !isScheduledTime(mark)],
+  ["Many runs", "Band", (mark) => !mark.Id && mark.Kind === "Succeeded"],
   ["Unusually long", "Long", (mark) => mark.isLong],
   ["Failed", "Failed", (mark) => mark.Kind === "Failed"],
   ["Cancelled", "Cancelled", (mark) => mark.Kind === "Cancelled"],
@@ -210,8 +210,8 @@ function sample(name) {
 export function laneLegend(marks) {
   const half = SIGN_SIZE / 2;
   const box = { width: SIGN_SIZE, height: SIGN_SIZE, viewBox: `${-half} ${-half} ${SIGN_SIZE} ${SIGN_SIZE}` };
-  const entries = LEGEND.filter(([, , explains]) => marks.some(explains)).map(([text, name]) =>
-    h("li", { key: text }, svg("svg", { ...box, "aria-hidden": "true" }, sample(name)), text),
-  );
-  return entries.length > 0 && h("ul", { class: "legend signs" }, entries);
+  const entries = LEGEND.filter(([, , explains]) => marks.some(explains));
+  const items = () =>
+    entries.map(([text, name]) => h("li", null, svg("svg", { ...box, "aria-hidden": "true" }, sample(name)), text));
+  return entries.length > 0 && lazy(h("ul", { class: "legend signs" }), entries, items);
 }

@@ -62,6 +62,9 @@ export const identify = async (token) => bodyOf(await request("GET", "whoami", {
 let checked = { token: undefined, callerAt: 0, clusterInterval: undefined };
 let isIdentifying = false;
 
+/** False just after the viewer has signed in or out, while `service.caller` is still the previous one. */
+export const isCallerCurrent = () => storedToken() === checked.token;
+
 async function updateCaller() {
   const token = storedToken();
   if (isIdentifying || (token === checked.token && performance.now() < checked.callerAt + CALLER_INTERVAL_MS)) return;
@@ -90,7 +93,7 @@ export function doubtCaller() {
 
 async function updateCluster() {
   if (!may("admin")) service.cluster = undefined;
-  if (storedToken() !== checked.token) return;
+  if (!isCallerCurrent()) return;
   if (!may("admin") || checked.clusterInterval === intervalNumber(CLUSTER_INTERVAL_MS)) return;
   checked.clusterInterval = intervalNumber(CLUSTER_INTERVAL_MS);
   service.cluster = await getJson("cluster").catch((error) => {

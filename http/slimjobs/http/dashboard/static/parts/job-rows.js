@@ -1,4 +1,4 @@
-// Reads the overview's page of jobs from `GET /jobs/overview`. The node searches, sorts and pages them, as the URL asks.
+// Reads the overview's page of jobs from `GET /jobs/overview`. The node searches and sorts them as the URL asks.
 
 import { getJson, getNewPage } from "../lib/api.js";
 import { SECOND, now } from "../lib/format.js";

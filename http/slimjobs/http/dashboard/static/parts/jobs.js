@@ -20,14 +20,7 @@ export function canTrigger({ Removed: isRemoved, Definition: definition }) {
   return mayUse("trigger") && !isRemoved && (hasProgram || isGroup(definition));
 }
 
-/** When the first of its schedules fires; -1 if none will. */
-export function nextInstant(job) {
-  const instants = job.Schedules.filter((each) => !each.Paused && each.NextExecutionTimestamp >= 0).map(
-    (each) => each.NextExecutionTimestamp,
-  );
-  return instants.length ? Math.min(...instants) : -1;
-}
-
+/** `GET /jobs/overview` has `Overdue` instead of the timestamp. */
 export const jobBadges = (job) => [
   (job.Overdue || job.OverdueSinceTimestamp >= 0) && badge("Overdue", "bad"),
   job.Pause && badge("Paused", "waiting"),

@@ -4,7 +4,7 @@ import { outcomesChart, outcomesLegend } from "../charts/outcomes.js";
 import { getJson } from "../lib/api.js";
 import { lazy } from "../lib/dom.js";
 import { number } from "../lib/format.js";
-import { may } from "../lib/service.js";
+import { isCallerCurrent, may } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
 import { gapNotice } from "../parts/gaps.js";
@@ -58,7 +58,7 @@ export function overview(query) {
   const { source: rows, followUrl } = jobRowsSource(period);
   const attention = attentionSources();
   const stats = statsSource(period, { sum: "jobs" });
-  const pools = new Source(async () => (may("read") ? getJson("pools") : []));
+  const pools = new Source(async () => (may("read") && isCallerCurrent() ? getJson("pools") : []));
 
   function draw() {
     const { overview: state, gaps, axis } = rows.value;

@@ -28,3 +28,8 @@ def test_job_with_many_schedules_hides_no_other_and_the_counts_add_up():
     count, *listed = shortened([entry(AttentionKind.SCHEDULE_SKIPPED, "", similar_count=900), *skipped], 2)
     assert [each.job for each in listed] == ["a", "b"]
     assert count.similar_count == 903
+
+
+def test_problems_are_all_kept():
+    problems = [entry(AttentionKind.PROBLEM, "", similar_count=count) for count in (0, 0, 0, 7, 7)]
+    assert shortened(problems, 1) == problems

@@ -116,6 +116,14 @@ def test_lines_offer_their_run_and_a_dismissal(page, served):
     assert served.client.request("GET", "/changes?job=paused").body[0]["Action"] == "Dismissed"
 
 
+def test_problems_of_schedules_that_do_not_fire_each_keep_their_line(page, served):
+    fields = {"Kind": "Problem", "Severity": "Fault", "Job": None, "Remedy": "", "Nodes": [], "SimilarCount": 4}
+    texts = [f"Schedule {number} does not fire" for number in range(4)]
+    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=[{**fields, "Text": t} for t in texts]))
+    visit(page, served.url)
+    expect(card(page, "Needs attention").locator("li:not(.further) p")).to_have_text(texts)
+
+
 def test_dismissal_of_an_old_pause_names_what_it_marks(page, served):
     fields = {"Severity": "Notice", "Remedy": "resume it", "Subject": "a" * 16, "Timestamp": 0, "Nodes": []}
     notice = {"Kind": "SchedulePaused", "Job": "paused", "Text": "its <b>schedule</b> is paused", **fields}

@@ -9,13 +9,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from slimjobs.core.attention import AttentionEntry, AttentionSeverity
+from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 
 _Kind: TypeAlias = tuple[str, AttentionSeverity]
 
 
 def shortened(entries: Sequence[AttentionEntry], limit: int) -> list[AttentionEntry]:
-    """At most `limit` entries of each kind and severity, in their order, and an entry that counts the rest."""
+    """At most `limit` entries of each kind and severity, in their order, and an entry that counts the rest.
+
+    The kind `Problem` is never shortened. Its entries have no job and may have a `similar_count`, just as a count has.
+    """
     positions_by_kind: dict[_Kind, list[int]] = {}
     for position, entry in enumerate(entries):
         positions_by_kind.setdefault((entry.kind, entry.severity), []).append(position)
@@ -23,7 +26,7 @@ def shortened(entries: Sequence[AttentionEntry], limit: int) -> list[AttentionEn
     kept: list[int] = []
     for (kind, severity), positions in positions_by_kind.items():
         listed = [position for position in positions if not _is_count(entries[position])]
-        if len(listed) <= limit:
+        if len(listed) <= limit or kind == AttentionKind.PROBLEM:
             kept += positions
             continue
         kept += _first_of_each_job_first(entries, listed)[:limit]

@@ -24,7 +24,8 @@ LIMIT: Final = integer(
     1_000_000,
     None,
     10,
-    "At most this many entries of each kind and severity. One more, without a job, counts the rest in `SimilarCount`.",
+    "At most this many entries of each kind and severity, except for `Problem`. One more entry, without a job, counts "
+    "the rest in `SimilarCount`.",
 )
 
 group: Final = RouteGroup("runs", right=Right.SEE)

@@ -90,7 +90,7 @@ const pausedPool = ({ Subject: name, Text }) =>
 const opensPaused = (job) =>
   opens(`#schedules${queryString({ job, q: "paused" })}`, "Open schedules", job && `Open schedules of ${job}`);
 
-const standsForMany = (entry) => entry.SimilarCount > MAX_SIMILAR;
+const standsForMany = (entry) => Boolean(entry.Job) && entry.SimilarCount > MAX_SIMILAR;
 
 function pausedSchedule(entry) {
   const { Job, Subject, Text, SimilarCount } = entry;
@@ -122,7 +122,7 @@ function withCommand(remedy) {
 
 function plain(entry) {
   const { Kind, Severity, Job, Text, Remedy, Subject, Nodes, SimilarCount, MakeUpCommand } = entry;
-  const isMany = Job && standsForMany(entry);
+  const isMany = standsForMany(entry);
   const text = [
     Severity === "Notice" && "Notice: ",
     Job && [owner(entry), ": "],
@@ -157,7 +157,7 @@ const line = (entry) => (LINES.get(entry.Kind) ?? plain)(entry);
 const lines = (...items) => h("ul", { class: "problems" }, items);
 
 /** Whether the entry only counts the entries of its kind that the response leaves out. */
-const isCount = (entry) => !entry.Job && entry.SimilarCount > 0;
+const isCount = (entry) => !entry.Job && entry.Kind !== "Problem" && entry.SimilarCount > 0;
 
 /** Of the entries of one kind, those that get a line, and the number of unlisted ones that no line stands for. */
 function condense(entries) {
@@ -165,7 +165,8 @@ function condense(entries) {
   const isFirstOfJob = (entry) => entry === listed.find(({ Job }) => Job === entry.Job);
   const kept = listed.filter((entry) => !standsForMany(entry) || isFirstOfJob(entry));
   const covered = kept.reduce((sum, entry) => sum + (standsForMany(entry) ? entry.SimilarCount : 1), 0);
-  return { kept, unlisted: listed.length + (entries.find(isCount)?.SimilarCount ?? 0) - covered };
+  const total = listed.length + (entries.find(isCount)?.SimilarCount ?? 0);
+  return { kept, unlisted: Math.max(0, total - covered) };
 }
 
 /** Copies of these entries, in which the failures have their run's `error`, and any unfinished `next` try. */
@@ -265,7 +266,7 @@ export function attentionCard({ attention }) {
   if (!lost.length && !whyUnknown && !open.length && !failures.length && !whyNoFurther) return null;
   const page = foldedPage(rest);
   if (attention.value && !attention.error && page.current !== detailedPage) attention.invalidate();
-  const shown = [lost, whyUnknown, open, page, unread, further, whyNoFurther];
+  const shown = [lost, whyUnknown, open, page, unread, failures, further?.hasMore, whyNoFurther];
   return lazy(card("Needs attention", further && allFailuresLink(further)), shown, () => [
     lines(
       lost.map(lostNode),

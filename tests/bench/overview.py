@@ -12,9 +12,10 @@ from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.definitions import Overrides, Source
-from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded
+from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleFired
 from tests.bench.cpu_time import processor_seconds
 from tests.bench.table import Row, at_most, print_table
 from tests.e2e.dashboard.support.cron_jobs import cron_jobs
@@ -27,6 +28,18 @@ PERIODS = {"24 hours": (DAY, "1h"), "30 days": (30 * DAY, "1d")}
 """Each with the step of its statistics."""
 
 
+def add_run(past, schedule, plan, due, *, start, fails):
+    """Unlike those of `Past.run`, it has its scheduled time. A run without one is compared with every owed time."""
+    run = past.random.randbytes(runs.RUN_ID_BYTES)
+    enqueued = runs.RunEnqueued(run, "sync", past.state.current["sync"], plan.overrides, scheduled_at=due)
+    actor = Actor(ActorKind.SCHEDULE, schedule=schedule, instant=due)
+    past.add(due, enqueued, ScheduleFired(schedule, due, run, due + DAY), actor=actor)
+    past.add(start, runs.RunAdmitted(run), runs.RunBound(run, run.hex()), runs.AttemptStarted(run, 1, start))
+    end = start + 4 * SECOND
+    outcome = runs.RunFailed(run, "BackoffLimitExceeded", "attempt 1 failed") if fails else runs.RunSucceeded(run)
+    past.add(end, runs.AttemptEnded(run, 1, end, int(fails), ""), outcome, runs.RunsExpired((run,)))
+
+
 @contextmanager
 def customers(directory, count, *, different):
     """A node whose one job has so many daily schedules. Each has run once, and every twentieth has failed."""
@@ -35,13 +48,11 @@ def customers(directory, count, *, different):
     with made_up_past(directory, configuration, yesterday) as past:
         minutes = sorted(16 * 60 + (number % 480 if different else 0) for number in range(count))
         for number, minute in enumerate(minutes):
-            days = f"1-31 * {number % 7}-{7 - number // 7 % 2}" if different else "* * *"  # both mean every day
+            days = f"1-31 * {number % 7},{number // 7 % 7}" if different else "* * *"  # both mean every day
             plan = Plan(f"{minute % 60} {minute // 60} {days}", "UTC", Overrides(args=(f"customer-{number}",)))
             schedule, due = past.random.randbytes(10), yesterday + minute * MINUTE
             past.add(yesterday + HOUR, ScheduleAdded(schedule, "sync", Source.API, plan, due))
-            actor = Actor(ActorKind.SCHEDULE, schedule=schedule, instant=due)
-            errors = [b"no such customer\n"] * (number % 20 == 0)
-            past.run("sync", due, plan.overrides.args, actor, 5 * SECOND, errors=errors, period=DAY)
+            add_run(past, schedule, plan, due, start=due + number * 100, fails=number % 20 == 0)
     with node_at(directory, configuration, START_MS) as node:
         node.ready(900).settle(900)
         yield node

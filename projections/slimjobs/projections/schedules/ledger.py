@@ -144,6 +144,10 @@ def latest_missed(ledger: bytes) -> tuple[int, int] | None:
     return high << 32 | low, int.from_bytes(last)
 
 
+def has_skips(ledger: bytes) -> bool:
+    return 1 in ledger[_ROWS_START + _OUTCOME_OFFSET :: _ROW.size].translate(_IS_SKIP)
+
+
 def skips(ledger: bytes) -> Iterator[tuple[int, int, int]]:
     """The first and last instant and the count of each row without a run, the latest first. It decodes no other row."""
     outcomes = ledger[_ROWS_START + _OUTCOME_OFFSET :: _ROW.size].translate(_IS_SKIP)

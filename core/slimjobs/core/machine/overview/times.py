@@ -7,7 +7,9 @@ second. So beyond `MAX_TIMINGS`, a schedule adds only what the state knows: its 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.cron import Timetable, is_time_zone, parse_cron
@@ -23,9 +25,14 @@ MAX_TIMINGS: Final = 100
 MAX_SKIPS: Final = 10_000
 """After so many rows of a job's ledgers, each further schedule adds only its latest skip."""
 
-SCHEDULES_PER_STEP: Final = 250
+SCHEDULES_PER_STEP: Final = 500
 SKIPS_PER_STEP: Final = 250
 TIMINGS_PER_STEP: Final = 10
+
+_COMING_KEY: Final = attrgetter(
+    "next_due", "needs_retiming", "plan.expression", "plan.time_zone", "plan.not_before", "plan.not_after"
+)
+"""All that the coming times of a schedule depend on."""
 
 
 class _Timing(NamedTuple):
@@ -64,10 +71,10 @@ def marks_of_times(state: State, jobs: Sequence[str], axis: Axis) -> Generator[N
     """The marks of the schedules of these names."""
     times = _Times(axis, state.level)
     for schedules in _in_steps(state, jobs):
+        times.add_coming(schedules)
         skips_before = times.skips
-        for schedule in schedules:
+        for schedule in [each for each in schedules if ledger.has_skips(each.ledger)]:
             times.add_skipped(schedule)
-            times.add_coming(schedule)
             if times.skips - skips_before >= SKIPS_PER_STEP:
                 skips_before = times.skips
                 yield
@@ -104,26 +111,38 @@ class _Times:
             if self.skips > MAX_SKIPS:
                 return
 
-    def add_coming(self, schedule: Schedule) -> None:
+    def add_coming(self, schedules: Sequence[Schedule]) -> None:
+        """Equal schedules are counted first, since that is much faster than looking at each."""
+        to_ms = self._axis.to_ms
+        due = [each for each in schedules if NEVER < each.next_due < to_ms and each.paused_since == NEVER]
+        keys = list(map(_COMING_KEY, due))
+        examples = dict(zip(keys, due, strict=True))
+        only_next = Counter[int]()
+        ids = {}
+        for key, count in Counter(keys).items():
+            schedule = examples[key]
+            is_counted = self._count_timing(MarkKind.COMING, self._coming(schedule), schedule, count)
+            if not is_counted and not schedule.needs_retiming and is_time_zone(schedule.plan.time_zone):
+                only_next[schedule.next_due] += count
+                ids[schedule.next_due] = schedule.schedule
+        for at, count in only_next.items():
+            if at > self._axis.now_ms:
+                self._add(MarkKind.COMING, at, at, count, ids[at])
+
+    def _coming(self, schedule: Schedule) -> _Timing:
         axis, plan = self._axis, schedule.plan
-        if schedule.next_due >= axis.to_ms or schedule.next_due == NEVER or schedule.is_paused:
-            return
         first = max(schedule.next_due, axis.now_ms + 1, axis.from_ms)
         # The next time is within the bounds, so schedules that differ only in their start can share a timing.
         not_before = plan.not_before if schedule.needs_retiming else None
-        timing = _Timing(plan.expression, plan.time_zone, first, axis.to_ms - 1, 0, not_before, plan.not_after)
-        if self._count_timing(MarkKind.COMING, timing, schedule):
-            return
-        if first == schedule.next_due and not schedule.needs_retiming and is_time_zone(plan.time_zone):
-            self._add(MarkKind.COMING, first, first, 1, schedule.schedule)
+        return _Timing(plan.expression, plan.time_zone, first, axis.to_ms - 1, 0, not_before, plan.not_after)
 
-    def _count_timing(self, kind: MarkKind, timing: _Timing, schedule: Schedule) -> bool:
-        """Note a schedule's timing to be computed. False if there are too many, or this node lacks the zone."""
+    def _count_timing(self, kind: MarkKind, timing: _Timing, schedule: Schedule, count: int = 1) -> bool:
+        """Note the timing of `count` schedules, to be computed. False if there are too many, or its zone is unknown."""
         timings = self._timings[kind]
         known = timings.get(timing)
         if known is None and (len(timings) == MAX_TIMINGS or not is_time_zone(timing.zone)):
             return False
-        timings[timing] = (1 if known is None else known[0] + 1), schedule.schedule
+        timings[timing] = (count if known is None else known[0] + count), schedule.schedule
         return True
 
     def compute_timings(self) -> Iterator[None]:

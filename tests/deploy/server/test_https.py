@@ -12,6 +12,7 @@ from slimjobs.deploy.exits import ExitCode
 from slimjobs.http.server.listener import GRACE_SECONDS
 from tests.eventlog.transport.support.certificates import Authority
 from tests.support.nodes import STOP_SECONDS, node, slimjobs
+from tests.support.processes import memory_mib
 
 pytestmark = pytest.mark.slow
 
@@ -48,6 +49,29 @@ def test_commands_reach_a_node_with_a_private_ca(tmp_path):
             assert tls.recv(9)[3] == 4  # SETTINGS: HTTP/2 loads although its modules were hidden at the start
         assert served.stop_within(STOP_SECONDS) == 0
     assert "https://127.0.0.1:5000" in slimjobs("list", "--help", **own).stdout
+
+
+@pytest.mark.real_start
+def test_ended_connections_do_not_add_up_in_memory(tmp_path):
+    """Each leaves a reference cycle of few objects, which holds OpenSSL's buffers until the garbage collector runs."""
+    files = Authority(tmp_path).files("localhost")
+    own = {"SlimFaas__HttpTlsCertificate": str(files.certificate), "SlimFaas__HttpTlsKey": str(files.key)}
+    context = ssl.create_default_context(cafile=files.authority)
+
+    def probe(port):
+        with context.wrap_socket(socket.create_connection(("127.0.0.1", port)), server_hostname="localhost") as tls:
+            tls.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            tls.sendall(b"GET /health HTTP/1.1\r\nhost: localhost\r\n\r\n")
+            assert tls.recv(12) == b"HTTP/1.1 200"
+
+    with node(tmp_path / "data", **own) as served:
+        probe(served.port)
+        before = memory_mib(served.popen.pid, "RssAnon")
+        growth = 0
+        for _ in range(400):
+            probe(served.port)
+            growth = max(growth, memory_mib(served.popen.pid, "RssAnon") - before)
+    assert growth < 6
 
 
 def test_node_does_not_start_with_a_wrong_certificate(tmp_path):

@@ -17,13 +17,6 @@ from slimjobs.core.node.memory.budget import MemoryBudget, cgroup_limit
 
 TRIM_SECONDS: Final = 2.0
 
-COLLECTION_THRESHOLD: Final = 10_000
-"""The garbage collector runs when there are this many more objects than before.
-
-With the default of 700, the objects of the requests in progress start a collection every few requests. A higher number
-leaves more cyclic garbage in memory, until `MemoryBudget` collects it in a shortage.
-"""
-
 GUARD_BYTES: Final = 5 << 20
 """The memory of the runner's guard process that the kernel cannot reclaim."""
 
@@ -63,7 +56,6 @@ async def release_free_memory() -> None:
     """Trim the heap every `TRIM_SECONDS`, until cancelled. Start it once the node's modules are imported."""
     gc.collect()
     gc.freeze()  # later collections skip the modules, and take a few milliseconds
-    gc.set_threshold(COLLECTION_THRESHOLD)
     if not hasattr(_libc, "malloc_trim"):
         return
     # By default, both thresholds rise whenever a large block is freed (mallopt(3)). Reads from sockets and files have

@@ -67,6 +67,7 @@ class Ways:
         self.is_open = True
         del short.headers["date"], through_quart.headers["date"]
         assert short == through_quart, f"{method} {target}"
+        assert short.names_as_sent == through_quart.names_as_sent, f"{method} {target}"
         return short
 
 

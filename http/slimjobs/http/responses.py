@@ -17,6 +17,8 @@ WITHOUT_CONTENT: Final = (NO_CONTENT, NOT_MODIFIED)
 """Such a response has neither Content-Type nor Content-Length (RFC 9110 §8.6)."""
 
 Header = tuple[bytes, bytes]
+"""A name and a value. A short route's names are sent as they are, so they must be in lower case like all others."""
+
 _Class = TypeVar("_Class", bound=type)
 
 _NO_STORE: Final = (b"cache-control", b"no-store")

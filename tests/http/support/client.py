@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import ip_network
 from itertools import count
 from typing import Any, Final
@@ -36,11 +36,12 @@ def unshared():
 
 @dataclass
 class Response:
-    """A response. Header names are lower case."""
+    """A response. Header names are lower case, except in `names_as_sent`."""
 
     status: int
     headers: Mapping[str, str]
     body: bytes
+    names_as_sent: tuple[bytes, ...] = field(default=(), compare=False)
 
     @property
     def json(self) -> Any:
@@ -117,7 +118,8 @@ async def read_response(stream: trio.SocketStream, connection: h11.Connection) -
             content += bytes(event.data)
         elif isinstance(event, h11.EndOfMessage):
             assert head is not None
-            return Response(head.status_code, {n.decode(): v.decode() for n, v in head.headers}, content)
+            names = tuple(name for name, _ in head.headers.raw_items())
+            return Response(head.status_code, {n.decode(): v.decode() for n, v in head.headers}, content, names)
         else:
             assert isinstance(event, h11.InformationalResponse), event
 

@@ -58,14 +58,12 @@ _Item = TypeVar("_Item")
 
 def start_headers(start: HistoryStart) -> tuple[Header, ...]:
     """The headers that say where the history begins, and what it lacks."""
-    headers = [(HISTORY_FROM.encode(), b"%d" % start.at)]
+    values = {HISTORY_FROM: b"%d" % start.at}
     if start.gaps:
-        headers.append(
-            (HISTORY_GAPS.encode(), b",".join(b"%d-%d" % (gap.from_ms, gap.to_ms) for gap in gaps_of(start)))
-        )
+        values[HISTORY_GAPS] = b",".join(b"%d-%d" % (gap.from_ms, gap.to_ms) for gap in gaps_of(start))
     if start.partial:
-        headers.append((HISTORY_PARTIAL.encode(), b"true"))
-    return tuple(headers)
+        values[HISTORY_PARTIAL] = b"true"
+    return tuple((name.lower().encode(), value) for name, value in values.items())
 
 
 class _EncodedPage(NamedTuple):

@@ -23,8 +23,9 @@ from slimjobs.http.context import ApiContext
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.reads import sharing, turns
 from slimjobs.http.reads.sharing import Read, SharedReads
-from slimjobs.http.responses import HttpResponse
+from slimjobs.http.responses import HttpResponse, StreamingResponse
 from slimjobs.http.routes.table import ROUTES
+from slimjobs.http.server.client_stream import HALF_CLOSED_SECONDS
 from slimjobs.projections.history.views import RunFilter
 from tests.http.support.client import TRUSTING, Client, running, unshared, until_closed
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
@@ -183,6 +184,20 @@ async def test_only_a_leader_that_has_reached_the_read_index_skips_the_quorum(se
     api = ApiContext(service, TRUSTING, trio.Event(), ProcessMetrics())
     await api.view(ListRuns("fibonacci", internal=True), stale=False, read_index=read_index)
     assert service.stale == expected
+
+
+async def test_leader_that_is_deposed_while_a_read_waits_for_its_slot_does_not_skip_the_quorum(service, nursery):
+    """Only the leader knows all reasons why a run waits."""
+    service.index, service.leads = 7, True
+    api = ApiContext(service, TRUSTING, trio.Event(), ProcessMetrics())
+    slots = api._views[True, False]
+    slots.total_tokens = 1
+    async with slots:
+        nursery.start_soon(api.view, ListRuns("fibonacci", internal=True), False, 7)
+        await trio.testing.wait_all_tasks_blocked()
+        service.leads = False
+    await trio.testing.wait_all_tasks_blocked()
+    assert service.stale == [False]
 
 
 @pytest.fixture
@@ -356,6 +371,20 @@ async def test_waiting_read_of_a_closed_connection_is_dropped():
             blocked.set()
             assert (await until_closed(stream)).startswith(b"HTTP/1.1 503 ")
     assert len(service.queries) == turns.MAX_CONCURRENT
+
+
+@pytest.mark.parametrize(("has_left", "builds"), [(True, HALF_CLOSED_SECONDS), (False, 40)])
+async def test_equal_exports_are_not_begun_long_after_their_clients_have_left(clock, reads, has_left, builds):
+    """A stream cannot be shared, so equal requests read their first pages one after the other."""
+
+    async def read_first_page(_):
+        reads.builds += 1
+        await trio.sleep(1)
+        return Mock(StreamingResponse)
+
+    reads._build = read_first_page
+    await reads.together(["/"] * 40, has_left=lambda: has_left)
+    assert reads.builds == builds
 
 
 def shared_paths(run):

@@ -269,8 +269,7 @@ class ApiContext:
 
         With the request's `read_index`, a leader needs no further round of heartbeats.
         """
-        status = self.service.raft_status
-        waits_for_leader = not (stale or status.knows_leader)  # that needs no slot and no memory
+        waits_for_leader = not (stale or self.service.raft_status.knows_leader)  # that needs no slot and no memory
         if waits_for_leader and isinstance(refusal := await self.service.read_index(), Refusal):
             return Reply(Index(self.newest_index), refusal)
         async with acquire_slot(self._views[query.rights.has_role, stale], QUEUE_TIMEOUT_SECONDS) as acquired:
@@ -279,7 +278,7 @@ class ApiContext:
                 return Reply(Index(self.newest_index), busy)
             if not await current_reservation().reserve_for_read():
                 return Reply(Index(self.newest_index), SHORT_OF_MEMORY)
-            if read_index is not None and status.is_leader and not stale:
+            if read_index is not None and not stale and self.service.raft_status.is_leader:
                 reply = await self.service.query(query, stale=True)
                 if reply.index >= read_index:  # a leader that was deposed meanwhile may be rebuilding its state
                     return self.observe(reply)

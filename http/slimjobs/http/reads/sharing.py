@@ -25,6 +25,7 @@ from slimjobs.core.node.service import NodeService
 from slimjobs.http.problems import plain_problem, refusal_response
 from slimjobs.http.reads.turns import Turns
 from slimjobs.http.responses import HttpResponse, StreamingResponse
+from slimjobs.http.server.client_stream import HALF_CLOSED_SECONDS
 
 MAX_AGE_SECONDS: Final = 1.0
 CACHE_BYTES: Final = 2 << 20
@@ -162,6 +163,9 @@ class SharedReads:
         try:
             while equal.last is None or not equal.last.serves(arrived, index):
                 if equal.building is None:
+                    # Streams are not shared, so equal requests for one wait in line, perhaps long after a disconnect.
+                    if trio.current_time() >= arrived.time + HALF_CLOSED_SECONDS and has_left():
+                        return _busy(read)
                     with equal.build():
                         return await self._build(read, build, has_left, turns, equal)
                 await equal.building.wait()

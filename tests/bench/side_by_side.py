@@ -6,11 +6,10 @@ All replicas and wrk share one network namespace, and the machine's processors. 
 
 What limits slimjobs:
 
-- Many triggers: the leader runs on one processor, and spends most of its time in Hypercorn, h11 and trio.
+- Many triggers: the leader runs on one processor, and spends most of its time on HTTP and in trio.
 - One trigger: a commit passes through three processes and their disk threads. `baseline.py` measures these alone.
 - Runs: admission, binding and end are committed one after the other, with three synced writes of the runner between
   them, so that a run is never started twice.
-- Reads also pass through Quart, which is most of the cost of a shared response.
 """
 
 from __future__ import annotations

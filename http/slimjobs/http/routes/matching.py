@@ -60,7 +60,7 @@ _MATCHERS: Final = {method: _Matcher(method) for method in {route.method for rou
 def find_route(method: str, path: str) -> FoundRoute | None:
     """The route that declares this method and path.
 
-    None if there is none, if no short route has this method, or if the request's target is a whole URL.
+    None if there is none, if no short route has this method, or if the request's target is `*`.
     """
     matcher = _MATCHERS.get(method)
     if matcher is None or not path.startswith("/"):

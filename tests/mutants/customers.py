@@ -87,8 +87,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "plan-ignores-the-present-bounds",
         "core/work/job_plan.py",
-        "min(span.until, timetable.last_ms, present.last_ms)",
-        "min(span.until, timetable.last_ms)",
+        "if not present.first_ms <= instant <= present.last_ms:",
+        "if not present.first_ms <= instant:",
         INCIDENTS,
     ),
     Mutant(

@@ -235,10 +235,11 @@ def test_trigger_opens_the_form_of_the_job(page, served):
 
 
 @pytest.mark.parametrize("size", [WIDE, {"width": 900, "height": 900}, NARROW], ids=lambda size: str(size["width"]))
-def test_accessible_and_nothing_scrolls_sideways(page, served, size):
+def test_page_is_accessible_and_fits_with_its_axis_above_the_lanes(page, served, size):
     page.set_viewport_size(size)
     visit(page, served.url)
-    expect(page.locator(".lane-axis")).to_be_visible()
+    lane = job_row(page, "db-dump").locator(".job-lane").evaluate(GEOMETRY)
+    assert lane["labels"]["now"] == pytest.approx(lane["now"], abs=1)
     assert overflowing(page) == []
     for theme in ("light", "dark"):
         page.emulate_media(color_scheme=theme)

@@ -251,7 +251,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "dns-rebinding-is-not-checked",
         "http/middleware/trust.py",
-        "caller.rights.is_admin and self._is_safe_host(_host(headers))",
+        'caller.rights.is_admin and self._is_safe_host(headers.get(b"host", b""))',
         "caller.rights.is_admin",
         ("http/middleware/test_trust.py::test_dns_rebinding_is_external",),
     ),

@@ -29,6 +29,7 @@ from slimjobs.core.node.backups.api import BackupService, NoBackups
 from slimjobs.core.node.history.api import HistoryQueries
 from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.core.node.service import NodeService, Reply
+from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.roles import Right, Rights, Role
 from slimjobs.eventlog.raft.types import Index
@@ -230,6 +231,8 @@ class ApiContext:
         self.counted_until = 0  # the log index of the counters on the last metrics page
         self.metrics_lock = trio.Lock()
         self.metrics_pages: dict[bool, tuple[float, bytes]] = {}  # the last page, and when it was started
+        # By job, whether the caller is an administrator, and whether resources are enforced. See `run_warnings`.
+        self.known_warnings: dict[tuple[str, bool, bool], tuple[Definition, tuple[str, ...]]] = {}
         self.streams = Counter[bool]()  # open event streams
         self.index_waits = Counter[bool]()  # requests that wait for the log to change
         self.exports = Counter[bool]()  # exports of the history in progress

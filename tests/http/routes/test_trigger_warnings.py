@@ -4,10 +4,13 @@ import json
 import re
 from datetime import datetime
 
+import msgspec
 import pytest
 
-from slimjobs.eventlog.events.definitions import Definition
-from tests.http.support.client import TRUSTING, running
+from slimjobs.core.configuration.settings.settings import OrchestratorKind
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition
+from slimjobs.eventlog.events.definitions import Definition, Resources, Source, Visibility
+from tests.http.support.client import TRUSTING, Client, running
 from tests.http.support.live_node import node_with_history
 from tests.http.support.runs import in_status, trigger
 
@@ -41,6 +44,30 @@ async def test_path_like_an_action_starts_a_run_and_names_the_right_route(client
 async def test_other_paths_get_no_warning(client):
     for path in (RUN, "cancel", "orders/cancel", f"{RUN}/cancelled", f"{RUN}/cancel/all", f"x{RUN}/cancel"):
         assert (await client.post(f"/job/export/{path}")).json.keys() == {"Id"}, path
+
+
+async def test_repeated_trigger_gets_the_warnings_of_its_own_caller_overrides_and_definition(node):
+    async def declare(**fields):
+        definition = Definition(image="a:1", visibility=Visibility.PUBLIC, **fields)
+        await node.command(Configure({"report": DeclaredDefinition(definition, Source.CONFIGURATION)}))
+
+    async def subjects(caller, body):
+        response = await caller.post("/job/report", body)
+        assert response.status == 202
+        return [each.removeprefix("report: ").split(" is ")[0] for each in response.json.get("Warnings", [])]
+
+    async with running(node, msgspec.structs.replace(TRUSTING, orchestrator=OrchestratorKind.DOCKER)) as admin:
+        external = Client(admin.port, admin.stop, address="127.0.0.2")
+        await declare(pod_template=b"{}", resources=Resources({}, {"memory": "1Gi"}))
+        for _ in range(2):
+            assert await subjects(admin, {"Args": ["a"]}) == ["PodTemplate"]
+            assert await subjects(external, {}) == []
+            assert await subjects(admin, {"Resources": {"Limits": {"memory": "100m"}}}) == [
+                "PodTemplate",
+                "its memory",
+            ]
+        await declare()
+        assert await subjects(admin, {}) == []
 
 
 def reminder(node, hours, key="appointment-7"):

@@ -50,7 +50,7 @@ class RequestLog:
     ) -> None:
         """Log a request. Status 0 is a client that left before its response. `problem` is the body of a refusal."""
         is_refused = status >= 400 or not status
-        if not is_refused and not _log.is_enabled_for(logging.DEBUG):
+        if not is_refused and not _log.bind().is_enabled_for(logging.DEBUG):  # the proxy's own lookup is slow
             return
         caller, write = context.caller, _log.debug
         fields: dict[str, object] = {each.name.lower(): each.value for each in context.trace.variables}

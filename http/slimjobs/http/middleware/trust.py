@@ -154,6 +154,7 @@ class TrustPolicy:
         self._has_seen_sidecar = False
         # Most requests come from few addresses, so the result for each network address is cached.
         self._by_network = lru_cache(maxsize=1024)(self._classify_by_network)
+        self._is_safe_host = lru_cache(maxsize=4)(self._check_host)  # few, since a header may have 12 KiB
         self._may_be_sidecar = lru_cache(maxsize=1024)(may_be_sidecar)
 
     async def classify(self, peer: str, headers: Headers, local: str = "", scheme: str = "http") -> Caller:
@@ -224,7 +225,7 @@ class TrustPolicy:
         return msgspec.structs.replace(caller, rights=Rights(False, grant))
 
     async def _by_address(self, peer: str, headers: Headers, token: str | None, cross_origin: bool) -> Caller:
-        is_forwarded = any(name in headers for name in proxies.FORWARDING_HEADERS)
+        is_forwarded = not headers.keys().isdisjoint(proxies.FORWARDING_HEADERS)
         client = self._forwarded_client(peer, headers) if is_forwarded else peer
         caller = self._by_network(client or peer)
         if cross_origin:
@@ -233,7 +234,7 @@ class TrustPolicy:
             return Caller(caller.address, EXTERNAL, reason=UNKNOWN_PROXY)
         if self._authenticator.has_address(caller.address):
             return Caller(caller.address, ADMINISTRATOR)
-        if caller.rights.is_admin and self._is_safe_host(_host(headers)):
+        if caller.rights.is_admin and self._is_safe_host(headers.get(b"host", b"")):
             by_default = self._has_default_networks and not is_forwarded
             if by_default and proxies.mentions_proxy(headers) and not self._is_proxy(peer):
                 return await self._by_token(Caller(caller.address, EXTERNAL, reason=UNKNOWN_PROXY), token)
@@ -244,7 +245,7 @@ class TrustPolicy:
             b"origin" in headers
             and b"sec-fetch-site" not in headers
             and (caller.rights.is_admin or caller.address.startswith("127.") or caller.address == "::1")
-            and not self._is_safe_host(_host(headers))
+            and not self._is_safe_host(headers.get(b"host", b""))
         )
         reason = UNKNOWN_HOST if caller.rights.is_admin or may_be_rebinding else UNKNOWN_ADDRESS
         return await self._by_token(
@@ -273,8 +274,9 @@ class TrustPolicy:
         address = parse_address(peer)
         return address is not None and _within(address, self._proxies)
 
-    def _is_safe_host(self, name: str) -> bool:
-        """Whether this host name is safe from DNS rebinding: only the service's operators can make it lead here."""
+    def _check_host(self, host: bytes) -> bool:
+        """Whether this `Host` is safe from DNS rebinding: only the service's operators can make its name lead here."""
+        name = _host_name(host)
         return name in self._names or _is_unregistrable(name)
 
     def _classify_by_network(self, text: str) -> Caller:
@@ -301,9 +303,9 @@ def _within(address: IpAddress, networks: Sequence[Network]) -> bool:
     return any(address in network for network in networks)
 
 
-def _host(headers: Headers) -> str:
-    """The host name that a request was sent to, without port; empty if absent or an IPv6 address."""
-    name = proxies.without_port(headers.get(b"host", b"").decode("latin-1")).partition(":")[0]
+def _host_name(host: bytes) -> str:
+    """The name in a `Host` header, without port; empty if absent or an IPv6 address."""
+    name = proxies.without_port(host.decode("latin-1")).partition(":")[0]
     return name.lower().removesuffix(".")
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Annotated, Any, Final, Generic, Literal, TypeVar, cast
+from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 from urllib.parse import parse_qs, quote
 
 import msgspec
@@ -82,6 +82,8 @@ class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     def texts_in(self, request: RawRequest) -> Sequence[str]:
         """Its texts in the request; none if it is absent. All texts of the spelling that comes first are first."""
         if self.location == "query":
+            if not request.query:
+                return ()
             spellings = self.spellings
             return [text for name, texts in request.query.items() if name in spellings for text in texts]
         if self.location == "path":
@@ -122,7 +124,7 @@ class RouteArguments:
     def __init__(self, parameters: Sequence[Parameter[object]], request: RawRequest, ignores_query: bool) -> None:
         """Parse the parameters. Raises BadRequest with all invalid, unknown and repeated ones."""
         self.request = request
-        self._values: dict[Parameter[object], object] = {}
+        self._values: dict[Parameter[object], Any] = {}
         problems = []
         for parameter in parameters:
             if not (texts := parameter.texts_in(request)):
@@ -137,7 +139,8 @@ class RouteArguments:
             raise bad_request(*problems)
 
     def __getitem__(self, parameter: Parameter[_T]) -> _T:
-        return cast(_T, self._values[parameter])
+        value: _T = self._values[parameter]
+        return value
 
 
 def _parse(parameter: Parameter[_T], texts: Sequence[str]) -> _T | None:

@@ -62,11 +62,8 @@ class ClientStream:
         self._has_left = False
         self._stream: trio.SocketStream | trio.SSLStream[trio.SocketStream] = stream
         self._keep_alive_seconds = keep_alive_seconds
-
-    @property
-    def is_secure(self) -> bool:
+        self.is_secure = False
         """Whether it uses TLS."""
-        return isinstance(self._stream, trio.SSLStream)
 
     @property
     def is_idle(self) -> bool:
@@ -132,6 +129,7 @@ class ClientStream:
         """Complete the handshake and return the protocol that ALPN chose. Raises `trio.BrokenResourceError`."""
         assert isinstance(self._stream, trio.SocketStream)
         self._stream = trio.SSLStream(self._stream, context, server_side=True, https_compatible=True)
+        self.is_secure = True
         with trio.move_on_after(HANDSHAKE_SECONDS):
             await self._stream.do_handshake()
             protocol: str | None = self._stream.selected_alpn_protocol()

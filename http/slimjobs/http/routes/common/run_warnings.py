@@ -12,13 +12,19 @@ from slimjobs.core.configuration.advice.combinations import key_warnings
 from slimjobs.core.configuration.advice.job_warnings import job_warnings, size_warnings
 from slimjobs.core.decide.commands import ItemRequest
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.utc import utc_offset_millis
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.state import Version
 
 MAX_WARNINGS: Final = 50
 """The most warnings in one response. A limit is needed, since each run of a batch may have different ones."""
 
+MAX_REMEMBERED_JOBS: Final = 16
+"""Each remembered job may keep a definition in memory that has been replaced since."""
+
+_NO_OVERRIDES: Final = Overrides()
 _LIKE_AN_ACTION: Final = re.compile(r"(?P<id>[a-z2-7]{16})/(?P<action>cancel|retry|start)/?")
 
 
@@ -26,19 +32,34 @@ def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[
     """The warnings about runs of these jobs with these overrides, each once, by the definitions on this node."""
     found: dict[str, None] = {}
     checked: dict[str, Overrides] = {}
-    orchestrator, viewer, is_enforced = api.settings.orchestrator, context.rights, api.settings.enforces_resources()
     for job, overrides in runs:
         # Most runs of a large batch differ only in their arguments, which cause no warnings.
         rest = msgspec.structs.replace(overrides, args=None, parameters=None)
         if checked.get(job) != rest and (version := api.service.definition_for(job)) is not None:
             checked[job] = rest
-            definition = effective(version.definition, rest)
-            about = job_warnings(version.name, definition, orchestrator, viewer=viewer, enforces_resources=is_enforced)
-            found |= dict.fromkeys(each.text for each in about)
-            found |= dict.fromkeys(each.text for each in key_warnings(version.name, definition, rest))
+            found |= dict.fromkeys(_warnings_about(api, version, rest, context.rights))
         if len(found) >= MAX_WARNINGS:
             break
     return tuple(found)
+
+
+def _warnings_about(api: ApiContext, version: Version, overrides: Overrides, viewer: Rights) -> tuple[str, ...]:
+    """The warnings about one run. Those about a run without overrides are remembered for the job's next triggers."""
+    name, is_enforced = version.name, api.settings.enforces_resources()
+    key = name, viewer.is_admin, is_enforced
+    is_plain = overrides == _NO_OVERRIDES
+    if is_plain and key in api.known_warnings:
+        known_definition, known = api.known_warnings[key]
+        if known_definition is version.definition:
+            return known
+    definition = effective(version.definition, overrides)
+    about = job_warnings(name, definition, api.settings.orchestrator, viewer=viewer, enforces_resources=is_enforced)
+    warnings = tuple(each.text for each in (*about, *key_warnings(name, definition, overrides)))
+    if is_plain:
+        if len(api.known_warnings) >= MAX_REMEMBERED_JOBS:
+            api.known_warnings.clear()
+        api.known_warnings[key] = version.definition, warnings
+    return warnings
 
 
 def item_warnings(group: str, items: Iterable[ItemRequest]) -> tuple[str, ...]:

@@ -175,6 +175,8 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
 
 def _query_warnings(arguments: RouteArguments) -> tuple[str, ...]:
     query = arguments.request.query
+    if not query:
+        return ()
     warnings = query_warnings(query, OVERRIDE_KEYS, (TRIGGER_WAIT.name,))
     if TRIGGER_WAIT.name in query and not arguments[TRIGGER_WAIT] and query[TRIGGER_WAIT.name][0] != "0":
         return "the query parameter 'wait' was ignored; it must be a positive number of seconds", *warnings
@@ -240,10 +242,14 @@ async def _send_single(
         if isinstance(command, Invalid):
             return await api.forbidden(job, context) or refusal_response(command, context.path)
         [requested], reply = command.runs, await send(command)
-        if not isinstance(reply.value, RunsAccepted | DryRun):
+        if not isinstance(reply.value, (RunsAccepted, DryRun)):
             return reply, requested.run, ()
-        warnings = path_warnings(requested.path) + tuple(early_warning(at) for _, at in reply.value.due_early)
-        warnings += run_warnings(api, context, [(job, requested.overrides)]) + item_warnings(job, requested.items)
+        warnings = path_warnings(requested.path) if requested.path else ()
+        for _, due_at in reply.value.due_early:
+            warnings += (early_warning(due_at),)
+        warnings += run_warnings(api, context, [(job, requested.overrides)])
+        if requested.items:
+            warnings += item_warnings(job, requested.items)
         if has_null_items and takes_items(api, context, job):  # Go and SQL write an empty list like that
             warnings += (f"{job}: Items is null, which is not an empty list: each job of the group runs once",)
         return reply, requested.run, warnings

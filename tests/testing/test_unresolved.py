@@ -92,3 +92,26 @@ def test_export_has_the_filter_and_bulk_actions_refuse_it():
         for action in ("retry", "cancel", "delete"):
             with pytest.raises(RequestInvalid, match="unknown parameter 'unresolved'"):
                 client.request("POST", f"/runs/{action}?job=work&unresolved=all")
+
+
+def test_newer_trigger_of_a_replacing_key_resolves_a_failure_whose_retry_would_undo_its_work():
+    with Simulation({"Configurations": {"index": ONCE | {"ReplaceQueued": True}, "plain": ONCE}}) as simulation:
+
+        def run(job, version, key):
+            triggered = simulation.client.trigger(job, args=[version], concurrency_key=key)
+            simulation.advance(60)
+            return triggered.id
+
+        simulation.job("index", exit_codes=[1, 1, 1, 0])
+        simulation.job("plain", exit_codes=[1, 0])
+        old = run("index", "v1", "page")
+        of_other_key = run("index", "v1", "another page")
+        newer = run("index", "v2", "page")
+        assert unresolved(simulation) == [newer, of_other_key, old]
+        run("index", "v3", "page")
+        assert unresolved(simulation) == [of_other_key]
+        latest = simulation.client.request("GET", "/runs?unresolved=latest").body
+        assert [each["Id"] for each in latest] == [of_other_key]
+        not_replaced = run("plain", "v1", "page")
+        run("plain", "v2", "page")
+        assert unresolved(simulation) == [not_replaced, of_other_key]

@@ -12,7 +12,7 @@ from slimjobs.core.node.history.queries.conditions import ALL_ROWS, Scope
 from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared
-from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
@@ -72,12 +72,12 @@ class Log:
     def definition_of(self, job):
         return self._definitions.get(job, self._definitions["default"])
 
-    def trigger(self, job, *, schedule=None, retry_of=None, group=None, owner=""):
+    def trigger(self, job, *, schedule=None, retry_of=None, group=None, owner="", **fields):
         number, private = self.definition_of(job)
         run = Run(run_id(len(self.runs) + 1), job, private, owner, schedule, retry_of, group, len(self.records) + 1)
         links = {"retry_of": retry_of and retry_of.id, "group": group and group.id}
         actor = Actor(ActorKind.SCHEDULE, schedule=schedule) if schedule else Actor(ActorKind.INTERNAL)
-        self.add(RunEnqueued(run.id, job, number, owner=owner, **links), actor)
+        self.add(RunEnqueued(run.id, job, number, owner=owner, **links, **fields), actor)
         self.runs.append(run)
         return run
 
@@ -205,6 +205,33 @@ def test_random_log_agrees_with_the_model_for_every_viewer(tmp_path, monkeypatch
                 if ends[run_id_text(run.id)] >= since:
                     latest.setdefault(run.job, run_id_text(run.id))
             assert listed(reader, RunFilter(from_ms=since, unresolved=Unresolved.LATEST), 1) == list(latest.values())
+
+
+@pytest.mark.parametrize("scope", [scope for scope, _ in VIEWERS])
+def test_last_run_is_not_one_that_a_wrong_clock_has_dated_ahead(tmp_path, scope):
+    log = Log()
+    log.now += 3 * HOUR_MS
+    log.end(log.trigger("report", owner="ci"), "succeeded")
+    log.add(ClockReset(log.now, AT))
+    log.now = AT
+    with log.history(tmp_path) as store:
+        assert not HistoryReader(store, scope).last_ends()["report"].has_failed
+    log.end(log.trigger("report", owner="ci"))
+    (tmp_path / "later").mkdir()
+    with log.history(tmp_path / "later") as store:
+        assert HistoryReader(store, scope).last_ends()["report"].has_failed
+
+
+def test_newer_run_of_a_replacing_key_counts_only_if_the_caller_may_see_it(tmp_path):
+    log = Log()
+    keyed = {"overrides": Overrides(concurrency_key="page"), "debounce_until": AT}
+    failed = log.end(log.trigger("report", owner="ci", **keyed))
+    log.end(log.trigger("report", **keyed), "succeeded")
+    every = RunFilter(unresolved=Unresolved.ALL)
+    of_ci, _ = VIEWERS[-1]
+    with log.history(tmp_path) as store:
+        assert listed(HistoryReader(store, ALL_ROWS), every, 10) == []
+        assert listed(HistoryReader(store, of_ci), every, 10) == [run_id_text(failed.id)]
 
 
 def many_failures(kind, count):

@@ -90,6 +90,21 @@ def restores() -> Conditions:
     return where
 
 
+def add_action(where: Conditions, kind: ChangeTopic, action: str) -> None:
+    """Select the changes of this kind and action."""
+    where.add("kind = ?", kind.value)
+    # The action has no column. The search in the bytes is fast, and leaves few rows to decode.
+    where.add("CASE WHEN instr(body, ?) THEN change_action(body) END = ?", encode(action), action)
+
+
+def last_clock_reset(tables: Tables, first: int = 0) -> int:
+    """The `seq` of the last reset of the clock since the position `first`; 0 if there is none."""
+    where = Conditions()
+    where.add("seq >= ?", first)
+    add_action(where, ChangeTopic.CLUSTER, "ClockReset")
+    return tables.number(f"SELECT max(seq) FROM changes WHERE {where.sql}", where.parameters)
+
+
 def add_caller(where: Conditions, scope: Scope, name: str) -> None:
     """Select the rows that this name requested. For any caller but an administrator, that matches none."""
     if scope.viewer.is_admin:

@@ -12,7 +12,14 @@ from typing import Final
 from slimjobs.core.node.history.api import HistoryUnavailable
 from slimjobs.core.node.history.queries import overview
 from slimjobs.core.node.history.queries.comparison import USUAL_RUNS, ComparisonQuery
-from slimjobs.core.node.history.queries.conditions import Conditions, Scope, of_runs_in_range, visible
+from slimjobs.core.node.history.queries.conditions import (
+    LAST_MS,
+    Conditions,
+    Scope,
+    last_clock_reset,
+    of_runs_in_range,
+    visible,
+)
 from slimjobs.core.node.history.queries.schedule_successes import schedule_of
 from slimjobs.core.node.history.rendering import LastRunJson
 from slimjobs.core.node.history.store.schema import IS_OUTCOME, STATUS_CODES
@@ -45,18 +52,31 @@ def last_ends(tables: Tables, scope: Scope, take_memory: Callable[[int], bool]) 
     """See `HistoryQueries.last_ends`."""
     if not take_memory(LAST_END_BYTES * tables.number("SELECT count(DISTINCT name) FROM definitions")):
         raise HistoryUnavailable("This node is short of memory for the last runs of so many jobs.")
+    ends = _last_ends_among(tables, scope, Conditions())
+    # Before a reset of the clock, runs may have been dated far ahead. They must not hide the runs that followed.
+    if reset_seq := last_clock_reset(tables):
+        first_trigger = "SELECT enqueued_at FROM runs WHERE seq > ? ORDER BY seq LIMIT 1"
+        after_reset = Conditions()
+        after_reset.add("seq > ? AND ended_at >= ?", reset_seq, tables.number(first_trigger, (reset_seq,), LAST_MS))
+        ends |= _last_ends_among(tables, scope, after_reset)
+    return ends
+
+
+def _last_ends_among(tables: Tables, scope: Scope, among: Conditions) -> dict[str, LastEnd]:
     if (owner := scope.viewer.only_owner) is not None:
         own, parameters = _own_outcomes(scope, owner)
-        select = f"SELECT name, seq, max(ended_at) AS ended_at, status FROM ({own}) GROUP BY name"
+        select = f"SELECT name, seq, max(ended_at) AS ended_at, status FROM ({own}) WHERE {among.sql} GROUP BY name"
     else:
         where = Conditions() if scope.viewer.sees_all_jobs else visible(scope)
         last = f"""SELECT seq FROM {OUTCOMES} AND definition IN (
             SELECT +number FROM definitions WHERE name = names.name AND (? OR {IS_VISIBLE_VERSION})
-        ) AND (names.name != '{DEFAULT_DEFINITION}' OR {where.sql}) ORDER BY ended_at DESC, seq DESC LIMIT 1"""
+        ) AND (names.name != '{DEFAULT_DEFINITION}' OR {where.sql}) AND {among.sql}
+        ORDER BY ended_at DESC, seq DESC LIMIT 1"""
         select = f"""SELECT name, seq, ended_at, status
             FROM (SELECT DISTINCT name FROM definitions) AS names CROSS JOIN runs ON seq = ({last})"""
         parameters = [scope.viewer.has_role, *where.parameters]
-    rows = tables.tuples(tuple[str, int, int, int], f"name, seq, ended_at, {_HAS_FAILED}", select, parameters)
+    columns = f"name, seq, ended_at, {_HAS_FAILED}"
+    rows = tables.tuples(tuple[str, int, int, int], columns, select, (*parameters, *among.parameters))
     return {name: LastEnd(seq, ended_at, bool(failed)) for name, seq, ended_at, failed in rows if scope.includes(name)}
 
 

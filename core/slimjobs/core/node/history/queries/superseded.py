@@ -10,13 +10,14 @@ once, newest first.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
 import msgspec
 
 from slimjobs.core.node.history.api import HistoryTooLarge
+from slimjobs.core.node.history.queries.conditions import ALL_ROWS, Scope, visible
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED
 from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, Tables, Value, json_array
 from slimjobs.projections.history.rows import StoredRun, StoredTrigger
@@ -28,6 +29,9 @@ MAX_FAILURES: Final = 50_000
 FAILURES_PER_PASS: Final = 2000
 PAGE_ROWS: Final = 100
 PAGE_BYTES: Final = 128 << 10
+
+MAX_SEARCHED_KEYS: Final = 32
+"""For up to so many keys, SQLite searches the bytes of the later triggers. That leaves few of them to decode."""
 
 _OLDEST_OF_SERIES: Final = """(
     WITH RECURSIVE line (seq, retry_of) AS (
@@ -59,21 +63,35 @@ def select_superseded(tables: Tables, failures: str, parameters: Sequence[Value]
     execute("CREATE TEMP TABLE superseded (seq INTEGER PRIMARY KEY)")
     if execute(f"INSERT INTO failures {failures} LIMIT {MAX_FAILURES + 1}", parameters).rowcount > MAX_FAILURES:
         raise HistoryTooLarge(f"More than {MAX_FAILURES} runs match; nothing was done. Narrow the filter.")
-    runs = _keyed_runs(tables, "failures CROSS JOIN runs USING (seq) WHERE 1", (), lambda _: True)
-    while part := list(islice(runs, FAILURES_PER_PASS)):
-        for job in {run.job for run in part}:
-            found = json_array(_superseded_in(tables, job, [run for run in part if run.job == job]))
-            execute(f"INSERT INTO superseded SELECT * FROM {EACH}", (found,))
+    for seq in _superseded(tables, ALL_ROWS, "failures CROSS JOIN runs USING (seq) WHERE 1", ()):
+        execute("INSERT INTO superseded VALUES (?)", (seq,))
     return "SELECT seq FROM superseded"
 
 
-def _superseded_in(tables: Tables, job: str, failures: list[_KeyedRun]) -> Iterator[int]:
+def superseded_among(tables: Tables, scope: Scope, failures: Iterable[int]) -> set[int]:
+    """Those of the failures with these `seq` that are superseded by a run that the caller may see."""
+    return set(_superseded(tables, scope, f"runs WHERE seq IN {EACH}", (json_array(failures),)))
+
+
+def _superseded(tables: Tables, scope: Scope, failures: str, parameters: Sequence[Value]) -> Iterator[int]:
+    runs = _keyed_runs(tables, failures, parameters, lambda _: True)
+    while part := list(islice(runs, FAILURES_PER_PASS)):
+        for job in {run.job for run in part}:
+            yield from _superseded_in(tables, scope, job, [run for run in part if run.job == job])
+
+
+def _superseded_in(tables: Tables, scope: Scope, job: str, failures: list[_KeyedRun]) -> Iterator[int]:
     waiting: dict[str, list[_KeyedRun]] = defaultdict(list)
     for run in failures:
         waiting[run.key].append(run)
-    later = f"runs INDEXED BY runs_by_job WHERE job = ? AND seq > ? AND (ended_at IS NULL OR NOT {NOT_SUCCEEDED})"
-    oldest = min(run.trigger_seq for run in failures)
-    for new in _keyed_runs(tables, later, (job, oldest), lambda key: key in waiting):
+    where = visible(scope)
+    where.add("job = ? AND seq > ?", job, min(run.trigger_seq for run in failures))
+    where.add(f"(ended_at IS NULL OR NOT {NOT_SUCCEEDED})")
+    if len(waiting) <= MAX_SEARCHED_KEYS:
+        has_a_key = " OR ".join(["instr(body, CAST(? AS BLOB))"] * len(waiting))
+        where.add(f"(SELECT {has_a_key} FROM triggers WHERE triggers.seq = runs.seq)", *waiting)
+    later = f"runs INDEXED BY runs_by_job WHERE {where.sql}"
+    for new in _keyed_runs(tables, later, where.parameters, lambda key: key in waiting):
         for old in waiting.pop(new.key, ()):
             if old.trigger_seq < new.trigger_seq and owner_may_replace(new.owner, old.owner):
                 yield old.seq

@@ -6,6 +6,7 @@ still missing. Its run is *unresolved* until one of these happens:
 - it is retried, requeued or replaced. A retry that fails is unresolved in its turn
 - its job is dismissed or removed
 - a later run of its schedule succeeds
+- a newer trigger of its `ReplaceQueued` key is under way or has succeeded, so that a retry would bring back old input
 
 A cancelled run is never unresolved. A group stands for its items, and is resolved too once all that failed are retried.
 A success with the same input resolves nothing, since equal arguments need not mean the same work.
@@ -24,19 +25,28 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from slimjobs.core.node.history.queries.conditions import Conditions, Scope, index_for, of_runs_in_range, visible
+from slimjobs.core.node.history.queries.conditions import (
+    Conditions,
+    Scope,
+    add_action,
+    index_for,
+    last_clock_reset,
+    of_runs_in_range,
+    visible,
+)
 from slimjobs.core.node.history.queries.groups import ITEMS
 from slimjobs.core.node.history.queries.last_successes import LastSuccesses, is_settled, origin_schedule
 from slimjobs.core.node.history.queries.retries import first_run_of, has_retry
 from slimjobs.core.node.history.queries.schedule_runs import add_schedule_with_retries
+from slimjobs.core.node.history.queries.superseded import superseded_among
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
-from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.projections.history.rows import value_key
 from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, RunFilter, Unresolved
 
 BATCH_ROWS: Final = 500
+"""The size of the first batch. Later ones are larger, since each may need a search for newer runs of its keys."""
 
 _SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
 _FAILED: Final = STATUS_CODES[HistoryStatus.FAILED]
@@ -76,15 +86,17 @@ def _unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int |
     if selected.schedule is not None:
         add_schedule_with_retries(candidates, scope, selected.schedule)
     index = index_for(tables, scope, others)
+    batch_rows = BATCH_ROWS
     while True:
         where = candidates.between(first, last)
-        select = f"SELECT seq FROM runs {index} WHERE {where.sql} ORDER BY seq DESC LIMIT {BATCH_ROWS}"
+        select = f"SELECT seq FROM runs {index} WHERE {where.sql} ORDER BY seq DESC LIMIT {batch_rows}"
         batch = [seq for (seq,) in tables.tuples(tuple[int], "seq", select, where.parameters)]
         if not batch:
             return
         successes.read_for(batch)
         yield from _unresolved_among(tables, scope, batch, once_per_job=selected.unresolved is Unresolved.LATEST)
         last = min(batch) - 1
+        batch_rows = 4 * BATCH_ROWS
 
 
 def _candidates(scope: Scope, matching: Conditions) -> Conditions:
@@ -131,12 +143,15 @@ def _unresolved_among(tables: Tables, scope: Scope, batch: list[int], *, once_pe
         WHEN {items_are_retried} THEN 0
         ELSE NOT is_replaced(body) END"""
     rows = tables.tuples(tuple[int, str], "seq, job", select, (json_array(batch), *seen.parameters * 2))
+    superseded = superseded_among(tables, scope, (seq for seq, _ in rows))
     for seq, job in sorted(rows, reverse=True):
-        if (
-            not once_per_job
-            or tables.connection.execute("INSERT OR IGNORE INTO listed_jobs VALUES (?)", (job,)).rowcount
-        ):
+        if seq not in superseded and (not once_per_job or _list_job(tables, job)):
             yield seq
+
+
+def _list_job(tables: Tables, job: str) -> bool:
+    """Adds a job to the table `listed_jobs`. False if it is there already."""
+    return tables.connection.execute("INSERT OR IGNORE INTO listed_jobs VALUES (?)", (job,)).rowcount > 0
 
 
 def _read_dismissals(tables: Tables, scope: Scope, first: int) -> None:
@@ -144,19 +159,12 @@ def _read_dismissals(tables: Tables, scope: Scope, first: int) -> None:
 
     Its column `at` is null if the clock was reset afterwards, since an earlier time then proves nothing.
     """
-    last_reset = _changes(Conditions(), first, ChangeTopic.CLUSTER, "ClockReset")
-    reset_seq = tables.number(f"SELECT max(seq) FROM changes WHERE {last_reset.sql}", last_reset.parameters)
-    where = _changes(visible(scope), first, ChangeTopic.QUEUE, "Dismissed")
+    where = visible(scope)
+    where.add("seq >= ?", first)
+    add_action(where, ChangeTopic.QUEUE, "Dismissed")
     tables.connection.execute("CREATE TEMP TABLE dismissals (job PRIMARY KEY, seq, at) WITHOUT ROWID")
     tables.connection.execute(
         f"""INSERT INTO dismissals SELECT job, max(seq), CASE WHEN seq > ? THEN at END
         FROM changes WHERE {where.sql} GROUP BY job""",
-        (reset_seq, *where.parameters),
+        (last_clock_reset(tables, first), *where.parameters),
     )
-
-
-def _changes(where: Conditions, first: int, kind: ChangeTopic, action: str) -> Conditions:
-    where.add("seq >= ? AND kind = ?", first, kind.value)
-    # The action has no column. The search in the bytes is fast, and leaves few rows to decode.
-    where.add("CASE WHEN instr(body, ?) THEN change_action(body) END = ?", encode(action), action)
-    return where

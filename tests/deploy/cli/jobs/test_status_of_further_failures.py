@@ -3,12 +3,14 @@
 import os
 import pty
 import subprocess
+import time
 
 import pytest
 
 from slimjobs.client import RequestRefused
 from slimjobs.client.blocking.transport import HttpTransport
 from tests.deploy.cli.support.commands import in_process
+from tests.support.builds import CURRENT, EIGHTH_CODE, extract_release
 from tests.support.nodes import SLIMJOBS, node
 from tests.support.processes import environment
 
@@ -92,10 +94,35 @@ def test_pipe_and_json_are_unchanged_and_ask_for_no_runs(served, command, monkey
     assert paths == {"/attention", "/whoami"}
 
 
-def test_older_node_is_no_error(command, monkeypatch):
-    intercept(monkeypatch, lambda path: path.replace("unresolved=", "unknown="))
+def test_older_node_gets_the_output_of_its_own_release(tmp_path):
+    released = extract_release(tmp_path / "release", release=EIGHTH_CODE)
+    with node(tmp_path / "data", {"invoice": SUCCEEDS_FOR_ACME}, build=released) as running:
+        older = running.ready()
+        run_for(older, "invoice", "birch", "acme")
+        assert status_in_terminal(older) == ["nothing needs attention", COUNTS]
+        run_for(older, "invoice", "birch")
+        assert len(status_in_terminal(older, 1)) == 3
+        for options in (), ("--json",):
+            now, then = (build.run("status", "--url", older.url, *options) for build in (CURRENT, released))
+            assert now.stdout == then.stdout
+            assert now.stderr == then.stderr
+            assert now.returncode == then.returncode == 1
+
+
+@pytest.mark.parametrize(("hours_ago", "heading"), [(2, "no open faults"), (30, "nothing needs attention")])
+def test_gap_in_the_last_day_is_named_and_no_all_clear(command, monkeypatch, hours_ago, heading):
+    request = HttpTransport.request
+
+    def with_gap(*arguments, **options):
+        response = request(*arguments, **options)
+        response.headers["x-slimfaas-history-from"] = str(int(time.time() - hours_ago * 3600) * 1000)
+        return response
+
+    monkeypatch.setattr(HttpTransport, "request", with_gap)
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)
-    assert command("status").out == f"nothing needs attention\n{COUNTS}\n"
+    out = command("status").out
+    assert out.splitlines()[0] == heading
+    assert ("failures may be missing: the history lacks the runs that ended before" in out) == (hours_ago < 24)
 
 
 def test_unreadable_history_is_no_error_and_no_all_clear(command, monkeypatch):

@@ -12,11 +12,13 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from slimjobs.client import Client
+from slimjobs.client.gaps import describe_gap, gaps_in_period
+from slimjobs.client.transport import ClientResponse
 from slimjobs.core.terminal_text import plain_text
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing.causes import cause_text, output_has_error
 from slimjobs.deploy.cli.printing.run_text import input_text
-from slimjobs.deploy.cli.printing.tables import local_time, truncate
+from slimjobs.deploy.cli.printing.tables import local_time, truncate, with_local_times
 from slimjobs.deploy.cli.reports.failures import LAST_LINES
 
 MAX_SHOWN: Final = 3
@@ -28,6 +30,8 @@ class FurtherFailures(NamedTuple):
     runs: list[Row]
     """The runs to show, with their errors. The one that failed last comes first."""
     has_more: bool
+    gaps: list[str]
+    """The parts of the period that the history lacks, in words."""
 
 
 def read_further_failures(client: Client, of_faults: Collection[str]) -> FurtherFailures:
@@ -37,21 +41,24 @@ def read_further_failures(client: Client, of_faults: Collection[str]) -> Further
     """
     since = int(time.time() * 1000) - PERIOD_MS
 
-    def read(unresolved: str, limit: int) -> list[Row]:
+    def read(unresolved: str, limit: int) -> ClientResponse:
         return _list_runs(client, f"unresolved={unresolved}&from={since}&limit={limit}")
 
-    found = read("latest", min(MAX_READ, len(of_faults) + MAX_SHOWN + 1))
+    latest = read("latest", min(MAX_READ, len(of_faults) + MAX_SHOWN + 1))
+    gaps = gaps_in_period(latest.headers.items(), {"from": since, "to": None, "activeAt": None})
+    found: list[Row] = list(latest.body)
     if found and sum(run["Id"] not in of_faults for run in found) <= MAX_SHOWN:
-        found += read("all", MAX_READ)
+        found += read("all", MAX_READ).body
     chosen = _choose(found, of_faults)
     has_more = any(run["Id"] not in of_faults and run["Id"] not in chosen for run in found)
-    runs = _list_runs(client, f"id={','.join(chosen)}&tail={LAST_LINES}") if chosen else []
-    return FurtherFailures(sorted(runs, key=lambda run: -run["FinishTimestamp"]), has_more)
+    runs = _list_runs(client, f"id={','.join(chosen)}&tail={LAST_LINES}").body if chosen else []
+    runs.sort(key=lambda run: -run["FinishTimestamp"])
+    return FurtherFailures(runs, has_more, [describe_gap(start, end) for start, end in gaps])
 
 
-def _list_runs(client: Client, query: str) -> list[Row]:
+def _list_runs(client: Client, query: str) -> ClientResponse:
     """Asks each node only once, so that `status` does not wait for a history that is unavailable."""
-    return list(client.transport.request("GET", f"/runs?{query}", pauses=client.transport.new_pauses()).body)
+    return client.transport.request("GET", f"/runs?{query}", pauses=client.transport.new_pauses())
 
 
 def _choose(runs: list[Row], of_faults: Collection[str]) -> list[str]:
@@ -67,10 +74,10 @@ def _choose(runs: list[Row], of_faults: Collection[str]) -> list[str]:
 
 
 def further_failure_lines(failures: FurtherFailures) -> list[str]:
-    """Two lines for each run, like those of a fault, and how to get rid of them."""
+    """Two lines for each run, like those of a fault, and how to get rid of them. Gaps come first."""
+    lines = [with_local_times(f"failures may be missing: {gap}") for gap in failures.gaps]
     if not failures.runs:
-        return []
-    lines = []
+        return lines
     for run in failures.runs:
         subject = " ".join(filter(None, (run["Job"], truncate(input_text(run)))))
         lines.append(f"{subject}: failed at {local_time(run['FinishTimestamp'])}; slimjobs retry {run['Id']}")

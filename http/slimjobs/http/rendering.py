@@ -137,6 +137,8 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     Only `GET /jobs/schedules` has two further keys. Roles get `OwedSince`, the first time that the schedule owes and on
     which no run is working. Times that `Forbid` has skipped do not count. Roles with the right `operate` get
     `EditObstacle` if they should not send the schedule back with `PUT`.
+
+    `Shortened`: a list has cut or left out its overrides, so it cannot be sent back.
     """
 
     id: str
@@ -160,6 +162,7 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     passed_over: int | None = None
     owed_since: int | None = None
     edit_obstacle: EditObstacle | None = None
+    shortened: bool = False
 
 
 @schema_name("QueuePause")

@@ -129,6 +129,51 @@ async def test_found_schedule_can_be_sent_back(clients):
     assert await put(clients.admin, "deploy-report/ada", found) == stored
 
 
+LONG_INPUTS = [
+    {"Args": ["x" * 4000]},
+    {"Args": ["\N{ROCKET}" * 4000, "y"]},
+    {"Args": [""] * 900},
+    {"Parameters": {"CUSTOMER": "c" * 1000, "TOKEN": "t" * 1000}},
+    {"Environments": [{"name": "KEY", "value": "v" * 4000}]},
+]
+
+
+async def test_page_of_long_schedules_is_small_and_none_of_them_can_be_stored_shortened(clients):
+    short = await put(clients.admin, "deploy-report/short", ADA)
+    for number in range(99):
+        await put(clients.admin, f"deploy-report/long-{number}", LEAP_DAY | LONG_INPUTS[number % len(LONG_INPUTS)])
+    response = await clients.admin.get("/jobs/schedules?limit=100")
+    assert len(response.body) < 150_000
+    first, *others = response.json["Schedules"]
+    assert first == short
+    assert [each.get("Shortened") for each in others] == [True] * 99
+    assert others[0]["Args"] == ["x" * 120 + "…"]
+    assert others[3]["Parameters"] == {"CUSTOMER": "c" * 112 + "…"}
+
+    path = f"/job-schedules/deploy-report/{others[0]['Id']}"
+    refused = await clients.admin.request("PUT", path, json.dumps(others[0]).encode())
+    assert refused.status == 400
+    assert "GET /job-schedules/{name}/{id}" in refused.json["detail"]
+    assert (await search(clients.admin, q=others[0]["Id"]))["Schedules"] == [(await clients.admin.get(path)).json]
+
+
+async def test_single_schedule_is_whole_and_hidden_values_shorten_none(clients):
+    await put(
+        clients.admin, "deploy-report/long", LEAP_DAY | {"Environments": [{"name": "KEY", "value": "v" * 70_000}]}
+    )
+    assert "Shortened" not in (await search(clients.admin))["Schedules"][0]
+    await put(clients.admin, "deploy-report/short", LEAP_DAY)
+    assert (await search(clients.admin))["Schedules"][0]["Shortened"]
+    assert "Shortened" not in (await search(clients.read))["Schedules"][0]
+
+
+async def test_schedule_of_the_overview_cannot_be_stored_without_its_overrides(clients):
+    await put(clients.admin, "deploy-report/ada", ADA)
+    [job] = (await clients.admin.get("/jobs/overview?q=deploy-report")).json["Jobs"]
+    body = json.dumps(job["Schedule"]).encode()
+    assert (await clients.admin.request("PUT", "/job-schedules/deploy-report/ada", body)).status == 400
+
+
 async def test_external_caller_cannot_filter_by_owed_times(clients):
     assert (await clients.external.get("/jobs/schedules?owing")).status == 403
     assert (await search(clients.read, owing="true"))["Owing"] == []

@@ -14,14 +14,13 @@ from typing import Final, TypeVar
 
 import msgspec
 import trio
-from msgspec.structs import asdict, replace
+from msgspec.structs import asdict
 
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.overview.views import JobOrder, JobRow, OverviewTotals, PageRequest, RunOfJob
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, JobPast
 from slimjobs.core.node.history.rendering import LastRunJson
 from slimjobs.core.node.memory.reservations import current_reservation
-from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.http import rendering
 from slimjobs.http.context import SHORT_OF_MEMORY, ApiContext, RequestContext
@@ -32,10 +31,11 @@ from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, Rout
 from slimjobs.http.routes.runs.history import START_HEADERS
 from slimjobs.http.routes.runs.history_lists import start_headers
 from slimjobs.http.routes.runs.runs import HISTORY_SECONDS
+from slimjobs.http.routes.schedules.shortening import without_overrides
 from slimjobs.projections.history.marks import Axis, Mark, MarkKind, lane_of
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
 from slimjobs.projections.history.views import HistoryCondition, HistoryResult, HistoryStart, HistoryStatus
-from slimjobs.projections.views import RunRow, ScheduleRow
+from slimjobs.projections.views import RunRow
 
 MAX_AXIS_DAYS: Final = 366
 MAX_TEXT_CHARACTERS: Final = 1000
@@ -83,7 +83,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     `CanTrigger`: it has something to run, and is not removed. The caller may still lack the right.
     `UsualMilliseconds` is the median of up to 20 successes before `LastRun`: those of its schedule, or else those with
     its concurrency key, or else any of its job. It and `Lane` are null if the history cannot answer.
-    `Schedule` is present if there is exactly one, and lacks its overrides.
+    `Schedule` is present if there is exactly one. It is `Shortened`, and lacks its overrides.
     `NextTimestamp` is when the first of all schedules is due, except paused ones.
     `Lane` has at most 80 marks, by their start. Those of one kind merge if a sixtieth of the axis does not part them.
     """
@@ -132,7 +132,7 @@ _EXAMPLE_JOB: Final = OverviewJobJson(
     last_run=LastRunJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED, "", examples.AT, examples.AT + 900, 0),
     usual_milliseconds=850,
     schedule_count=1,
-    schedule=examples.SCHEDULE,
+    schedule=without_overrides(examples.SCHEDULE),
     next_timestamp=examples.SCHEDULE.next_execution_timestamp,
     lane=[Mark(MarkKind.SUCCEEDED, examples.AT, examples.AT + 900, 1, examples.ID)],
 )
@@ -230,6 +230,7 @@ async def _from_history(
 
 def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> OverviewJobJson:
     definition = row.version.definition
+    schedule = None if row.only_schedule is None else rendering.schedule_json(row.only_schedule, viewer, axis.now_ms)
     has_program = any((definition.command, definition.image, definition.images_whitelist, definition.group_of))
     return OverviewJobJson(
         name=row.version.name,
@@ -244,7 +245,7 @@ def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> 
         last_run=(None if past is None else past.last_run) or _last_run_json(row.last_run),
         usual_milliseconds=None if past is None else past.usual_ms,
         schedule_count=row.schedule_count,
-        schedule=None if row.only_schedule is None else _schedule_json(row.only_schedule, viewer, axis.now_ms),
+        schedule=None if schedule is None else without_overrides(schedule),
         next_timestamp=row.next_due,
         lane=None if past is None else lane_of(axis, [*past.marks, *row.marks]),
     )
@@ -264,11 +265,6 @@ def _last_run_json(run: RunOfJob | None) -> LastRunJson | None:
     row = run.row
     status = HistoryStatus(row.status)
     return LastRunJson(row.id, run.job, status, row.reason, row.start_timestamp, row.finish_timestamp, row.exit_code)
-
-
-def _schedule_json(row: ScheduleRow, viewer: Rights, now_ms: int) -> rendering.ScheduleJson:
-    """Overrides may be as large as a request, so they are left out."""
-    return rendering.schedule_json(replace(row, plan=replace(row.plan, overrides=Overrides())), viewer, now_ms)
 
 
 def _run_json(run: RunOfJob, viewer: Rights) -> OverviewRunJson:

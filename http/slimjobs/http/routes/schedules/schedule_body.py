@@ -40,7 +40,7 @@ REPLACEMENT_BODY: Final = _body("ScheduleToSet", f"{_DESCRIPTION} Without `Pause
 
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), PAUSED.key)
 _READ_ONLY_KEYS: Final = ("Id", "Name", "Source", "NextExecutionTimestamp", "LastExecutionTimestamp", "Owner", "Alias")
-_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, "Warnings")
+_LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, "Warnings", "Shortened")
 """In an item of a list that is posted back, the keys that only the service sets are ignored."""
 
 _ALWAYS_IGNORED: Final = "(?i)(LastOutcome|PassedOver|Ended|OwedSince|EditObstacle)$"
@@ -76,12 +76,18 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     is_listed = "id" in keys or "source" in keys
     fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS, ignored=_ALWAYS_IGNORED)
     if is_listed:
+        fields.get("Shortened", _report_shortened)
         fields.get("Environments", _report_masked_variables)
         fields.get("Parameters", _report_masked_parameters)
     declared, paused = schedules.read_schedule(fields, default_time_zone), PAUSED.value_in(fields)
     parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused, "id" in keys)]
     bodies.raise_errors(document, parsed)
     return parsed[0]
+
+
+def _report_shortened(shortened: JsonLocation) -> None:
+    if shortened.value is not False:
+        shortened.error("the list has shortened this schedule; read it whole with GET /job-schedules/{name}/{id}")
 
 
 def _report_masked_variables(variables: JsonLocation) -> None:

@@ -20,9 +20,13 @@ from slimjobs.http.responses import HttpResponse, StreamingResponse, schema_name
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.declaration import READ, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import STALE, Parameter, RouteArguments, integer, job_filter, switch
+from slimjobs.http.routes.schedules.shortening import shortened_to_fit
 from slimjobs.projections.views import FoundSchedule, SchedulePage
 
 MAX_TEXT_CHARACTERS: Final = 1000
+
+PAGE_BYTES: Final = 128 << 10
+"""The schedules of a page get equal shares of this. A single one is never shortened."""
 
 JOB_FILTER: Final = job_filter("Only the schedules of this job.")
 SEARCH_TEXT: Final[Parameter[str]] = Parameter(
@@ -79,7 +83,8 @@ _EXAMPLE: Final = SchedulePageJson(1, [examples.SCHEDULE], examples.AT, ["fibona
     parameters=(JOB_FILTER, SEARCH_TEXT, OWING, OFFSET, LIMIT, STALE),
     description="A schedule whose whole id, alias or `NAME=value` is `q` comes first. Then come those that owe a time "
     "or whose last time has failed. Otherwise they are sorted by job, oldest first. Values that are hidden from the "
-    "caller affect neither the search nor the order.",
+    f"caller affect neither the search nor the order. The schedules of a page share {PAGE_BYTES >> 10} KiB equally. "
+    "One that needs more is `Shortened`, unless it is alone.",
     shared=True,
 )
 async def search(
@@ -105,9 +110,12 @@ async def search(
 
 
 def _page_json(page: SchedulePage, viewer: Rights, now_ms: int) -> SchedulePageJson:
+    schedules = (_found_json(each, viewer, now_ms) for each in page.rows)
+    if len(page.rows) > 1:
+        schedules = (shortened_to_fit(each, PAGE_BYTES // len(page.rows)) for each in schedules)
     return SchedulePageJson(
         total=page.total,
-        schedules=lazy_array(_found_json(each, viewer, now_ms) for each in page.rows),
+        schedules=lazy_array(schedules),
         next_timestamp=page.next_due,
         jobs=page.jobs,
         owing=[OwingJobJson(each.job, each.count, each.make_up_command or None) for each in page.owing],

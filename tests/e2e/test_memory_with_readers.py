@@ -12,7 +12,13 @@ from tests.support.processes import until
 
 JOB = {"Command": ENDLESS, "DependsOn": ["absent"]}
 READERS, READS = 64, 4
-PAGES = ("/runs?limit={}", "/job/export?limit={}", "/jobs/status?limit={}")
+PAGES = (
+    "/runs?limit={}",
+    "/job/export?limit={}",
+    "/jobs/status?limit={}",
+    "/jobs/overview?offset={}",
+    "/runs?unresolved=all&limit={}",
+)
 ARGUMENTS = {
     "long": ["\N{ROCKET}" + "a" * 10_000] * 2,
     "longest": ["\N{ROCKET}" + "a" * 120_000] * 2,
@@ -49,6 +55,7 @@ def test_readers_of_large_schedules_fit_the_pod(shape, tmp_path, record_property
             count += 1
         assert "SlimFaas__MaxMemoryBytes" in response.text
         listed = {"/jobs/status": min(count, 100), "/status-jobs": min(count, 100), "/job-schedules/export": count}
+        listed["/jobs/schedules?limit=100"] = min(count, 100)
         for target, expected in listed.items():
             with ThreadPoolExecutor(READERS) as pool:
                 statuses = set(pool.map(lambda each: node.try_request("GET", each).status, [target] * 2 * READERS))

@@ -38,6 +38,16 @@ LONG_JOBS = 100
 """The number of ended runs that share their limit in bytes."""
 LONG_BYTES = 120_000
 
+DASHBOARD_READS = (
+    "/jobs/overview?limit=50",
+    "/jobs/overview?sort=next",
+    "/jobs/overview?sort=failed",
+    "/jobs/schedules?limit=100&q=waits",
+    "/jobs/schedules?owing=true",
+    "/runs?unresolved=latest&limit=30",
+    "/runs?unresolved=all&limit=30",
+)
+
 WAITING_JOBS = [f"waits{number}" for number in range(10)]
 _SMALL = {"cpu": "1m", "memory": "1Mi"}
 _JOB = {"Image": "none", "Command": ["true"], "Resources": {"Requests": _SMALL, "Limits": _SMALL}}
@@ -209,6 +219,11 @@ class Filler:
         ):
             assert json.loads(self._request("GET", path))
         self._request("DELETE", self.runs.pop())
+
+    def read_dashboard(self):
+        """The reads that pass over all jobs, schedules or failures. The node keeps the code that they load."""
+        for path in DASHBOARD_READS:
+            self._request("GET", path)
 
     def wait_for_memory(self):
         """Wait until the node has closed the connections of the test, and has memory for more requests."""

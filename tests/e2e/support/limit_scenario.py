@@ -61,6 +61,7 @@ def run_failing_schedules(plane, directory, limit_mib):
         filler.add_schedules()
         _append_to_log(cluster, filler.failing_schedule_events)
         cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
+        filler.read_dashboard()
         _snapshot_and_back_up(cluster, filler)
         return take_peaks_mib(cluster)
 
@@ -75,6 +76,7 @@ def run_failing_customers(plane, directory, limit_mib):
         filler.set_customer_schedules()
         _append_to_log(cluster, filler.aging_events)
         cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
+        filler.read_dashboard()
         _snapshot_and_back_up(cluster, filler)
         return len(filler.schedules), filler.outcome, take_peaks_mib(cluster)
 
@@ -150,6 +152,8 @@ def _all_at_once(cluster, filler, admin):
     _append_to_log(cluster, filler.ledger_events)  # nothing can refuse these
     filler.grow()
     yield "ledgers too"
+    filler.read_dashboard()
+    yield "reads of the dashboard too"
 
     with ExitStack() as stack:
         for name in (LEADER, FOLLOWER):

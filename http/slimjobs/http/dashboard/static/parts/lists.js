@@ -1,17 +1,13 @@
 // What the lists from the history share: a form of filters, pages, and the download.
 
-import { download, getJson } from "../lib/api.js";
+import { download } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { MINUTE, inputTime, parseTime } from "../lib/format.js";
-import { Source } from "../lib/source.js";
+import { inputTime, parseTime } from "../lib/format.js";
 import { currentUrl, navigate, urlWith } from "../lib/urls.js";
 import { perform, toast } from "./toasts.js";
 import { button, buttons, select } from "./widgets.js";
 
 export const PAGE_SIZE = 50;
-
-export const jobNamesSource = () =>
-  new Source(async () => (await getJson("jobs/status", { rows: 0 })).Definitions.map((job) => job.Name), MINUTE);
 
 /** The filters with these names from a URL's query. Times that cannot be read go on, for the service to refuse. */
 export function filterOf(query, names) {
@@ -56,14 +52,6 @@ export const choiceFilter = (label, name, query, choices) =>
       [["", "All"], ...choices],
       query[name],
     ),
-  );
-
-export const jobFilter = (query, names) =>
-  choiceFilter(
-    "Job",
-    "job",
-    query,
-    (names.value ?? []).map((name) => [name, name]),
   );
 
 /** A form that puts its values into the URL. */

@@ -6,14 +6,13 @@ import { may } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { changesTable } from "../parts/changes.js";
 import { gapNotice } from "../parts/gaps.js";
+import { jobFilter } from "../parts/job-filter.js";
 import {
   PAGE_SIZE,
   choiceFilter,
   csvButton,
   filterForm,
   filterOf,
-  jobFilter,
-  jobNamesSource,
   pager,
   textFilter,
   timeFilter,
@@ -23,13 +22,13 @@ import { loaded, pageHeader } from "../parts/widgets.js";
 export function changesView(query) {
   const filter = filterOf(query, ["job", "kind", "caller", "from", "to"]);
   const page = new Source(() => getPage("changes", { ...filter, limit: PAGE_SIZE, continue: query.continue }));
-  const names = jobNamesSource();
+  const jobs = jobFilter(query);
   const kinds = ["Definition", "Schedule", "Queue", ...(may("admin") ? ["Pool", "Member", "Cluster"] : [])];
 
   const draw = () => [
     pageHeader("Changes", null, csvButton("changes", filter)),
     filterForm([
-      jobFilter(query, names),
+      jobs.field(),
       choiceFilter(
         "Kind",
         "kind",
@@ -48,5 +47,5 @@ export function changesView(query) {
     ),
   ];
 
-  return { title: "Changes", section: "Changes", awaited: [page], optional: [names], draw };
+  return { title: "Changes", section: "Changes", awaited: [page], optional: [jobs.source], draw };
 }

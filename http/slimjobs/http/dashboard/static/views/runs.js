@@ -9,14 +9,13 @@ import { Source } from "../lib/source.js";
 import { rememberUrl, runUrl, urlWith } from "../lib/urls.js";
 import { withErrors } from "../parts/errors.js";
 import { gapNotice } from "../parts/gaps.js";
+import { jobFilter } from "../parts/job-filter.js";
 import {
   PAGE_SIZE,
   choiceFilter,
   csvButton,
   filterForm,
   filterOf,
-  jobFilter,
-  jobNamesSource,
   pager,
   textFilter,
   timeFilter,
@@ -101,7 +100,7 @@ export function runsView(query) {
   }
 
   const page = new Source(loadSearch);
-  const names = jobNamesSource();
+  const jobs = jobFilter(query);
 
   function setSelected(runs, isSelected) {
     for (const run of runs) selected[isSelected ? "add" : "delete"](run.Id);
@@ -175,7 +174,7 @@ export function runsView(query) {
     filterForm([
       textFilter("Arguments or id", "q", query, "Search", "search"),
       textFilter("Parameter", "param", query, "NAME=VALUE"),
-      jobFilter(query, names),
+      jobs.field(),
       choiceFilter("Status", "status", query, STATUSES),
       textFilter("Reason", "reason", query, "Any"),
       may("admin") && textFilter("Caller", "caller", query, "Anyone"),
@@ -189,5 +188,5 @@ export function runsView(query) {
     selected.size > 0 && page.value && selectionBar(page.value),
   ];
 
-  return { title: "Runs", section: "Runs", awaited: [page], optional: [names], draw };
+  return { title: "Runs", section: "Runs", awaited: [page], optional: [jobs.source], draw };
 }

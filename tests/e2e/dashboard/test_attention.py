@@ -94,7 +94,9 @@ def test_lines_offer_their_run_and_a_dismissal(page, served):
         return {"Kind": kind, "Job": job, "Text": kind, "Remedy": remedy, **fields}
 
     entries = [
-        entry("WorkLate", "paused", f"if it hangs: slimjobs cancel {'a' * 16}"),
+        entry(
+            "WorkLate", "paused", f"if it hangs: slimjobs cancel paused/{'b' * 16} && slimjobs retry paused/{'b' * 16}"
+        ),
         entry("WorkLate", "showcase", f"slimjobs schedule run showcase/{'a' * 16}"),
         entry("RunWarned", "limited", f"slimjobs show {'a' * 16}"),
         entry("MemberUnreachable", None, "start it") | {"Subject": "lost"},
@@ -109,7 +111,9 @@ def test_lines_offer_their_run_and_a_dismissal(page, served):
     controls = ["Changes", "Open run", "Dismiss", "Dismiss", "Open run"]
     expect(attention.locator(".button, button")).to_have_text(controls)
     expect(attention.get_by_role("listitem")).to_have_count(4)  # the lost node has only the page's own line
-    expect(attention.locator("code").first).to_have_text(f"slimjobs cancel {'a' * 16}")
+    expect(attention.get_by_role("listitem").nth(1)).to_contain_text("WorkLate; if it hangs: cancel and retry it")
+    expect(attention.get_by_role("link", name="Open run").first).to_have_attribute("href", f"#/paused/{'b' * 16}")
+    expect(attention.locator("code")).to_have_text([f"slimjobs schedule run showcase/{'a' * 16}"])
     attention.get_by_role("button", name="Dismiss faults of paused").click()
     page.get_by_role("dialog").get_by_role("button", name="Dismiss").click()
     expect(page.get_by_text("The failures and missed times of paused are dismissed.")).to_be_visible()
@@ -157,6 +161,9 @@ def test_failure_counts_the_failing_schedules_and_names_the_newest(page):
         expect(attention).to_contain_text("report (globex) failed")
         expect(attention).to_contain_text("2 schedules are failing, the newest is globex.")
         expect(attention.locator("code")).to_have_text(simulation.client.attention()[0].make_up_command)
+        attention.get_by_role("link", name="Open schedules of report").click()
+        expect(page).to_have_url(re.compile(r"#schedules\?job=report&owing=true$"))
+        expect(card(page, "All schedules").locator("tbody tr")).to_have_count(2)
         page.close()  # it would poll the ended simulation
 
 
@@ -179,7 +186,9 @@ def test_many_skipped_or_paused_schedules_of_a_job_share_one_line(page):
         expect(attention.get_by_role("listitem")).to_have_count(2)
         expect(attention.locator("summary")).to_have_count(0)
         expect(attention.locator("code")).to_have_text(client.attention()[0].make_up_command)
-        attention.get_by_role("link", name="Open schedules").click()
+        owing = attention.get_by_role("link", name="Open schedules of report")
+        expect(owing).to_have_attribute("href", "#schedules?job=report&owing=true")
+        attention.get_by_role("link", name="Open schedules of rest").click()
         expect(card(page, "All schedules").get_by_role("button", name="Resume")).to_have_count(20)
         page.close()
 
@@ -198,9 +207,59 @@ def test_many_failing_jobs_are_counted_but_loaded_only_on_request(page, count):
         visit(page, simulation.url)
         assert sum(int(got.headers.get("content-length", 0)) for got in responses) in range(10_000, 80_000)
         attention = card(page, "Needs attention")
+        expect(attention.locator(".further")).to_have_count(0)  # each failure is that of a fault, read or not
         attention.get_by_text(f"{count - 5:,} more").click()
         press(attention, "Show all")
         press(attention, "Next")
         expect(attention.locator("details .run-error")).to_have_count(20)
         expect(attention.locator("details li").first).to_contain_text(f"{names[25]} failed")
         page.close()
+
+
+def test_skipped_time_is_made_up_with_a_button_instead_of_a_command(page):
+    with Simulation({"Configurations": {"report": {"Command": ["report"]}}}) as simulation:
+        body = {"Schedule": "0 1 * * *", "StartingDeadlineSeconds": 60}
+        simulation.client.request("PUT", "/job-schedules/report/acme", body)
+        simulation.outage(2 * 3600)
+        simulation.advance(60)
+        [skipped] = simulation.client.request("GET", "/attention").body
+        visit(page, simulation.url)
+        attention = card(page, "Needs attention")
+        expect(attention).to_contain_text("was skipped")
+        expect(attention).not_to_contain_text("slimjobs")
+        press(attention, "Make up for report")
+        expect(page.get_by_text("Triggered report")).to_be_visible()
+        last = simulation.client.request("GET", "/job-schedules/report/acme").body["LastOutcome"]
+        assert last["ScheduledTimestamp"] == skipped["Timestamp"]
+        assert last["Id"]
+        page.close()
+
+
+def test_owed_time_with_a_failed_run_is_made_up_by_a_retry(page, served):
+    [failed] = runs_of(served, BROKEN[0])
+    fields = {"Severity": "Fault", "Subject": "a" * 16, "Timestamp": 0, "Nodes": [], "Text": "its run was skipped"}
+    remedy = f"slimjobs retry {BROKEN[0]}/{failed['Id']}"
+    skipped = {"Kind": "ScheduleSkipped", "Job": BROKEN[0], "Remedy": remedy, **fields}
+    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=[skipped]))
+    visit(page, served.url)
+    press(page, f"Make up for {BROKEN[0]}")
+    expect(page.get_by_text(f"Retried {BROKEN[0]}")).to_be_visible()
+    assert runs_of(served, BROKEN[0])[0]["RetryOf"] == failed["Id"]
+
+
+def test_limit_is_removed_from_its_line(page, served):
+    served.client.limit_queue("limited", 2)
+    visit(page, served.url)
+    press(card(page, "Needs attention"), "Remove the limit of limited")
+    expect(card(page, "Needs attention")).not_to_contain_text("is limited")
+    served.client.limit_queue("limited", 1)
+
+
+def test_external_viewer_is_not_sent_to_a_filter_that_needs_a_role(page, served):
+    fields = {"Severity": "Fault", "Remedy": "", "Subject": "a" * 16, "Timestamp": 0, "Nodes": [], "SimilarCount": 4}
+    skipped = {"Kind": "ScheduleSkipped", "Job": "paused", "Text": "its run was skipped", **fields}
+    page.route(re.compile(r"\d/whoami"), lambda route: route.fulfill(json=route.fetch().json() | {"Internal": False}))
+    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=[skipped]))
+    visit(page, served.url)
+    schedules = page.get_by_role("link", name="Open schedules of paused")
+    expect(schedules).to_have_attribute("href", "#schedules?job=paused")

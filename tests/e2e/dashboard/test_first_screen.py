@@ -85,6 +85,9 @@ def test_eight_jobs_fit_below_two_faults_and_three_further_failures(page, served
     rows = card(page, "Jobs").locator("tbody tr")
     expect(rows).to_have_count(len(JOBS))
     expect(rows.locator(".job-summary")).to_have_count(len(JOBS))
+    expect(card(page, "Needs attention").get_by_text("Not retried")).to_have_count(3)
+    expect(card(page, "Jobs").locator("header")).to_contain_text("10 in all")
+    expect(card(page, "Jobs").locator(".legend li").last).to_have_text("Coming up")
     assert page.viewport_size == {"width": 1440, "height": 900}
     eighth = rows.nth(7).bounding_box()
     assert eighth["y"] + eighth["height"] <= 900
@@ -189,7 +192,7 @@ def test_failure_within_a_band_is_on_top_and_opens_its_run(page, served):
 
 def test_skipped_and_coming_times_open_their_schedule(page, served):
     [schedule] = served.get("/job-schedules/exchange-rates")
-    for kind, name, shape in (("Skipped", "Skipped at 02:00:00", ".sign"), ("Coming", "Due at 10:00:00", ".coming")):
+    for kind, name, shape in (("Skipped", "Skipped at 02:00:00", ".sign"), ("Coming", "Coming at 10:00:00", ".coming")):
         visit(page, served.url)
         mark = marks(page, "exchange-rates", kind).first
         expect(mark).to_have_accessible_name(name)
@@ -216,6 +219,15 @@ def test_band_opens_exactly_its_runs(page, served):
     click_on(band.locator(".band"))
     expect(page.locator("td.name")).to_contain_text(["customer-export"] * 12)
     expect(page.locator("tbody tr")).to_have_count(12)
+
+
+def test_band_of_names_without_a_definition_says_that_it_opens_other_runs_too(page, served):
+    overview = served.get("/jobs/overview?q=sync-inventory")
+    overview["Jobs"][0]["Name"] = "default"
+    page.route("**/jobs/overview?*", lambda route: route.fulfill(json=overview))
+    visit(page, served.url)
+    band = marks(page, "default", "Succeeded").filter(has=page.locator(".band")).first
+    expect(band).to_have_accessible_name(re.compile(r"successful runs .*\. Opens the runs of all jobs in that time$"))
 
 
 def test_keyboard_passes_a_lane_in_one_step(page, served):

@@ -146,3 +146,12 @@ def test_node_that_cannot_list_the_failures_gives_no_all_clear(page, served):
     page.unroute(filtered)
     run_for(served, "invoice", "acme")
     expect(header).to_contain_text(ALL_CLEAR)
+
+
+@pytest.mark.usefixtures("failing_requests")
+def test_all_clear_ends_when_the_node_is_killed(page, served):
+    header, _ = open_overview(page, served)
+    expect(header).to_contain_text(ALL_CLEAR)
+    served.kill()
+    expect(page.locator("#session .state")).to_have_text("Offline")
+    expect(header).not_to_contain_text(ALL_CLEAR)

@@ -125,7 +125,10 @@ def test_passed_over_time_is_made_up_with_a_button(page, served):
     expression(edit(page, served, path)).fill("0 8 * * *")
     confirm(page, "Save")
     passed_over = served.get(path)["PassedOver"]
-    press(page.locator(".toast", has_text="has no run"), "Make up Thu 2030-01-10 13:30:00 UTC+5:30")
+    warning = page.locator(".toast", has_text="has no run")
+    expect(warning).to_be_visible()
+    expect(warning).not_to_contain_text("slimjobs")
+    press(warning, "Make up Thu 2030-01-10 13:30:00 UTC+5:30")
     expect(page.get_by_text("Triggered report")).to_be_visible()
     assert served.get(path)["LastOutcome"]["ScheduledTimestamp"] == passed_over
 

@@ -18,6 +18,7 @@ import { SIGN_SIZE, sign } from "./due-times.js";
  * @property {number} Count how many runs or times it stands for
  * @property {string} [Id] the run, or the schedule of a skipped or coming time; a band has none
  * @property {boolean} [isLong] set by the page, for a run that took unusually long
+ * @property {string} [remark] set by the page, if the mark leads to more than it stands for
  */
 
 const MAX_TICKS = 10;
@@ -57,7 +58,7 @@ export const isScheduledTime = (mark) => mark.Kind === "Coming" || mark.Kind ===
 function describe(mark) {
   const start = shortTime(mark.From);
   if (!mark.Id) return `${count(mark.Count, KINDS[mark.Kind].noun)} from ${start} to ${shortTime(mark.To)}`;
-  if (mark.Kind === "Coming") return `Due at ${start}`;
+  if (mark.Kind === "Coming") return `Coming at ${start}`;
   if (mark.Kind === "Skipped") return `Skipped at ${start}`;
   if (mark.Kind === "Running") return `Running since ${start}`;
   return `${mark.Kind} after ${duration(mark.To - mark.From)}, started at ${start}`;
@@ -125,7 +126,7 @@ function shapesOf(axis, mark) {
  * @param {string} href
  */
 function markLink(axis, mark, href) {
-  const text = describe(mark);
+  const text = mark.remark ? `${describe(mark)}. ${mark.remark}` : describe(mark);
   const attributes = { href, tabindex: -1, "aria-label": text, "data-tip": text, "data-kind": mark.Kind };
   return svg("a", { key: `${mark.Kind} ${mark.From}`, class: toneOf(mark), ...attributes }, shapesOf(axis, mark));
 }
@@ -191,7 +192,7 @@ const LEGEND = [
   ["Cancelled", "Cancelled", (mark) => mark.Kind === "Cancelled"],
   ["Skipped", "Skipped", (mark) => mark.Kind === "Skipped"],
   ["Running", "Running", (mark) => mark.Kind === "Running"],
-  ["Due", "Coming", (mark) => mark.Kind === "Coming"],
+  ["Coming up", "Coming", (mark) => mark.Kind === "Coming"],
 ];
 
 /** @param {Kind | "Long" | "Band"} name */

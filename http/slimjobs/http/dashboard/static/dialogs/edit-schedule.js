@@ -32,6 +32,9 @@ const PROGRESS_KEYS = [
   "Paused",
 ];
 
+/** The end of the warning about a time that was passed over. A button takes its place. */
+const MAKE_UP_COMMAND = / To make it up: slimjobs .*$/;
+
 /** @param {Schedule} schedule */
 const settingsOf = (schedule) =>
   Object.fromEntries(Object.entries(schedule).filter(([key]) => !PROGRESS_KEYS.includes(key)));
@@ -104,7 +107,8 @@ function showWarnings({ Warnings: warnings, PassedOver: instant }, makeUp) {
     makeUp(/** @type {number} */ (instant));
   };
   const control = instant && h("span", { class: "buttons" }, button(`Make up ${fullTime(instant)}`, click));
-  const message = toast(["Warning: ", joined(warnings.map(withLocalTimes), "; "), control], "waiting", true);
+  const texts = warnings.map((text) => withLocalTimes(instant ? text.replace(MAKE_UP_COMMAND, "") : text));
+  const message = toast(["Warning: ", joined(texts, "; "), control], "waiting", true);
 }
 
 /**

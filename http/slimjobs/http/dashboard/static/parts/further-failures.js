@@ -24,6 +24,7 @@ import { ago, button, icon, jobLink, link, quiet } from "./widgets.js";
 const MAX_LINES = 3;
 const MAX_READ = 30;
 const MAX_INPUT_CHARACTERS = 60;
+const WHY_LISTED = "It failed in the last 24 hours, and nobody has retried or dismissed it. It sends no alert.";
 
 /** @param {Run} run */
 const workOf = (run) => JSON.stringify([run.Job, run.Args, run.Parameters]);
@@ -48,9 +49,10 @@ function choose(runs, ofFaults) {
  * Each job's latest failure has priority, so that a job which fails every minute hides no other.
  *
  * @param {Set<string>} ofFaults the ids of the runs that faults show
+ * @param {boolean} areAllKnown false if there are more such faults. Then any failure may be theirs, and none is chosen
  * @returns {Promise<FurtherFailures>}
  */
-export async function loadFurtherFailures(ofFaults) {
+export async function loadFurtherFailures(ofFaults, areAllKnown) {
   const from = intervalNumber(MINUTE) * MINUTE - DAY; // tabs that ask in the same minute share a response
   /** @type {(unresolved: string, limit: number) => Promise<Run[]>} */
   const read = (unresolved, limit) => getNewJson("runs", { unresolved, from, limit });
@@ -59,7 +61,8 @@ export async function loadFurtherFailures(ofFaults) {
   const latest = await read("latest", Math.min(MAX_READ, ofFaults.size + MAX_LINES + 1));
   const isEnough = latest.length === 0 || latest.filter(isFurther).length > MAX_LINES;
   const found = isEnough ? latest : [...latest, ...(await read("all", MAX_READ))];
-  const chosen = choose(found, ofFaults).sort((one, other) => other.FinishTimestamp - one.FinishTimestamp);
+  const chosen = areAllKnown ? choose(found, ofFaults) : [];
+  chosen.sort((one, other) => other.FinishTimestamp - one.FinishTimestamp);
   const hasMore = found.some((run) => isFurther(run) && !chosen.some(({ Id }) => Id === run.Id));
   return { runs: await withErrors(chosen), hasMore, from };
 }
@@ -79,8 +82,9 @@ export function failureLine(run) {
   return h(
     "li",
     { key: `further ${run.Id}`, class: "further" },
-    h("span", { class: "bad" }, icon("warning")),
+    h("span", { class: "bad" }, icon("bad")),
     h("p", null, jobLink(run.Job), " ", input && [input, " "], failed, " ", cause, " ", errorDetail(run.error)),
+    h("span", { class: "quiet", "data-tip": WHY_LISTED }, "Not retried"),
     may("operate") && [
       smallButton("Retry", `Retry ${run.Id}`, () => retryRun(run, false)),
       smallButton("Dismiss", `Dismiss failures of ${run.Job}`, () => openDismissal({ Name: run.Job })),

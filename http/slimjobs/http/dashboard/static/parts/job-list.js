@@ -152,13 +152,26 @@ function markUrl(job, mark) {
 }
 
 /**
+ * Runs has no filter for the names without a definition, so their bands say what they open instead.
+ *
+ * @param {Job} job
+ * @param {Mark} mark
+ */
+const remarkOf = (job, mark) =>
+  ownName(job) || mark.Id || isScheduledTime(mark) ? undefined : "Opens the runs of all jobs in that time";
+
+/**
  * @param {Job} job
  * @returns {Mark[]}
  */
 function marksOf(job) {
   /** @type {Mark[]} */
   const marks = job.Lane ?? [];
-  return marks.map((mark) => (tookLong(job) && mark.Id === job.LastRun.Id ? { ...mark, isLong: true } : mark));
+  return marks.map((mark) => ({
+    ...mark,
+    isLong: tookLong(job) && mark.Id === job.LastRun.Id,
+    remark: remarkOf(job, mark),
+  }));
 }
 
 /**
@@ -266,7 +279,9 @@ export function jobsCard({ overview, axis, page: current }) {
   const text = currentUrl().query.q ?? "";
   const { sort } = choiceInUrl();
   const page = { items: jobs, parameter: "page", current, size: PAGE_SIZE, total };
-  const element = card("Jobs", [laneLegend(jobs.flatMap(marksOf)), controls(totals.Jobs, text, sort)]);
+  const howMany = total === totals.Jobs ? `${number(total)} in all` : `${number(total)} of ${number(totals.Jobs)}`;
+  const counter = h("span", { class: "quiet job-count" }, totals.Jobs > 0 && howMany);
+  const element = card("Jobs", [counter, laneLegend(jobs.flatMap(marksOf)), controls(totals.Jobs, text, sort)]);
   element.classList.add("job-list");
   return lazy(element, [page, axis, totals.Jobs, text, sort], () => [
     jobs.length ? jobsTable(jobs, axis) : emptyNote(totals.Jobs),

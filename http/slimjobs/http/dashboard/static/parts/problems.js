@@ -1,15 +1,16 @@
 // What needs an operator's attention, the most serious first: `GET /attention`, lost nodes, and further failures.
 
-import { openDismissal, resume, resumePool } from "../dialogs/queues.js";
+import { openDismissal, removeLimit, resume, resumePool } from "../dialogs/queues.js";
 import { ApiError, getNewJson, InterruptedError, send } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
 import { DAY, now, number } from "../lib/format.js";
-import { isUnreachable, may, refresh, service } from "../lib/service.js";
+import { isExternal, isUnreachable, may, refresh, service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { changesUrl, currentUrl, queryString, runUrl, runsUrl } from "../lib/urls.js";
+import { changesUrl, currentUrl, runUrl, runsUrl } from "../lib/urls.js";
 import { errorDetail, loadErrors } from "./errors.js";
 import { allFailuresLink, failureLine, loadFurtherFailures } from "./further-failures.js";
 import { changeQuery, pageButtons, pageOf } from "./paging.js";
+import { explainRemedy, opens, opensRun, opensSchedules } from "./remedies.js";
 import { runsWithIds } from "./run-ids.js";
 import { isDelayed } from "./runs.js";
 import { perform } from "./toasts.js";
@@ -27,8 +28,6 @@ const MAX_SIMILAR = 3;
 
 const item = (key, tone, text, control) =>
   h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
-
-const opens = (href, text, label) => h("a", { class: "button small", href, "aria-label": label }, text);
 
 const DISMISSIBLE = ["RunFailed", "ScheduleSkipped", "WorkLate"];
 
@@ -52,19 +51,25 @@ const failingSchedules = ({ FailingSchedules, NewestFailing }) =>
 
 const makeUp = ({ MakeUpCommand: command }) => command && ["To make up for all of them: ", h("code", null, command)];
 
+/** A line for several schedules leads to their list. Those of a fault owe a time, which only a role may filter by. */
+const opensAffected = (entry) =>
+  (entry.MakeUpCommand || entry.FailingSchedules > 1 || standsForMany(entry)) &&
+  opensSchedules({ job: entry.Job, owing: isFault(entry) && !isExternal() ? "true" : undefined });
+
 function failing(entry) {
   const { error, next } = entry;
   const outlook = next && [" Its ", link(runUrl(next.Job, next.Id), "next try"), " ", progressOf(next), "."];
   const failure = [owner(entry), " failed ", ago(entry.Timestamp), error && [" ", quiet(`(${error.cause})`)], "."];
   const text = [failure, outlook, failingSchedules(entry), " ", errorDetail(error), makeUp(entry)];
   const control = opens(runUrl(error?.job ?? entry.Job, entry.Subject), "Open failure", `Open failure of ${entry.Job}`);
-  return item(`failing ${entry.Job} ${entry.Subject}`, next ? "waiting" : "bad", text, [control, dismissal(entry)]);
+  const controls = [opensAffected(entry), control, dismissal(entry)];
+  return item(`failing ${entry.Job} ${entry.Subject}`, next ? "waiting" : "bad", text, controls);
 }
 
 function overdue(entry) {
   const text = [jobLink(entry.Job), " is overdue. A success was expected by ", time(entry.Timestamp), "."];
   const advice = entry.MakeUpCommand && [" Several schedules owe a run. ", makeUp(entry)];
-  return item(`overdue ${entry.Job}`, "bad", [text, advice]);
+  return item(`overdue ${entry.Job}`, "bad", [text, advice], opensAffected(entry));
 }
 
 function notPulling({ Job }) {
@@ -81,14 +86,18 @@ const restricted = ({ Kind, Job, Text }, control) =>
 const pausedQueue = (entry) =>
   restricted(entry, may("operate") && resumeButton(entry.Job, () => resume({ Name: entry.Job })));
 
+function limitedQueue(entry) {
+  const options = { kind: "small", label: `Remove the limit of ${entry.Job}` };
+  return restricted(entry, may("operate") && button("Remove limit", () => removeLimit({ Name: entry.Job }), options));
+}
+
 const pausedPool = ({ Subject: name, Text }) =>
   item(`pool ${name}`, "waiting", withLocalTimes(Text), [
     opens(runsUrl({ status: "Queued" }), "Queued runs"),
     may("admin") && resumeButton(`pool ${name}`, () => resumePool({ Name: name })),
   ]);
 
-const opensPaused = (job) =>
-  opens(`#schedules${queryString({ job, q: "paused" })}`, "Open schedules", job && `Open schedules of ${job}`);
+const opensPaused = (job) => opensSchedules({ job, q: "paused" });
 
 const standsForMany = (entry) => Boolean(entry.Job) && entry.SimilarCount > MAX_SIMILAR;
 
@@ -111,31 +120,28 @@ function pausedSchedule(entry) {
 const lostNode = (name) =>
   item(`node ${name}`, "bad", `The node ${name} is unreachable.`, opens(changesUrl({ kind: "Member" }), "Changes"));
 
-// The subject of WorkLate is a schedule if no run is unfinished. Only the remedy tells the two apart.
-const isAboutRun = ({ Kind, Remedy }) =>
-  Kind === "RunStuck" || Kind === "RunWarned" || (Kind === "WorkLate" && /slimjobs (show|cancel) /.test(Remedy));
-
-function withCommand(remedy) {
-  const [, advice, command] = remedy.match(/^(|.*: )(slimjobs .*)$/) ?? [];
-  return command ? [advice, h("code", null, command)] : remedy;
+function plainControl(entry, remedy) {
+  if (entry.Kind === "RunStuck" && entry.Subject) return opensRun(entry.Job, entry.Subject);
+  return entry.Remedy ? remedy.control : opens(changesUrl(), "Changes");
 }
 
 function plain(entry) {
   const { Kind, Severity, Job, Text, Remedy, Subject, Nodes, SimilarCount, MakeUpCommand } = entry;
   const isMany = standsForMany(entry);
+  // The remedy is that of one schedule, which would mislead in a line for many.
+  const remedy = isMany ? {} : explainRemedy(Remedy);
   const text = [
     Severity === "Notice" && "Notice: ",
     Job && [owner(entry), ": "],
     withLocalTimes(Text),
     Nodes.length > 0 && ` (reported by ${Nodes.join(", ")})`,
-    Remedy && !(isMany && MakeUpCommand) && ["; ", withCommand(Remedy)],
+    remedy.text && ["; ", remedy.text],
     isMany && `. ${number(SimilarCount)} schedules are affected`,
     MakeUpCommand && [isMany ? ". " : ". Several schedules owe a run. ", makeUp(entry)],
   ];
-  const control =
-    isAboutRun(entry) && Subject ? opens(runUrl(Job, Subject), "Open run") : !Remedy && opens(changesUrl(), "Changes");
+  const controls = [opensAffected(entry), plainControl(entry, remedy), dismissal(entry)];
   const tone = Severity === "Fault" && Kind !== "HarmlessProblem" ? "bad" : "waiting";
-  return item(`${Job} ${Subject} ${Text}`, tone, text, [control, dismissal(entry)]);
+  return item(`${Job} ${Subject} ${Text}`, tone, text, controls);
 }
 
 /** The kinds with a line of their own, in their order. Faults of other kinds come before these. */
@@ -145,7 +151,7 @@ const LINES = new Map([
   ["ImageNotPulled", notPulling],
   ["RunFailed", failing],
   ["QueuePaused", pausedQueue],
-  ["QueueLimited", restricted],
+  ["QueueLimited", limitedQueue],
   ["SchedulePaused", pausedSchedule],
 ]);
 
@@ -208,7 +214,8 @@ async function loadEntries() {
   }
   const page = foldedPage(rest);
   if (isWhole) rest.splice((page.current - 1) * page.size, page.items.length, ...(await withDetails(page.items)));
-  return { open, rest, unread, detailedPage: page.current };
+  const hasAllFailures = !entries.some((entry) => isFailure(entry) && isCount(entry));
+  return { open, rest, unread, hasAllFailures, detailedPage: page.current };
 }
 
 /** One source reads both lists. If their ages differed, a failure whose fault has just ended could be in neither. */
@@ -216,7 +223,7 @@ async function loadAttention(known) {
   const entries = await loadEntries();
   const ofFaults = new Set([...entries.open, ...entries.rest].filter(isFailure).map((entry) => entry.Subject));
   try {
-    return { ...entries, further: await loadFurtherFailures(ofFaults) };
+    return { ...entries, further: await loadFurtherFailures(ofFaults, entries.hasAllFailures) };
   } catch (error) {
     if (!(error instanceof ApiError) || error instanceof InterruptedError) throw error;
     return { ...entries, further: known?.further, whyNoFurther: error.message };
@@ -236,6 +243,7 @@ const lostNodes = () =>
 export function attentionHeading({ attention }) {
   if (!attention.isSettled) return "Loading…";
   if (!may("admin") || !attention.value || attention.isBehind || lostNodes().length) return null;
+  if (service.state !== "live") return null; // what the page knows may be out of date
   const { open, further, whyNoFurther } = attention.value;
   if (whyNoFurther || open.some(isFault)) return null;
   if (further.runs.length) return "No open faults";

@@ -256,7 +256,7 @@ def test_gap_in_the_history_is_named_where_a_view_reaches_into_it(page, served):
         response = route.fetch()
         route.fulfill(response=response, headers={**response.headers, **headers})
 
-    page.route(re.compile(r"/(runs|stats|changes|jobs/at)\?"), add_gaps)
+    page.route(re.compile(r"/(runs|stats|changes|jobs/at|jobs/overview)\?"), add_gaps)
     notice = page.locator(".notice", has_text="missing from the history")
     for view in ("/", "/pasted", "runs", "changes", f"at?time={start - 1}"):
         visit(page, f"{served.url}/#{view}")

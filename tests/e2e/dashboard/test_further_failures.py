@@ -1,6 +1,7 @@
 """No all-clear stands above failed work: the overview shows the failures that a later success has hidden."""
 
 import re
+import time
 
 import pytest
 from playwright.sync_api import expect
@@ -146,6 +147,20 @@ def test_node_that_cannot_list_the_failures_gives_no_all_clear(page, served):
     page.unroute(filtered)
     run_for(served, "invoice", "acme")
     expect(header).to_contain_text(ALL_CLEAR)
+
+
+@pytest.mark.parametrize(("hours_ago", "heading"), [(23, "No open faults"), (25, ALL_CLEAR)])
+def test_gap_in_the_last_day_of_the_history_gives_no_all_clear(page, served, hours_ago, heading):
+    end = int(1000 * (time.time() - hours_ago * 3600))
+
+    def add_gap(route):
+        response = route.fetch()
+        route.fulfill(response=response, headers=response.headers | {"x-slimfaas-history-gaps": f"{end - 1000}-{end}"})
+
+    page.route(re.compile("unresolved="), add_gap)
+    header, _ = open_overview(page, served)
+    expect(header).to_contain_text(heading)
+    page.unroute_all(behavior="wait")
 
 
 @pytest.mark.usefixtures("failing_requests")

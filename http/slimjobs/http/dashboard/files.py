@@ -19,7 +19,8 @@ DIRECTORY: Final = Path(__file__).with_name("static")
 INDEX: Final = "index.html"
 ALL_MODULES: Final = "all.js"
 ALL_STYLES: Final = "all.css"
-STYLES: Final = ("base", "layout", "controls", "tables", "charts", "jobs", "terminal")  # later ones override earlier ones
+# Later styles override earlier ones.
+STYLES: Final = ("base", "layout", "controls", "tables", "charts", "jobs", "terminal")
 
 # Not from `mimetypes`, whose results depend on the system: a browser refuses a module with a wrong type.
 MEDIA_TYPES: Final[Mapping[str, str]] = {"js": "text/javascript", "css": "text/css", "svg": "image/svg+xml"}

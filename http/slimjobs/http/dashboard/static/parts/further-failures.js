@@ -5,7 +5,7 @@
 
 import { openDismissal } from "../dialogs/queues.js";
 import { retryRun } from "../dialogs/runs.js";
-import { getNewJson } from "../lib/api.js";
+import { getNewPage } from "../lib/api.js";
 import { causeText } from "../lib/causes.js";
 import { h } from "../lib/dom.js";
 import { DAY, intervalNumber, MINUTE } from "../lib/format.js";
@@ -18,7 +18,7 @@ import { ago, button, icon, jobLink, link, quiet } from "./widgets.js";
 /**
  * @typedef {import("./due-times.js").Run & {Args: string[], Parameters?: object}} Run
  * @typedef {Run & {error?: import("./errors.js").RunError}} Failure
- * @typedef {{runs: Failure[], hasMore: boolean, from: number}} FurtherFailures
+ * @typedef {{runs: Failure[], hasMore: boolean, hasGap: boolean, from: number}} FurtherFailures
  */
 
 const MAX_LINES = 3;
@@ -54,17 +54,17 @@ function choose(runs, ofFaults) {
  */
 export async function loadFurtherFailures(ofFaults, areAllKnown) {
   const from = intervalNumber(MINUTE) * MINUTE - DAY; // tabs that ask in the same minute share a response
-  /** @type {(unresolved: string, limit: number) => Promise<Run[]>} */
-  const read = (unresolved, limit) => getNewJson("runs", { unresolved, from, limit });
+  /** @type {(unresolved: string, limit: number) => Promise<{items: Run[], gaps: {to: number}[]}>} */
+  const read = (unresolved, limit) => getNewPage("runs", { unresolved, from, limit });
   /** @param {Run} run */
   const isFurther = (run) => !ofFaults.has(run.Id);
-  const latest = await read("latest", Math.min(MAX_READ, ofFaults.size + MAX_LINES + 1));
+  const { items: latest, gaps } = await read("latest", Math.min(MAX_READ, ofFaults.size + MAX_LINES + 1));
   const isEnough = latest.length === 0 || latest.filter(isFurther).length > MAX_LINES;
-  const found = isEnough ? latest : [...latest, ...(await read("all", MAX_READ))];
+  const found = isEnough ? latest : [...latest, ...(await read("all", MAX_READ)).items];
   const chosen = areAllKnown ? choose(found, ofFaults) : [];
   chosen.sort((one, other) => other.FinishTimestamp - one.FinishTimestamp);
   const hasMore = found.some((run) => isFurther(run) && !chosen.some(({ Id }) => Id === run.Id));
-  return { runs: await withErrors(chosen), hasMore, from };
+  return { runs: await withErrors(chosen), hasMore, hasGap: gaps.some((gap) => gap.to > from), from };
 }
 
 /** @param {FurtherFailures} failures */

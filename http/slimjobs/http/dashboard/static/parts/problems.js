@@ -246,7 +246,7 @@ export function attentionHeading({ attention }) {
   if (service.state !== "live") return null; // what the page knows may be out of date
   const { open, further, whyNoFurther } = attention.value;
   if (whyNoFurther || open.some(isFault)) return null;
-  if (further.runs.length) return "No open faults";
+  if (further.runs.length || further.hasGap) return "No open faults";
   return open.length ? null : status("Nothing needs attention", "good");
 }
 

@@ -148,7 +148,9 @@ function markUrl(job, mark) {
     return mark.Id && owner ? scheduleUrl(owner, mark.Id) : schedulesUrl(job);
   }
   if (mark.Id) return runUrl(ownName(job), mark.Id);
-  return runsUrl({ job: ownName(job), status: BAND_STATUSES[mark.Kind], from: mark.From, to: mark.To + 1 });
+  // Runs cannot select the names without a definition. The status at least leaves out other jobs' unfinished runs.
+  const status = !ownName(job) && mark.Kind === "Succeeded" ? mark.Kind : BAND_STATUSES[mark.Kind];
+  return runsUrl({ job: ownName(job), status, from: mark.From, to: mark.To + 1 });
 }
 
 /**

@@ -21,7 +21,7 @@ with contextlib.suppress(CommandError):
     slimjobs(["serve"])
 import slimjobs.deploy.server.serve
 unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto", "difflib")
-unused += ("asyncio", "h11", "http.cookiejar")
+unused += ("asyncio", "h11", "http.cookiejar", "flask.cli", "prometheus_client.metrics", "werkzeug.formparser")
 unused += ("importlib.metadata", "slimjobs.core.orchestrators.process", "slimjobs.core.orchestrators.shared")
 print(*(name for name in sys.modules if name in unused or name.partition(".")[0] in unused))
 import rich.table
@@ -80,10 +80,9 @@ import croniter
 def test_framework_can_load_a_hidden_module() -> None:
     code = """
 from slimjobs.http import lean_imports
-lean_imports.UNUSED_BY_SERVER += ("urllib.request",)
+lean_imports.UNUSED_BY_SERVER += ("werkzeug.local",)
 lean_imports.import_web_framework()
-import prometheus_client, quart_trio
-prometheus_client.exposition.HTTPRedirectHandler()
+import quart_trio
 print(quart_trio.QuartTrio("app").jinja_env.from_string("ok").render())
 """
     done = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True)
@@ -91,7 +90,7 @@ print(quart_trio.QuartTrio("app").jinja_env.from_string("ok").render())
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("needed", [(), ("urllib.request",)])
+@pytest.mark.parametrize("needed", [(), ("werkzeug.local",)])
 def test_node_logs_that_it_loaded_the_whole_framework(tmp_path: Path, needed: tuple[str, ...]) -> None:
     code = f"""
 from slimjobs.http import lean_imports

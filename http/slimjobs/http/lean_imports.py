@@ -28,21 +28,38 @@ UNUSED_BY_SERVER: Final = (
     "asyncio",
     "code",
     "difflib",
+    "flask.cli",
     "logging.config",
+    "mimetypes",
     "multiprocessing.synchronize",
+    "pprint",
+    "quart.formparser",
     "quart.testing",
     "quart_trio.testing",
     "socketserver",
+    "structlog.stdlib",
+    "structlog.testing",
+    "structlog.threadlocal",
+    "structlog.twisted",
     "tomllib",
+    "werkzeug.formparser",
+    "werkzeug.sansio.multipart",
     "werkzeug.serving",
     "werkzeug.test",
     "wsgiref.simple_server",
 )
-"""Modules that the server's libraries import, but that a node does not need. Leaving them out saves 9 MiB.
+"""Modules that the server's libraries import, but that a node does not need. Leaving them out saves 10 MiB.
 
-They serve templates, WebSockets, sessions, plugins, files, and other servers and clients. `code` is for Quart's shell,
-and `difflib` for the errors of `url_for`. HTTP/2 is loaded by its first connection, and h11 by a node that sends
-requests itself. quart-trio replaces the parts of Quart that call `asyncio`.
+They serve templates, WebSockets, sessions, forms, plugins, files, and other servers, clients and loggers. `code` is for
+Quart's shell, `difflib` for the errors of `url_for`, and `pprint` for the text of a URL map. HTTP/2 is loaded by its
+first connection, and h11 by a node that sends requests itself. quart-trio replaces the parts of Quart that call
+`asyncio`.
+"""
+
+UNUSED_BY_METRICS: Final = ("gzip", "prometheus_client.metrics", "urllib.error", "urllib.request")
+"""What prometheus-client needs only to count, serve and push metrics. A node uses it to format them. This saves 1 MiB.
+
+These are hidden only after the framework is imported, since early versions of Werkzeug 3.1 call `urllib.request`.
 """
 
 _UNUSED_BY_STRUCTLOG: Final = frozenset({"rich", "greenlet"})
@@ -53,7 +70,16 @@ _FRAMEWORK: Final = frozenset(
 )
 
 
-class _Unavailable(BaseException):
+class _WithAnyAttribute(type):
+    """The metaclass of placeholders. A subclass may take an attribute from its base class while it is defined."""
+
+    def __getattr__(cls, name: str) -> type:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        return cls
+
+
+class _Unavailable(BaseException, metaclass=_WithAnyAttribute):
     """Stands for any name of a placeholder module. It can be imported, subclassed and caught, but not called."""
 
     def __new__(cls, *_: object, **__: object) -> NoReturn:
@@ -91,6 +117,13 @@ def _avoid_file_program() -> None:
     platform.architecture = lambda *_, **__: (bits, "")
 
 
+def _hide(names: tuple[str, ...]) -> set[str]:
+    """Put placeholders in place of those of these modules that are not loaded yet. Returns their names."""
+    hidden = set(names) - sys.modules.keys()
+    sys.modules.update({name: _Placeholder(name) for name in hidden})
+    return hidden
+
+
 def import_web_framework() -> str:
     """Import the server's libraries, with placeholders for `UNUSED_BY_SERVER`. Later imports get the real modules.
 
@@ -99,16 +132,17 @@ def import_web_framework() -> str:
     error, the result is empty.
     """
     _avoid_file_program()
-    hidden = [name for name in UNUSED_BY_SERVER if name not in sys.modules]
-    before = {*sys.modules, *hidden}
-    sys.modules.update({name: _Placeholder(name) for name in hidden})
+    hidden = _hide(UNUSED_BY_SERVER)
+    before = set(sys.modules)
     try:
         import_structlog()
         import hypercorn.protocol  # noqa: F401
-        import prometheus_client  # noqa: F401
         import quart_trio  # noqa: F401
+
+        hidden |= _hide(UNUSED_BY_METRICS)
+        import prometheus_client  # noqa: F401
     except Exception as error:  # noqa: BLE001 - a placeholder can break an import in any way
-        hidden += [name for name in sys.modules.keys() - before if name.partition(".")[0] in _FRAMEWORK]
+        hidden |= {name for name in sys.modules.keys() - before if name.partition(".")[0] in _FRAMEWORK}
         return f"{type(error).__name__}: {error}"
     finally:
         for name in hidden:

@@ -48,7 +48,7 @@ class LastSuccesses:
         self._has_edited_records = False
         execute = tables.connection.execute
         execute("CREATE TEMP TABLE last_successes (schedule PRIMARY KEY, seq) WITHOUT ROWID")
-        execute("CREATE TEMP TABLE edited_records (job, number, PRIMARY KEY (job, number)) WITHOUT ROWID")
+        execute("CREATE TEMP TABLE edited_records (job, number, total, added, PRIMARY KEY (job, number)) WITHOUT ROWID")
         execute("CREATE TEMP TABLE edits (old, new, PRIMARY KEY (old, new)) WITHOUT ROWID")
 
     def read_for(self, runs: list[int]) -> None:
@@ -89,7 +89,7 @@ class LastSuccesses:
         if not self._has_edited_records:
             self._find_edited_records()
         of_jobs = f"FROM edited_records WHERE job IN {EACH}"
-        records = tables.tuples(tuple[str, int], "job, number", f"SELECT * {of_jobs}", (json_array(jobs),))
+        records = tables.tuples(tuple[str, int], "job, number", f"SELECT job, number {of_jobs}", (json_array(jobs),))
         tables.connection.execute(f"DELETE {of_jobs}", (json_array(jobs),))
         for job, index in records:
             select = "SELECT body FROM changes WHERE seq >= ? AND seq < ? AND kind = ? AND job = ?"
@@ -98,13 +98,23 @@ class LastSuccesses:
             pairs = edited_schedules(changes).items()
             tables.connection.executemany("INSERT OR IGNORE INTO edits (new, old) VALUES (?, ?)", pairs)
 
+    # A GROUP BY would sort all changes in memory, with their bodies. So each record's changes are counted in its row.
     def _find_edited_records(self) -> None:
         """Finds the records that both removed and added schedules of a job."""
+        execute = self._tables.connection.execute
         where = visible(self._scope)
         where.add("seq >= ? AND kind = ?", self._first, ChangeTopic.SCHEDULE.value)
-        self._tables.connection.execute(
-            f"""INSERT INTO edited_records SELECT job, seq >> {POSITION_BITS} AS number FROM changes WHERE {where.sql}
-            GROUP BY number, job HAVING max(instr(body, ?)) AND max(instr(body, ?)) AND count(*) <= {MAX_EDITED}""",
-            (*where.parameters, encode("Removed"), encode("Added")),
+        record = f"job, seq >> {POSITION_BITS}"
+        execute(
+            f"INSERT OR IGNORE INTO edited_records SELECT {record}, 0, 0 FROM changes "
+            f"WHERE {where.sql} AND instr(body, ?)",
+            (*where.parameters, encode("Removed")),
         )
+        execute(
+            f"""INSERT INTO edited_records SELECT {record}, 1, instr(body, ?) > 0 FROM changes WHERE {where.sql}
+            AND EXISTS (SELECT 1 FROM edited_records WHERE job = changes.job AND number = seq >> {POSITION_BITS})
+            ON CONFLICT (job, number) DO UPDATE SET total = total + 1, added = added + excluded.added""",
+            (encode("Added"), *where.parameters),
+        )
+        execute(f"DELETE FROM edited_records WHERE added = 0 OR total > {MAX_EDITED}")
         self._has_edited_records = True

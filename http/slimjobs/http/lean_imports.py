@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import platform
 import sys
-from inspect import iscoroutinefunction
-from types import ModuleType
-from typing import Final, NoReturn
+from typing import Final
+
+from slimjobs.core.placeholder_modules import placeholders_for
 
 UNUSED_BY_SERVER: Final = (
     "jinja2",
@@ -70,31 +70,6 @@ _FRAMEWORK: Final = frozenset(
 )
 
 
-class _WithAnyAttribute(type):
-    """The metaclass of placeholders. A subclass may take an attribute from its base class while it is defined."""
-
-    def __getattr__(cls, name: str) -> type:
-        if name.startswith("_"):
-            raise AttributeError(name)
-        return cls
-
-
-class _Unavailable(BaseException, metaclass=_WithAnyAttribute):
-    """Stands for any name of a placeholder module. It can be imported, subclassed and caught, but not called."""
-
-    def __new__(cls, *_: object, **__: object) -> NoReturn:
-        raise RuntimeError(f"{cls.__module__}.{cls.__name__} is not loaded in a node; see slimjobs.http.lean_imports")
-
-
-class _Placeholder(ModuleType):
-    def __getattr__(self, name: str) -> object:
-        if name.startswith("__"):
-            raise AttributeError(name)
-        if name == "iscoroutinefunction":  # before Python 3.12, Quart takes it from asyncio
-            return iscoroutinefunction
-        return type(name, (_Unavailable,), {"__module__": self.__name__})
-
-
 # An entry of None in `sys.modules` makes Python report a module as missing (language reference, "The module cache").
 def import_structlog() -> None:
     """Import structlog without what is not used here. Commands that print tables can still import rich later."""
@@ -117,13 +92,6 @@ def _avoid_file_program() -> None:
     platform.architecture = lambda *_, **__: (bits, "")
 
 
-def _hide(names: tuple[str, ...]) -> set[str]:
-    """Put placeholders in place of those of these modules that are not loaded yet. Returns their names."""
-    hidden = set(names) - sys.modules.keys()
-    sys.modules.update({name: _Placeholder(name) for name in hidden})
-    return hidden
-
-
 def import_web_framework() -> str:
     """Import the server's libraries, with placeholders for `UNUSED_BY_SERVER`. Later imports get the real modules.
 
@@ -132,19 +100,18 @@ def import_web_framework() -> str:
     error, the result is empty.
     """
     _avoid_file_program()
-    hidden = _hide(UNUSED_BY_SERVER)
     before = set(sys.modules)
     try:
-        import_structlog()
-        import hypercorn.protocol  # noqa: F401
-        import quart_trio  # noqa: F401
+        with placeholders_for(UNUSED_BY_SERVER):
+            import_structlog()
+            import hypercorn.protocol  # noqa: F401
+            import quart_trio  # noqa: F401
 
-        hidden |= _hide(UNUSED_BY_METRICS)
-        import prometheus_client  # noqa: F401
+            with placeholders_for(UNUSED_BY_METRICS):
+                import prometheus_client  # noqa: F401
     except Exception as error:  # noqa: BLE001 - a placeholder can break an import in any way
-        hidden |= {name for name in sys.modules.keys() - before if name.partition(".")[0] in _FRAMEWORK}
+        for name in sys.modules.keys() - before:
+            if name.partition(".")[0] in _FRAMEWORK:
+                del sys.modules[name]
         return f"{type(error).__name__}: {error}"
-    finally:
-        for name in hidden:
-            del sys.modules[name]
     return ""

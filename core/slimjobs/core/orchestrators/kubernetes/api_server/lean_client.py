@@ -3,8 +3,8 @@
 The cost is in what the packages' `__init__` modules import. So the packages are put into `sys.modules` without being
 executed. An import of one of their modules finds the package there, and runs that module alone.
 
-Measured in a node: 0.9 MiB, where importing the same names the usual way costs 16. After its first request, a node
-keeps 3.0 MiB, most of it for Python's TLS.
+The client's settings also import urllib3, which takes 1.8 MiB. A node sends its requests itself, so they get a
+placeholder. Measured in a node, the client then takes 1.2 MiB. Importing the same names the usual way takes 16.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ from functools import cache
 from importlib.util import find_spec, module_from_spec
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from slimjobs.core.placeholder_modules import placeholders_for
+
 if TYPE_CHECKING:
     from kubernetes.client.configuration import Configuration
     from kubernetes.config.incluster_config import InClusterConfigLoader
@@ -24,11 +26,21 @@ SKIPPED_PACKAGES: Final = ("kubernetes", "kubernetes.config", "kubernetes.utils"
 
 
 class LeanClient(NamedTuple):
-    """The client's settings, the loader that fills them from a pod's service account, and the errors of both."""
+    """The client's settings, and the loader that fills them from a pod's service account."""
 
     configuration: type[Configuration]
     account: type[InClusterConfigLoader]
-    failures: tuple[type[Exception], ...]
+
+    @property
+    def failures(self) -> tuple[type[Exception], ...]:
+        """The errors of loading or renewing credentials."""
+        from kubernetes.config.config_exception import ConfigException
+
+        # Unreadable files raise OSError, an unusable token or address ValueError.
+        failures: tuple[type[Exception], ...] = (ConfigException, OSError, ValueError)
+        # Only the loader of a kubeconfig imports urllib3. It may ask an identity provider for a token.
+        http_errors = sys.modules.get("urllib3.exceptions")
+        return failures if http_errors is None else (*failures, http_errors.HTTPError)
 
 
 @cache
@@ -39,14 +51,10 @@ def lean_client() -> LeanClient:
             spec = find_spec(name)
             assert spec is not None, name
             sys.modules[name] = module_from_spec(spec)
-    from kubernetes.client.configuration import Configuration
-    from kubernetes.config.config_exception import ConfigException
-    from kubernetes.config.incluster_config import InClusterConfigLoader
-    from urllib3.exceptions import HTTPError
-
-    # Unreadable files raise OSError, an unusable token or address ValueError.
-    failures = (ConfigException, HTTPError, OSError, ValueError)
-    return LeanClient(Configuration, InClusterConfigLoader, failures)
+    with placeholders_for(["urllib3"]):
+        from kubernetes.client.configuration import Configuration
+        from kubernetes.config.incluster_config import InClusterConfigLoader
+    return LeanClient(Configuration, InClusterConfigLoader)
 
 
 def kubeconfig_loader() -> tuple[tuple[type[Exception], ...], Callable[..., None]]:

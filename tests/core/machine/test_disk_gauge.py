@@ -12,7 +12,10 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import RETRY_SECONDS, DiskWorker
+from slimjobs.projections.views import RunStatus
 from tests.core.machine.support.failing_attempts import run_id, wait
+from tests.core.machine.support.requests import show, trigger
+from tests.core.machine.support.world_steps import run_until
 from tests.eventlog.storage.support.entries import entries
 from tests.simulation.engine.world import KEPT, World, definition
 from tests.support.simulated_files import SimulatedFiles
@@ -98,6 +101,36 @@ def test_request_behind_a_slow_write_still_waits_for_preallocation(has_space, ou
     world.turn(replace(usage, writable_bytes=world.disk.writable_bytes, reserved=reserve.size))
     wait(world, 1)
     assert type(world.value_of(second)) is outcome
+
+
+def test_slow_preallocation_is_not_a_full_disk():
+    world, usage = World({"job": definition(1, KEPT)}), GaugedDisk().gauge.space
+    wait(world, 2)
+    world.turn(replace(usage, writable_bytes=usage.headroom + 20_000))
+    [token] = world.call_together([Trigger((RunRequest(run_id(0), "job", Overrides(args=("x" * 30_000,))),), True)])
+    for _ in range(3):
+        world.pass_time(DEMAND_WAIT_NS // 2)
+    world.turn(replace(usage, writable_bytes=world.disk.writable_bytes, reserved=world.disk.pending.popleft().size))
+    wait(world, 1)
+    assert type(world.value_of(token)) is RunsAccepted
+
+
+@pytest.mark.parametrize(("has_space", "error"), [(True, ""), (False, "The log's disk is full")])
+def test_follow_up_waits_for_slow_preallocation(has_space, error):
+    world = World({"fib": replace(definition(1, KEPT), on_success=("next",)), "next": definition(1, KEPT)})
+    world.settle()
+    world.request(trigger(1))
+    run_until(world, 1, RunStatus.RUNNING)
+    usage = GaugedDisk().gauge.space
+    low = replace(usage, writable_bytes=usage.headroom)
+    world.turn(low)
+    while steps := [step for step in world.possible() if step not in (world.write, world.wake)]:
+        steps[0]()  # the run ends, while the disk does not respond
+    for _ in range(3):
+        world.pass_time(DEMAND_WAIT_NS // 2)
+    world.turn(usage if has_space else replace(low, allocation_failed=True))
+    world.settle()
+    assert [each.error for each in world.request(show(1)).follow_ups] == [error]
 
 
 def test_request_is_not_decided_again_while_it_waits_for_preallocation(monkeypatch):

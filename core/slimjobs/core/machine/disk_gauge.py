@@ -28,6 +28,8 @@ EVENT_STATE_BYTES = 64
 """Roughly what an event adds to a snapshot besides its own bytes: ordinals, indices and times."""
 
 DEMAND_WAIT_NS = 2_000_000_000
+"""How long a record waits for compaction. Preallocation has no such limit, since the disk reports if it fails."""
+
 REFUSAL_BACKOFF_NS = 1_000_000_000
 
 
@@ -37,7 +39,8 @@ class Demand:
     `refused` is the last size that could not be met, at `refused_ns`. For a second, no record of that size waits again.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, wait_ns: float) -> None:
+        self._wait_ns = wait_ns
         self.size = 0
         self.refused = 0
         self.refused_ns = 0
@@ -56,7 +59,7 @@ class Demand:
         if self._since_ns is None:
             self._since_ns = now.monotonic_ns
         if supply < self.size:
-            if may_grow and now.monotonic_ns < self._since_ns + DEMAND_WAIT_NS:
+            if may_grow and now.monotonic_ns < self._since_ns + self._wait_ns:
                 return False
             self.refused, self.refused_ns, self._is_refusing = self.size, now.monotonic_ns, True
         self.size, self._since_ns = 0, None
@@ -80,7 +83,7 @@ class DiskGauge:
         self.space: VolumeUsage | None = None
         self.state_bytes = self.grown_bytes = 0
         self.is_out_of_space = False
-        self.preallocation_demand, self.space_demand = Demand(), Demand()
+        self.preallocation_demand, self.space_demand = Demand(math.inf), Demand(DEMAND_WAIT_NS)
         self.reserving: int | None = None
         self._refused_reservation = 0
         self._is_state_counted = False
@@ -169,6 +172,11 @@ class DiskGauge:
     def is_preallocating(self) -> bool:
         """Whether a record still lacks writable bytes that preallocation may supply."""
         return self.preallocation_demand.size > self.writable_bytes and not self.is_full
+
+    @property
+    def is_catching_up(self) -> bool:
+        """Whether records have outrun preallocation on a disk that is not full. The disk's response ends this."""
+        return not self.is_full and (self.is_low or self.preallocation_demand.size > 0)
 
     @property
     def is_reclaiming(self) -> bool:

@@ -161,8 +161,8 @@ class OutputRecorder:
         journal, disk = self._journal, self._journal.disk
         if disk.is_full and disk.is_behind:
             return  # space may return once the outstanding writes complete
-        if not disk.is_full and (disk.is_low or disk.preallocation_demand.size):
-            return  # a large record has outrun preallocation
+        if disk.is_catching_up:
+            return
         for event in self._reads.take_events(now.monotonic_ns):
             is_short = disk.is_full or disk.is_reclaiming or disk.slack < SPARE_FACTOR * len(event.output)
             if not is_short and journal.append((event,), causes.ORCHESTRATOR, now.wall_ms, new_work=True) is not None:

@@ -212,7 +212,7 @@ class CommandExecutor:
     # Later requests wait behind this one, reads too. So the wait for compaction ends well before they time out.
     def _may_wait_for_disk(self, request: PendingRequest, now: Now) -> bool:
         disk, waited_ns = self._journal.disk, now.monotonic_ns + self._timeout_ns - request.until_ns
-        has_demand = disk.preallocation_demand.size > 0 and not disk.is_full  # the demand has its own timeout
+        has_demand = disk.preallocation_demand.size > 0 and not disk.is_full  # the disk's response ends the demand
         return disk.is_behind or has_demand or (disk.is_reclaiming and waited_ns < DEMAND_WAIT_NS)
 
     def _hold(self, request: PendingRequest, value: Value) -> None:

@@ -91,6 +91,10 @@ def without_load(value):
     if isinstance(value, list):
         return [without_load(each) for each in value if not is_about_load(each)]
     if isinstance(value, dict):
+        if "Totals" in value and "Jobs" in value:
+            [load] = filter(is_about_load, value["Jobs"])
+            rest = {key: value["Totals"][key] - load[key] for key in ("Occupied", "Queued")}
+            value = value | {"Totals": value["Totals"] | rest}
         of_pool = ("Occupied", "Queued", "Holders") if "Holders" in value and LOAD in value["Jobs"] else ()
         left_out = (LOAD, "WaitMilliseconds", *of_pool)
         return {key: without_load(each) for key, each in value.items() if key not in left_out}

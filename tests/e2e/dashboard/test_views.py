@@ -84,7 +84,7 @@ def test_period_changes_chart_and_figures(page, shown):
     card(page, "Outcomes").locator(".mark.good").first.hover()
     expect(page.locator("#tooltip")).to_contain_text("succeeded")
     card(page, "Outcomes").locator(".mark.good").first.click()
-    expect(page.get_by_label("From")).not_to_have_value("")
+    expect(page.get_by_label("From", exact=True)).not_to_have_value("")
     expect(listed_ids(page).first).to_be_visible()
 
 
@@ -141,7 +141,7 @@ def test_runs_are_filtered(page, shown):
     expect(row(page, shown.failed).locator("td:not(.select)")).to_contain_text(
         ["export-invoices", "--region 'North & West'error: the database is locked", "Failed exit 3", "billing-1"]
     )
-    page.get_by_label("From").fill(local(shown.busy_at, "%Y-%m-%dT%H:%M"))
+    page.get_by_label("From", exact=True).fill(local(shown.busy_at, "%Y-%m-%dT%H:%M"))
     page.get_by_label("To", exact=True).fill(local(shown.busy_at + 60_000, "%Y-%m-%dT%H:%M"))
     press(page, "Search")
     page.reload()

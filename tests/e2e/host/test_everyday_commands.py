@@ -69,7 +69,7 @@ def test_commands_in_a_new_shell(host, alice):
     assert "use sudo" in without_sudo
     assert "nothing needs attention" not in without_sudo
     assert "use sudo" in alice.refusal(remedy, 1)
-    assert "to send a token" in alice.refusal(f"sudo {remedy} --url http://127.0.0.1:5000", 1)
+    assert "set SLIMJOBS_TOKEN" in alice.refusal(f"sudo {remedy} --url http://127.0.0.1:5000", 1)
 
     alice.write("listener.py", LISTENER)
     host.sh(f"systemctl stop {NODE}; cd ~alice; systemd-run --uid=alice --same-dir python3 listener.py")

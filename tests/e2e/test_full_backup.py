@@ -92,8 +92,8 @@ def without_load(value):
         return [without_load(each) for each in value if not is_about_load(each)]
     if isinstance(value, dict):
         if "Totals" in value and "Jobs" in value:
-            [load] = filter(is_about_load, value["Jobs"])
-            rest = {key: value["Totals"][key] - load[key] for key in ("Occupied", "Queued")}
+            load = [row for row in value["Jobs"] if is_about_load(row)]
+            rest = {key: value["Totals"][key] - sum(row[key] for row in load) for key in ("Occupied", "Queued")}
             value = value | {"Totals": value["Totals"] | rest}
         of_pool = ("Occupied", "Queued", "Holders") if "Holders" in value and LOAD in value["Jobs"] else ()
         left_out = (LOAD, "WaitMilliseconds", *of_pool)

@@ -91,14 +91,17 @@ def without_load(value):
     if isinstance(value, list):
         return [without_load(each) for each in value if not is_about_load(each)]
     if isinstance(value, dict):
-        if "Totals" in value and "Jobs" in value:
-            load = [row for row in value["Jobs"] if is_about_load(row)]
-            rest = {key: value["Totals"][key] - sum(row[key] for row in load) for key in ("Occupied", "Queued")}
-            value = value | {"Totals": value["Totals"] | rest}
         of_pool = ("Occupied", "Queued", "Holders") if "Holders" in value and LOAD in value["Jobs"] else ()
         left_out = (LOAD, "WaitMilliseconds", *of_pool)
         return {key: without_load(each) for key, each in value.items() if key not in left_out}
     return value
+
+
+def subtract_load(overview):
+    """Take the runs of the load out of the totals. Some may not have ended yet."""
+    [load] = filter(is_about_load, overview["Jobs"])
+    for key in ("Occupied", "Queued"):
+        overview["Totals"][key] -= load[key]
 
 
 def is_about_load(item):
@@ -109,6 +112,7 @@ def answers(member, paths):
     patterns = {route.path for route in ROUTES if route.method == "GET"} - {*NOT_COMPARED, *LOG_ROUTES}
     found = {path: fetch(member, path) for pattern in patterns for path in paths.get(pattern, [pattern])}
     assert {path for path, (status, _) in found.items() if status != 200 and "none" not in path} == set()
+    subtract_load(found["/jobs/overview"][1])
     return {path: without_load(body) for path, (_, body) in found.items() if "none" not in path}
 
 

@@ -174,7 +174,7 @@ class DiskGauge:
         return self.preallocation_demand.size > self.writable_bytes and not self.is_full
 
     @property
-    def is_catching_up(self) -> bool:
+    def awaits_preallocation(self) -> bool:
         """Whether records have outrun preallocation on a disk that is not full. The disk's response ends this."""
         return not self.is_full and (self.is_low or self.preallocation_demand.size > 0)
 

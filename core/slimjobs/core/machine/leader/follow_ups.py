@@ -66,4 +66,4 @@ class FollowUpRecorder:
         disk, active = self._journal.disk, self._journal.state.active
         self._waiting_since_ns = {each: since for each, since in self._waiting_since_ns.items() if each in active}
         waited_ns = now.monotonic_ns - self._waiting_since_ns.setdefault(run, now.monotonic_ns)
-        return disk.is_catching_up or ((disk.is_behind or disk.is_reclaiming) and waited_ns < DEMAND_WAIT_NS)
+        return disk.awaits_preallocation or ((disk.is_behind or disk.is_reclaiming) and waited_ns < DEMAND_WAIT_NS)

@@ -161,7 +161,7 @@ class OutputRecorder:
         journal, disk = self._journal, self._journal.disk
         if disk.is_full and disk.is_behind:
             return  # space may return once the outstanding writes complete
-        if disk.is_catching_up:
+        if disk.awaits_preallocation:
             return
         for event in self._reads.take_events(now.monotonic_ns):
             is_short = disk.is_full or disk.is_reclaiming or disk.slack < SPARE_FACTOR * len(event.output)

@@ -3,8 +3,8 @@
 The cost is in what the packages' `__init__` modules import. So the packages are put into `sys.modules` without being
 executed. An import of one of their modules finds the package there, and runs that module alone.
 
-The client's settings also import urllib3, which takes 1.8 MiB. A node sends its requests itself, so they get a
-placeholder. Measured in a node, the client then takes 1.2 MiB. Importing the same names the usual way takes 16.
+The client's settings also import urllib3, which takes 1.8 MiB. A node sends its requests itself, so a placeholder
+replaces urllib3. Measured in a node, the client then takes 1.2 MiB. Importing the same names the usual way takes 16.
 """
 
 from __future__ import annotations

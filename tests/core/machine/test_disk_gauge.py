@@ -4,10 +4,11 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
-from slimjobs.core.decide.errors import DiskFull
+from slimjobs.core.decide.errors import DiskFull, Unavailable, UnknownRun
 from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS, DiskGauge
 from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.requests.executor import CommandExecutor
+from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.storage import requests
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
@@ -113,6 +114,21 @@ def test_slow_preallocation_is_not_a_full_disk():
     world.turn(replace(usage, writable_bytes=world.disk.writable_bytes, reserved=world.disk.pending.popleft().size))
     wait(world, 1)
     assert type(world.value_of(token)) is RunsAccepted
+
+
+def test_request_that_times_out_during_preallocation_queues_nothing_and_blocks_nothing():
+    world, usage = World({"job": definition(1, KEPT)}), GaugedDisk().gauge.space
+    wait(world, 2)
+    world.turn(replace(usage, writable_bytes=usage.headroom + 20_000))
+    [token] = world.call_together([Trigger((RunRequest(run_id(0), "job", Overrides(args=("x" * 30_000,))),), True)])
+    world.pass_time(int(world.settings.request_timeout_seconds * 1e9))
+    assert type(world.value_of(token)) is Unavailable
+    read = world.query(ShowRun("job", run_id(0), True))
+    assert type(world.value_of(read)) is UnknownRun
+    world.turn(replace(usage, writable_bytes=world.disk.writable_bytes, reserved=world.disk.pending.popleft().size))
+    wait(world, 1)
+    assert not world.unfinished()
+    assert type(world.request(Trigger((RunRequest(run_id(1), "job"),), True))) is RunsAccepted
 
 
 @pytest.mark.parametrize(("has_space", "error"), [(True, ""), (False, "The log's disk is full")])

@@ -8,7 +8,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
@@ -140,6 +140,7 @@ def play(rounds):
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(ROUNDS)
+@example([([], FAULTS.index(each), 0) for each in (advance, advance, advance, go_back, advance, advance)])
 def test_store_equals_fold(rounds):
     play(rounds)
 

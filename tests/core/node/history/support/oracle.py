@@ -96,6 +96,11 @@ def assert_equals_fold(reader, records):
             assert run in ids, f"{run_id_text(run)} is missing from a history that begins at {start}: {known}"
     assert start.index > 1 or (start.at, start.partial) == (0, False)
     shown = [(each.index, each.name) for each in all_pages(reader.changes, ChangeFilter(kind=ChangeTopic.DEFINITION))]
+    # A store that has gone back to a snapshot keeps the later changes while it reads their records again.
+    if ahead := [each for each in shown[::-1] if each[0] > first.index]:
+        logged = [each for each in fold_runs(records)[1] if each[0] > first.index]
+        assert ahead == [each for each in logged if each in ahead]
+    shown = [each for each in shown if each[0] <= first.index]
     is_covered = {index: not any(gap.first <= index < gap.end for gap in gaps) for index, _ in (*shown, *changes)}
     assert [each for each in shown[::-1] if is_covered[each[0]]] == [each for each in changes if is_covered[each[0]]]
     for step in (60_000, HOUR_MS, DAY_MS):

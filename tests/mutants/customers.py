@@ -133,4 +133,11 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "False",
         ("core/machine/test_refused_times.py::test_forbid_waits_for_the_earlier_run_and_counts_the_make_up",),
     ),
+    Mutant(
+        "new-policy-ignores-a-refused-time",
+        "projections/schedules/folds.py",
+        "Claim.REFUSED if event.was_refused else Claim.REPEAT",
+        "Claim.REPEAT",
+        ("core/machine/test_refused_times.py::test_replace_deletes_a_make_up_from_its_time_with_allow",),
+    ),
 )

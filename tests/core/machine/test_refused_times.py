@@ -18,7 +18,7 @@ from slimjobs.core.machine.leader.waiting_times import TRIES_PER_TURN
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides, ParameterValue
 from slimjobs.eventlog.events.runs import RunEnqueued, RunSucceeded
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleMadeUp, ScheduleSkipped
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleAdded, ScheduleMadeUp, ScheduleSkipped
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.schedules.tables import CHANGES_KEPT, Schedules
 from slimjobs.projections.snapshot import restore, snapshot_frames
@@ -300,6 +300,41 @@ def test_replace_deletes_the_earlier_run_and_later_the_make_up():
     scene.wait(HOUR)
     assert made_up.run not in scene.active()
     assert len(scene.active()) == 1
+
+
+def made_up_before_edits(first, *later):
+    """The make-up has started under the first policy. It is the only active run when the later ones are set."""
+    scene, earlier = refused_beside_earlier_run(first)
+    scene.succeed(earlier)
+    scene.wait(1)
+    [made_up] = events(scene, ScheduleMadeUp)
+    for policy in later:
+        subscribe(scene, replace(scene.state.schedules.by_id[ACME].plan, concurrency=policy))
+    assert scene.active() == [made_up.run]
+    return scene, made_up.run
+
+
+@pytest.mark.parametrize("first", [ConcurrencyPolicy.ALLOW, ConcurrencyPolicy.FORBID])
+def test_forbid_counts_a_make_up_after_a_time_with_allow(first):
+    scene, make_up = made_up_before_edits(first, ConcurrencyPolicy.ALLOW, ConcurrencyPolicy.FORBID)
+    scene.wait(HOUR)
+    assert scene.active() == [make_up]
+    assert [each.reason for each in events(scene, ScheduleSkipped)] == ["Refused", "Overlap"]
+
+
+def test_replace_deletes_a_make_up_from_its_time_with_allow():
+    scene, make_up = made_up_before_edits(ConcurrencyPolicy.ALLOW, ConcurrencyPolicy.REPLACE)
+    scene.wait(HOUR)
+    assert make_up not in scene.active()
+    assert len(scene.active()) == 1
+
+
+def test_snapshot_tells_a_later_policy_which_make_up_it_counts():
+    scene, make_up = made_up_before_edits(ConcurrencyPolicy.ALLOW)
+    state = restore(snapshot_frames(scene.state))
+    subscribe(scene, replace(state.schedules.by_id[ACME].plan, concurrency=ConcurrencyPolicy.FORBID))
+    apply_events(state, events(scene, ScheduleAdded)[-1:])
+    assert state.schedules.by_id[ACME].unfinished == (make_up,)
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,7 @@ def _replaced(state: State, event: schedules.ScheduleAdded) -> None:
     schedule, allow = replaced(former, event), schedules.ConcurrencyPolicy.ALLOW
     if former.plan.concurrency is allow and event.plan.concurrency is not allow:  # its runs were not tracked so far
         pending = state.owed.by_id.get(event.schedule, Owed()).pending()
-        schedule.unfinished = tuple(each.run for each in pending if each.claim == Claim.DUE)
+        schedule.unfinished = tuple(each.run for each in pending if each.claim in (Claim.DUE, Claim.REFUSED))
     state.schedules.replace(schedule, state.at)
     work.note_edit(state, former, event)
 
@@ -113,7 +113,8 @@ def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     for run in event.replaced:
         state.schedules.record_replacement(schedule, run)
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
-    work.mark_pending(state, event.schedule, Pending(event.instant, Claim.REPEAT, event.run))
+    claim = Claim.REFUSED if event.was_refused else Claim.REPEAT
+    work.mark_pending(state, event.schedule, Pending(event.instant, claim, event.run))
     tracks_runs = schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
     if schedule.plan.catches_up or (event.was_refused and tracks_runs):
         state.schedules.add_unfinished(schedule, event.run)

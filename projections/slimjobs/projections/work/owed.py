@@ -76,6 +76,7 @@ class Claim(enum.IntEnum):
     DUE = 0  # the schedule has fired this run, and needs its success
     REPEAT = 1  # a retry, a make-up, or a run of a dismissed job. A failure makes its time unmet; a stop does not
     SETTLED = 2  # the time is no longer owed, usually after a later success. The entry only tells the run's schedule
+    REFUSED = 3  # the leader's make-up of a refused time. Like REPEAT, but the concurrency policy counts the run
 
 
 class Pending(NamedTuple):

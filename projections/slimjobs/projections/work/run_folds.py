@@ -251,7 +251,7 @@ def _keep_time_owed(state: State, run_id: RunId, run: Run | None, *, has_failed:
         # The time keeps its cause. If it has no run that a retry could repeat, it gets this one.
         if already_unmet.run is None or already_unmet.is_outdated:
             mark_unmet(state, schedule_id, _to_unmet(state, schedule_id, pending, already_unmet.cause, run))
-    elif pending.claim == Claim.DUE or (has_failed and pending.claim == Claim.REPEAT):
+    elif pending.claim == Claim.DUE or (has_failed and pending.claim != Claim.SETTLED):
         # A run that its schedule needs leaves its time unmet. A retry or a make-up does so only if it has failed.
         was_running = run is not None and run.status is RunStatus.RUNNING
         cause = Cause.INTERRUPTED if was_running else Cause.STOPPED

@@ -140,4 +140,11 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "Claim.REPEAT",
         ("core/machine/test_refused_times.py::test_replace_deletes_a_make_up_from_its_time_with_allow",),
     ),
+    Mutant(
+        "set-schedule-is-refused-after-it-took-effect",
+        ADDITION,
+        "if _may_have_taken_effect(state, command, known, at) else",
+        "if False else",
+        ("core/machine/test_set_schedule.py::test_second_delivery_is_not_refused_for_the_hidden_values_of_the_first",),
+    ),
 )

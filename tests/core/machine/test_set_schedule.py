@@ -14,6 +14,7 @@ from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleSkippe
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.machine.support.requests import records_of
+from tests.core.machine.support.subscriptions import NEEDS_FORMAT, deploy
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
 
 ACME = id_of_alias("dump", "acme")
@@ -198,6 +199,31 @@ def test_second_delivery_undoes_no_later_change(scene, first, between):
 def test_second_delivery_succeeds_if_nothing_came_between(scene):
     scene.wait(HOUR)
     assert [scene.send(setting(NINE, repeated=True)).row.plan for _ in range(2)] == [NINE, NINE]
+
+
+@pytest.mark.parametrize(("alias", "between"), [("acme", []), ("new", []), ("acme", [REMOVAL])])
+def test_second_delivery_is_not_refused_for_a_deployment_after_the_first(scene, alias, between):
+    scene.wait(HOUR)
+    for each in setting(NINE, alias), *between:
+        scene.send(each)
+    deploy(scene, NEEDS_FORMAT)
+    assert isinstance(scene.world.request(setting(NINE, alias, repeated=True)), errors.OutcomeUnknown)
+    assert isinstance(scene.world.request(setting(NINE, alias)), errors.Invalid)
+
+
+def test_second_delivery_is_not_refused_for_the_hidden_values_of_the_first(scene):
+    scene.wait(HOUR)
+    hidden = replace(NINE, overrides=Overrides(environments=(EnvironmentVariable("TOKEN", "secret"),)))
+    edit = replace(setting(hidden, was_read=True, grant=Grant(Role.OPERATE, "ops")), internal=False)
+    scene.send(edit)
+    assert isinstance(scene.world.request(replace(edit, repeated=True)), errors.OutcomeUnknown)
+
+
+@pytest.mark.parametrize("alias", ["acme", "new"])
+def test_second_delivery_is_refused_if_the_first_has_changed_nothing(scene, alias):
+    scene.wait(HOUR)
+    deploy(scene, NEEDS_FORMAT)
+    assert isinstance(scene.world.request(setting(NINE, alias, repeated=True)), errors.Invalid)
 
 
 def test_older_level_refuses_an_alias_and_still_adds_a_double():

@@ -92,11 +92,9 @@ def decide_set_schedule(
     if (forbidden := access.forbid_new_runs(state, command.rights, Right.OPERATE, command.job)) is not None:
         return forbidden
     known, at = state.schedules.by_id.get(command.schedule), max(state.at, wall_ms)
-    if (refusal := _refuse_target(state, command, known)) is not None:
-        return refusal
-    version = _check_plan(state, command, image_required)
+    version = _refuse_target(state, command, known) or _check_plan(state, command, image_required)
     if not isinstance(version, Version):
-        return version
+        return errors.OutcomeUnknown() if _may_have_taken_effect(state, command, known, at) else version
     if known is not None:
         return _decide_replacement(state, command, known, limits, calendar, at)
     if _may_undo_removal(state, command, at):
@@ -160,6 +158,13 @@ def _settings(schedule: ScheduleAdded | Schedule) -> tuple[object, ...]:
 def _in_force(state: State, schedule: Schedule, *, is_new: bool) -> commands.ScheduleInForce:
     row = schedule_row(schedule, shown_parameters(state, schedule.job), state.level)
     return commands.ScheduleInForce(row, is_new)
+
+
+def _may_have_taken_effect(state: State, command: commands.SetSchedule, known: Schedule | None, at: int) -> bool:
+    """Whether an earlier delivery may have set the schedule, for example just before the job's definition changed."""
+    if known is None:
+        return _may_undo_removal(state, command, at)
+    return command.repeated and may_undo_change(state, known, at)
 
 
 def _may_undo_removal(state: State, command: NewPlan, at: int) -> bool:

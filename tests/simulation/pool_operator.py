@@ -10,11 +10,13 @@ from msgspec.structs import replace
 from slimjobs.core.decide.commands import PausePool, Trigger
 from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed
+from slimjobs.projections.queues.holds import min_hold_seconds
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation
 
 POOLS: Final = ("db", "all")
+MOST_SLOTS: Final = 3
 KEYS: Final = (None, "large", "large", "small")
 
 
@@ -43,7 +45,7 @@ class PoolOperator:
 
     def _reconfigure(self) -> None:
         world, choose = self._simulation.world, self._random.choice
-        world.pools = tuple((pool, slots) for pool in POOLS if (slots := choose([None, 1, 2, 3])))
+        world.pools = tuple((pool, slots) for pool in POOLS if (slots := choose([None, 1, 2, MOST_SLOTS])))
         world.pool_holds = tuple((pool, seconds) for pool, _ in world.pools if (seconds := choose([0, 1, 3, 8])))
         definitions = {name: each for name, each in world.definitions.items() if name != "default"}
         for name, each in definitions.items():
@@ -58,9 +60,7 @@ class PoolOperator:
             return
         host, pool = random.choice(world.live), random.choice(POOLS)
         if not self._simulation.faults_active:
-            if world.pool_holds:  # at their rate, the backlog would outlast the time to settle
-                world.pool_holds = ()
-                world.reload({name: each for name, each in world.definitions.items() if name != "default"})
+            self._end_holds()
             for paused in list(world.consistency.state.pools.pauses):
                 world.call(host.name, PausePool(PoolResumed(paused)))
         elif random.random() < 0.3:
@@ -69,6 +69,19 @@ class PoolOperator:
             soon = host.clock.now(world.timeline.now_ns).wall_ms + random.choice([200, 5000])
             changes = [PoolPaused(pool), PoolPaused(pool, soon), PoolResumed(pool)]
             world.call(host.name, PausePool(random.choices(changes, [1, 4, 4])[0]))
+
+    def _end_holds(self) -> None:
+        """At the rate that a hold allows, the backlog would outlast the time to settle.
+
+        A removed pool keeps its hold while it has runs. So it is declared again, without one.
+        """
+        world = self._simulation.world
+        state = world.consistency.state
+        removed = (pool for pool in POOLS if pool not in dict(world.pools) and pool in state.retired_pools)
+        restored = tuple((pool, MOST_SLOTS) for pool in removed if min_hold_seconds(state, pool))
+        if world.pool_holds or restored:
+            world.pools, world.pool_holds = world.pools + restored, ()
+            world.reload({name: each for name, each in world.definitions.items() if name != "default"})
 
     def unsettled(self) -> list[str]:
         """What should have ended, but has not."""

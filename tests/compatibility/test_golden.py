@@ -40,6 +40,7 @@ RELEASED_LEVELS = {
     6: "830a5bd3184240f80cc9fc5753df9358651feb8bac16bfb90bd60457d34ec5e4",
     7: "a2d8066acba8871d22dbf29d6c86a5125176e33f939438eaa5e7c5f4f08de8f2",
     8: "e4ac84ccd5f567d68cc33d010a64842ce9f111b9caaa6c2591e5dc2ca7abcbd4",
+    9: "e337fba1bed8a7ced9dec212d26f716d1eb0b69481e4fbf2747f3e3e63ca86e3",
 }
 """The SHA-256 of all lines of each released level. A release adds its level here."""
 

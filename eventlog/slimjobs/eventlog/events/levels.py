@@ -22,7 +22,7 @@ from msgspec.structs import astuple, replace
 
 FIRST_LEVEL: Final = 1
 
-EVENT_LEVEL: Final = 9
+EVENT_LEVEL: Final = 10
 """The highest level that this code supports. The first addition after a release raises it by one."""
 
 _HIDES_FIELDS_FROM_LEVEL: Final = 6

@@ -1,6 +1,6 @@
 """`make sim`: runs seeds until one fails, reduces that one and prints its timeline, then a table of what was run.
 
-    python -m tests.simulation.run --seeds 100 --first 1 [--seconds 600] [--faults crash,cut] [--calls 40] [--json]
+    python -m tests.simulation.run --seeds 100 --first 1 [--seconds 600] [--nodes 1] [--faults crash,cut] [--calls 40]
 
 Exit code 0 if every seed passed, 1 if one failed, 130 if it was interrupted.
 """
@@ -23,7 +23,7 @@ import msgspec
 from tests.simulation.faults import NAMES
 from tests.simulation.minimise import minimised
 from tests.simulation.scenario import SECONDS, Scenario, ScenarioResult
-from tests.simulation.simulation import play
+from tests.simulation.simulation import NODES, play
 
 PROCESSES = 2
 SEEDS_PER_PROCESS = 100
@@ -40,9 +40,11 @@ class Tier(NamedTuple):
     play: Callable[[Scenario], ScenarioResult]
     seconds: int
     faults: Sequence[str]
+    nodes: Sequence[int] = ()
+    """The choices for `--nodes`. A tier with a fixed cluster has no such option."""
 
 
-MACHINES: Final = Tier("tests.simulation.run", play, SECONDS, NAMES)
+MACHINES: Final = Tier("tests.simulation.run", play, SECONDS, NAMES, sorted(set(NODES)))
 
 
 def main(arguments: Sequence[str] | None = None, tier: Tier = MACHINES) -> int:
@@ -50,7 +52,7 @@ def main(arguments: Sequence[str] | None = None, tier: Tier = MACHINES) -> int:
     options = parser(tier).parse_args(arguments)
     faults = tuple(options.faults.split(",")) if options.faults is not None else None
     scenarios = [
-        Scenario(seed, options.seconds, faults, options.calls, tier.runner)
+        Scenario(seed, options.seconds, faults, options.calls, tier.runner, options.nodes)
         for seed in range(options.first, options.first + options.seeds)
     ]
     summary = Summary()
@@ -75,6 +77,9 @@ def parser(tier: Tier) -> argparse.ArgumentParser:
     known.add_argument("--seeds", type=int, default=100, help="how many (default: %(default)s)")
     known.add_argument("--first", type=int, default=0, help="the first seed (default: %(default)s)")
     known.add_argument("--seconds", type=int, default=tier.seconds, help="simulated seconds with faults")
+    known.set_defaults(nodes=None)
+    if tier.nodes:
+        known.add_argument("--nodes", type=int, choices=tier.nodes, help="size of the cluster (default: by the seed)")
     known.add_argument("--faults", type=fault_names, help="inject only these faults (comma-separated)")
     known.add_argument("--calls", type=int, help="number of requests (default: unlimited)")
     known.add_argument("--processes", type=int, default=PROCESSES, help="run so many at once (default: %(default)s)")

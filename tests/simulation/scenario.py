@@ -20,10 +20,14 @@ class Scenario(msgspec.Struct, frozen=True):
     faults: tuple[str, ...] | None = None
     calls: int | None = None
     runner: str = "tests.simulation.run"
+    nodes: int | None = None
+    """The size of the cluster; None for the size that the seed draws."""
 
     @property
     def command(self) -> str:
         words = [f"python -m {self.runner} --seeds 1", f"--first {self.seed}", f"--seconds {self.seconds}"]
+        if self.nodes is not None:
+            words.append(f"--nodes {self.nodes}")
         if self.faults is not None:
             words.append(f"--faults '{','.join(self.faults)}'")
         if self.calls is not None:

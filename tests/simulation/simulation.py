@@ -81,7 +81,8 @@ class Simulation(Chaos):
         self.requeues = Requeues(scenario.seed)
         self.definitions = self.requeues.with_policies(self.definitions)
         self.definitions = with_groups(scenario.seed, self.definitions, "first")
-        names = [f"node-{number}" for number in range(rng.choice(NODES))]
+        drawn_nodes = rng.choice(NODES)  # also with `--nodes`, so that the later draws stay the same
+        names = [f"node-{number}" for number in range(scenario.nodes or drawn_nodes)]
         kind = SimulatedStoredWorld if self.is_stored else SimulatedWorld
         super().__init__(kind(names, dict(self.definitions), scenario.seed), {})
         self.random = rng

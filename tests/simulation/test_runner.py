@@ -12,6 +12,7 @@ from slimjobs.core.ports import Effect, Outcome
 from tests.simulation import run
 from tests.simulation.faults import NAMES, TABLE
 from tests.simulation.minimise import minimised
+from tests.simulation.programs.run import PROGRAMS
 from tests.simulation.scenario import Scenario, ScenarioResult
 from tests.simulation.server import FaultyOrchestrator
 from tests.simulation.simulation import Simulation, play
@@ -95,6 +96,41 @@ def test_sigterm_prints_partial_summary(module: str) -> None:
 def test_unknown_fault_is_rejected() -> None:
     with pytest.raises(SystemExit):
         run.main(["--faults", "earthquake"])
+
+
+@pytest.mark.parametrize("nodes", [1, 5])
+def test_nodes_can_be_chosen(nodes: int) -> None:
+    assert {len(Simulation(Scenario(seed, nodes=nodes)).world.hosts) for seed in range(5)} == {nodes}
+
+
+@pytest.mark.slow
+def test_choosing_the_drawn_number_of_nodes_changes_nothing() -> None:
+    drawn = play(Scenario(3, SHORT))
+    assert play(Scenario(3, SHORT, nodes=drawn.nodes)).trace == drawn.trace
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("double_release")
+def test_printed_commands_keep_the_nodes(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run.main(["--seeds", "1", "--seconds", str(SHORT), "--nodes", "1", "--processes", "1"]) == 1
+    original, shrunk = (line for line in capsys.readouterr().err.splitlines() if "to repeat it" in line)
+    assert "--nodes 1" in original
+    assert "--nodes 1" in shrunk
+
+
+@pytest.mark.parametrize(
+    ("tier", "nodes", "error"),
+    [
+        (run.MACHINES, "0", "--nodes: invalid choice"),
+        (run.MACHINES, "6", "--nodes: invalid choice"),
+        (run.MACHINES, "one", "--nodes: invalid int value"),
+        (PROGRAMS, "1", "unrecognized arguments: --nodes"),
+    ],
+)
+def test_wrong_nodes_are_rejected(tier: run.Tier, nodes: str, error: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        run.main(["--nodes", nodes], tier)
+    assert error in capsys.readouterr().err
 
 
 def fails_with_two_faults(scenario: Scenario) -> ScenarioResult:

@@ -188,15 +188,15 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "two-content-lengths-are-accepted",
         "http/server/request_head.py",
-        "if is_chunked and (has_length or",
-        "if is_chunked and (",
+        "if is_chunked and has_length:",
+        "if False:",
         (MISREAD,),
     ),
     Mutant(
         "head-with-bare-lf-gets-no-response",
         "http/server/request_head.py",
-        ' or lines != head.count(b"\\r\\n")',
-        "",
+        'if lines != head.count(b"\\r\\n"):',
+        "if False:",
         ("http/server/test_request_parsing.py::test_invalid_request_keeps_its_status",),
     ),
     Mutant(

@@ -9,11 +9,12 @@ from functools import cache, partial
 from typing import Final
 
 import structlog
-from quart import Response, request
+from quart import Request, Response, request
 from quart_trio import QuartTrio
 from quart_trio.wrappers import TrioResponse
-from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
+from werkzeug.exceptions import BadHost, HTTPException, MethodNotAllowed, NotFound
 from werkzeug.routing import BaseConverter, Map, PathConverter
+from werkzeug.wrappers import Response as WerkzeugResponse
 
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
@@ -27,6 +28,8 @@ from slimjobs.http.routes.triggers import triggers
 from slimjobs.http.server.budgets import SHORT_BYTES
 
 BODY_SECONDS: Final = 30
+
+_BAD_HOST: Final = "The Host header is not a valid name: each part between its dots must have 1 to 63 characters."
 
 REQUEST_CONTEXT: Final[ContextVar[tuple[RequestContext, dict[bytes, bytes]]]] = ContextVar("request_context")
 """The caller and the headers of the request, in the task that handles it. `application` sets it."""
@@ -80,6 +83,16 @@ class QuartApp(QuartTrio):
         self.register_error_handler(HTTPException, self._http_problem)
         self.view_functions.update({route.name: partial(self._dispatch, route) for route in ROUTES}, trigger=_not_found)
 
+    async def handle_request(self, request: Request) -> Response | WerkzeugResponse:
+        """Quart reads the Host header before its error handlers apply, and would answer an invalid one with 500.
+
+        The server does not check the name, because the short way serves probes and triggers with any Host.
+        """
+        try:
+            return await super().handle_request(request)
+        except BadHost:
+            return await self._http_problem(BadHost())
+
     # From version 0.23 on, Quart passes its context as the first argument of this method and the next.
     async def make_default_options_response(self, *_: object) -> Response:
         """Respond to OPTIONS with the methods that the path supports."""
@@ -107,6 +120,8 @@ class QuartApp(QuartTrio):
         status, path = error.code or 500, REQUEST_CONTEXT.get()[0].path
         if status == 413:
             return self._response(too_large(self.max_body_bytes, path))
+        if isinstance(error, BadHost):
+            return self._response(plain_problem(status, _BAD_HOST, path))
         allow: tuple[Header, ...] = ()
         if isinstance(error, MethodNotAllowed) and error.valid_methods:
             allow = ((b"allow", ", ".join(sorted(error.valid_methods)).encode()),)

@@ -3,7 +3,6 @@
 import gc
 
 import pytest
-from httptools import HttpRequestParser
 from trio.testing import wait_all_tasks_blocked
 
 from slimjobs.http.context import RequestContext
@@ -12,7 +11,7 @@ from slimjobs.http.server.request_body import SizedBody
 from slimjobs.http.server.request_head import RequestHead
 from tests.http.support.client import exchange
 
-OF_A_REQUEST = (RequestContext, RequestHead, HttpRequestParser, SizedBody)
+OF_A_REQUEST = (RequestContext, RequestHead, SizedBody)
 
 
 def count_requests():

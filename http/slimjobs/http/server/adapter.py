@@ -221,12 +221,12 @@ async def serve_http1(context: ServerContext, client: ClientStream) -> None:
             if client.buffer:  # a pipelined request needs no `fill`
                 await trio.lowlevel.checkpoint()
     except InvalidRequest as error:
-        await _reject(client, error.status)
+        await _reject(client, error.status, str(error))
 
 
-async def _reject(client: ClientStream, status: int) -> None:
-    log.info("received an invalid request", status=status, address=client.peer[0])
-    await client.write(closing_response(status))
+async def _reject(client: ClientStream, status: int, reason: str) -> None:
+    log.info("received an invalid request", status=status, reason=reason, address=client.peer[0])
+    await client.write(closing_response(status, reason))
 
 
 class _Http1Request(AsgiRequest):
@@ -236,7 +236,7 @@ class _Http1Request(AsgiRequest):
         super().__init__(context, client, client.scope)
         self._head = head
         self._decoder = body_of(head)
-        self._error_status = 0  # set if the body is invalid
+        self._rejection: tuple[int, str] | None = None  # the status and the reason, if the body is invalid
         self._output: list[bytes] = []
         self._stream = HTTPStream(
             ASGIWrapper(context.app),
@@ -259,8 +259,8 @@ class _Http1Request(AsgiRequest):
             if self.is_complete:
                 if head.version == "1.0":
                     client.reset_on_close(False)
-            elif self._error_status and not self.is_responding:
-                await _reject(client, self._error_status)
+            elif self._rejection and not self.is_responding:
+                await _reject(client, *self._rejection)
             elif not (self.is_responding or self._is_disconnected):
                 await client.write(closing_response(500, DETAILS[500]))
             elif head.version == "1.0":
@@ -305,10 +305,10 @@ class _Http1Request(AsgiRequest):
         """Pass buffered bytes of the body to Hypercorn. An empty buffer means that the client has closed."""
         try:
             if not self._client.buffer:
-                raise InvalidRequest("incomplete body")
+                raise InvalidRequest("The client has closed the connection before the end of the body.")
             content = self._decoder.decode(self._client.take(self._decoder.max_input))
         except InvalidRequest as error:
-            self._error_status = error.status
+            self._rejection = error.status, str(error)
             self._is_disconnected = True
             return
         if content:

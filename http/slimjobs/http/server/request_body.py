@@ -1,8 +1,4 @@
-"""Finds the content and the end of an HTTP/1 request's body, in bytes that arrive in any portions.
-
-httptools cannot do this for a chunked body. It collects trailers without limit, and rejects valid chunk extensions,
-such as the one in `5; name=value`.
-"""
+"""Finds the content and the end of an HTTP/1 request's body, in bytes that arrive in any portions."""
 
 from __future__ import annotations
 
@@ -66,7 +62,7 @@ class ChunkedBody:
             return False
         size = _SIZE_LINE.fullmatch(line)
         if size is None:
-            raise InvalidRequest("malformed chunk size")
+            raise InvalidRequest("A chunk of the body must begin with a line that has its hexadecimal size.")
         self._chunk_bytes_left = int(size[1], 16)
         self._step = ChunkedBody._read_content if self._chunk_bytes_left else ChunkedBody._read_trailer
         return True
@@ -83,7 +79,7 @@ class ChunkedBody:
         if self._unparsed == b"\r":
             return False
         if self._take(2) != b"\r\n":
-            raise InvalidRequest("a chunk is longer than its size")
+            raise InvalidRequest("A chunk of the body is longer than its size, or does not end with CRLF.")
         self._step = ChunkedBody._read_size
         return True
 
@@ -92,7 +88,7 @@ class ChunkedBody:
         if not line:
             return False
         if line.startswith((b" ", b"\t")):
-            raise InvalidRequest("folded trailer")
+            raise InvalidRequest("A trailer is folded: its line begins with a space or a tab.")
         self._trailer_bytes_left -= len(line)
         field = line.removesuffix(b"\n").removesuffix(b"\r")
         self._trailers += field + b"\r\n"
@@ -106,7 +102,7 @@ class ChunkedBody:
         """Remove the next line, with its end. Empty if it has not wholly arrived."""
         length = self._unparsed.find(b"\n", 0, max_bytes) + 1
         if not length and len(self._unparsed) >= max_bytes:
-            raise InvalidRequest("chunk extensions or trailers too long", 431)
+            raise InvalidRequest(f"The extensions of a chunk or the trailers exceed {HEAD_BYTES // 1024} KiB.", 431)
         return self._take(length)
 
     def _take(self, length: int) -> bytearray:

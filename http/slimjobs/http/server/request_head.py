@@ -3,18 +3,13 @@
 Take a request with both `Content-Length: 5` and `Transfer-Encoding: chunked`. If a proxy believes the first and the
 server the second, the server may find a request in the body that the proxy never saw. So it is rejected, as are lines
 that end without CR, and folded lines (RFC 9112 §2.2, §5.2, §6.1).
-
-httptools parses the fields. The request line and the two fields above are read here, since httptools has other rules
-for them. It accepts `RTSP/1.0` and `gzip, chunked`, and rejects unknown methods and a repeated `Content-Length`.
 """
 
 from __future__ import annotations
 
 import re
-from types import SimpleNamespace
 from typing import Final
 
-import httptools
 import msgspec
 
 HEAD_BYTES: Final = 12 * 1024  # a thousand connections with unfinished heads take 12 MiB
@@ -24,14 +19,22 @@ TOKEN: Final = rb"[-!#$%&'*+.^_`|~0-9a-zA-Z]+"  # a method, or the name of a fie
 Headers = list[tuple[bytes, bytes]]
 
 _END: Final = b"\r\n\r\n"
-_REQUEST_LINE: Final = re.compile(rb"(%b) ([!-~]+) HTTP/([0-9]\.[0-9])(?=\r\n)" % TOKEN)
-_FRAMING_FIELD: Final = re.compile(rb"\r\n((?i:content-length|transfer-encoding)):([\t -~\x80-\xff]*)(?=\r\n)")
+_TLS_HANDSHAKE: Final = b"\x16\x03"
+_REQUEST_LINE: Final = re.compile(rb"(%b) ([^ ].*) HTTP/([0-9]\.[0-9])(?=\r\n)" % TOKEN)
+_TARGET: Final = re.compile(rb"[!-~]+")
+_FIELD: Final = re.compile(rb"(%b):([\t -~\x80-\xff]*)" % TOKEN)  # it ends before a control character
+_FRAMING_NAMES: Final = frozenset({b"content-length", b"transfer-encoding"})
 _LENGTH: Final = re.compile(rb"[0-9]{1,20}")
 _ORIGIN: Final = re.compile(rb"https?://[^/?]*/?", re.IGNORECASE)
 
+_BAD_REQUEST_LINE: Final = "The request must begin with a line of the form 'METHOD /path HTTP/1.1'."
+
 
 class InvalidRequest(Exception):
-    """A request breaks HTTP/1 or a limit. The client gets `status`, and its connection is closed."""
+    """A request breaks HTTP/1 or a limit. The client gets `status` and `reason`, and its connection is closed.
+
+    The reason is also logged, so it must not quote the request, which may have a secret.
+    """
 
     def __init__(self, reason: str, status: int = 400) -> None:
         super().__init__(reason)
@@ -59,10 +62,18 @@ def head_length(buffer: bytearray) -> int:
     end = buffer.find(_END, 0, HEAD_BYTES)
     head = buffer[: end + len(_END)] if end >= 0 else buffer
     lines = head.count(b"\n")
-    if head[:1] <= b" " < head or lines != head.count(b"\r\n") or b"\n " in head or b"\n\t" in head:
-        raise InvalidRequest("malformed line")
-    if lines > HEAD_LINES or (end < 0 and len(head) >= HEAD_BYTES):
-        raise InvalidRequest("head too long", 431)
+    if head.startswith(_TLS_HANDSHAKE):
+        raise InvalidRequest("The request is a TLS handshake, but this port serves plain HTTP; use an http:// URL.")
+    if head[:1] <= b" " < head:
+        raise InvalidRequest(_BAD_REQUEST_LINE)
+    if lines != head.count(b"\r\n"):
+        raise InvalidRequest("The request line and each header must end with CRLF, not with LF alone.")
+    if b"\n " in head or b"\n\t" in head:
+        raise InvalidRequest("A header is folded: its line begins with a space or a tab.")
+    if lines > HEAD_LINES:  # they include the request line and the empty line
+        raise InvalidRequest(f"The request has more than {HEAD_LINES - 2} headers.", 431)
+    if end < 0 and len(head) >= HEAD_BYTES:
+        raise InvalidRequest(f"The URL and the headers, including cookies, exceed {HEAD_BYTES // 1024} KiB.", 431)
     return len(head) if end >= 0 else 0
 
 
@@ -70,19 +81,23 @@ def parse_head(head: bytes) -> RequestHead:
     """Parse the bytes that `head_length` has measured. Raises `InvalidRequest`."""
     line = _REQUEST_LINE.match(head)
     if line is None:
-        raise InvalidRequest("malformed request line")
+        raise InvalidRequest(_BAD_REQUEST_LINE)
     method, target, version = line.groups()
+    if not _TARGET.fullmatch(target):
+        raise InvalidRequest("Spaces and characters other than printable ASCII must be percent-encoded in the URL.")
     headers = parse_fields(head[line.end() :])
     names = [name for name, _ in headers]
     if names.count(b"host") > 1 or (version == b"1.1" and b"host" not in names):
-        raise InvalidRequest("not exactly one host")
+        raise InvalidRequest("The request must have exactly one Host header.")
     if not version.startswith(b"1."):
-        raise InvalidRequest("unsupported version", 505)
+        raise InvalidRequest("This connection supports only HTTP/1.0 and HTTP/1.1. HTTP/2 needs HTTPS.", 505)
     is_http_1_0 = version == b"1.0"
     is_chunked = b"transfer-encoding" in names
     has_length = b"content-length" in names
-    if is_chunked and (has_length or is_http_1_0):
-        raise InvalidRequest("ambiguous length")
+    if is_chunked and has_length:
+        raise InvalidRequest("The request must not have both Content-Length and Transfer-Encoding.")
+    if is_chunked and is_http_1_0:
+        raise InvalidRequest("HTTP/1.0 has no Transfer-Encoding; send Content-Length.")
     length = int(headers[names.index(b"content-length")][1]) if has_length else 0
     wants_close = b"connection" in names and _has_option(headers, b"connection", b"close")
     wants_continue = b"expect" in names and _has_option(headers, b"expect", b"100-continue")
@@ -105,19 +120,16 @@ def parse_fields(section: bytes) -> Headers:
     `Content-Length` and `Transfer-Encoding` come last in the result, and each at most once.
     """
     fields: Headers = []
-
-    def on_header(name: bytes, value: bytes) -> None:
-        fields.append((name.lower(), value.rstrip(b" \t")))
-
-    framing = _FRAMING_FIELD.findall(section)
-    if framing:
-        section = _FRAMING_FIELD.sub(b"", section)
-    try:
-        httptools.HttpRequestParser(SimpleNamespace(on_header=on_header)).feed_data(b"GET / HTTP/1.1" + section)
-    except httptools.HttpParserUpgrade:
-        pass  # it has parsed all fields, and only reports that the client offers another protocol
-    except httptools.HttpParserError as error:
-        raise InvalidRequest(str(error)) from None
+    framing: Headers = []
+    for line in section.split(b"\r\n")[1:-2]:
+        field = _FIELD.match(line)
+        if field is None:
+            raise InvalidRequest("A header or trailer lacks the form 'Name: value', or its name is not valid.")
+        if field.end() < len(line):
+            raise InvalidRequest("The value of a header or trailer has a control character.")
+        name = field[1].lower()
+        kept_in = framing if name in _FRAMING_NAMES else fields
+        kept_in.append((name, field[2].strip(b" \t")))
     if framing:
         fields += _checked_framing(framing)
     return fields
@@ -126,15 +138,16 @@ def parse_fields(section: bytes) -> Headers:
 def _checked_framing(fields: Headers) -> Headers:
     """Merge equal lengths, which a proxy may repeat or join with commas (RFC 9110 §8.6). Allow only chunked coding."""
     checked: dict[bytes, bytes] = {}
-    for raw_name, value in fields:
-        name = raw_name.lower()
+    for name, value in fields:
         if name == b"content-length":
             for item in value.split(b","):
                 length = item.strip()
-                if not _LENGTH.fullmatch(length) or checked.setdefault(name, length) != length:
-                    raise InvalidRequest("invalid or conflicting lengths")
-        elif name in checked or value.strip().lower() != b"chunked":
-            raise InvalidRequest("unsupported transfer coding", 501)
+                if not _LENGTH.fullmatch(length):
+                    raise InvalidRequest("Content-Length must be a number of bytes, with at most 20 digits.")
+                if checked.setdefault(name, length) != length:
+                    raise InvalidRequest("Content-Length is repeated with different values.")
+        elif name in checked or value.lower() != b"chunked":
+            raise InvalidRequest("The only supported Transfer-Encoding is a single 'chunked'.", 501)
         else:
             checked[name] = b"chunked"
     return list(checked.items())
@@ -151,5 +164,5 @@ def _path_and_query(target: bytes) -> bytes:
         return target
     origin = _ORIGIN.match(target)  # an absolute URL, as sent to proxies, is valid too (RFC 9112 §3.2.2)
     if origin is None:
-        raise InvalidRequest("no path")
+        raise InvalidRequest("The URL must begin with '/', 'http://' or 'https://'.")
     return b"/" + target[origin.end() :]

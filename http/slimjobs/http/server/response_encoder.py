@@ -91,7 +91,7 @@ def continue_response() -> bytes:
     return b"HTTP/1.1 100 \r\ndate: %b\r\n\r\n" % _date()
 
 
-def closing_response(status: int, detail: str = "The request is not valid HTTP/1.1.", retry_seconds: int = 1) -> bytes:
+def closing_response(status: int, detail: str, retry_seconds: int = 1) -> bytes:
     """A complete response with a problem document, after which the connection ends."""
     body = problem_body(status, detail)
     return b"HTTP/1.1 %d \r\ncontent-type: %s\r\ncontent-length: %d\r\n%sconnection: close\r\ndate: %s\r\n\r\n%s" % (

@@ -114,10 +114,31 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "resume-restarts-the-waiting",
-        "core/decide/schedules/waiting.py",
+        "projections/work/refusals.py",
         "owed.last_pause[1] >= schedule.missed_at",
         "False",
         ("core/machine/test_refused_times.py::test_waiting_ends_with",),
+    ),
+    Mutant(
+        "refused-time-is-notified-at-once",
+        "projections/notifications/skip_folds.py",
+        "state.level >= DEFERRED_SKIP_LEVEL",
+        "False",
+        ("core/machine/test_given_up_times.py::test_nothing_is_sent_after",),
+    ),
+    Mutant(
+        "leader-sleeps-past-a-refused-times-deadline",
+        "core/machine/leader/waiting_times.py",
+        "(self._retry_ms(state), self._next_expiry)",
+        "(self._retry_ms(state),)",
+        ("core/machine/test_given_up_times.py::test_idle_leader_wakes_for_the_deadline",),
+    ),
+    Mutant(
+        "edit-after-an-outage-loses-a-refused-time",
+        "core/decide/schedules/edits.py",
+        " or skips_next_time",
+        "",
+        ("core/machine/test_given_up_times.py::test_refusal_is_notified_if_the_next_time_passes_in_an_outage",),
     ),
     Mutant(
         "make-ups-fill-the-queue",

@@ -16,12 +16,13 @@ from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, NotifyOutcome, Su
 from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunEnqueued, RunFailed, RunSucceeded
-from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
+from slimjobs.eventlog.events.schedules import MakeUpGivenUp, ScheduleSkipped, SkipReason
 from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
 from slimjobs.projections.schedules.inputs import input_matcher
 from slimjobs.projections.work.queries import failed_schedules
 from tests.simulation.checkers.invariants import Invariant
 from tests.simulation.lapses import LapseChecker
+from tests.simulation.refused_times import RefusalChecker
 
 WEBHOOKS = ("ops", "chat")
 FAILED, SUCCEEDED, SKIPPED, FIRST_FAILURE, OVERDUE, RECOVERED, WAS_CANCELLED = JOB_OUTCOMES
@@ -50,6 +51,7 @@ class Receivers:
         self._sent, self._received = {}, set()
         self._expected_seconds = rng.choice([[None], [None, 1, 2, 8]])
         self._lapses, self._lapses_owed, self._failing = LapseChecker(world.consistency.checked), Counter(), set()
+        self._refusals = RefusalChecker(world.consistency.checked, lambda job: bool(self._subscribers_to_skips(job)))
         for host in world.hosts.values():
             host.settings = msgspec.structs.replace(
                 host.settings,
@@ -100,6 +102,7 @@ class Receivers:
 
     def read(self, record):
         """Track what is owed, and check each notification that ends. The record is not applied yet."""
+        self._refusals.read(record)
         for event in record.events:
             self._lapses.read(event, record.at)
             match event:
@@ -117,11 +120,15 @@ class Receivers:
                     self._run_ended(event, record.at)
                 case JobOverdue(name):
                     self._lapses_owed.update((each.webhook, name) for each in self._current[name] if OVERDUE in each.on)
-                case ScheduleSkipped() if event.reason is not SkipReason.PAUSED:
-                    for each in self._current.get(event.job, ()):
-                        self._skips_owed[each.webhook] += event.count * (SKIPPED in each.on)
+                case ScheduleSkipped() if event.reason is not SkipReason.PAUSED and not self._refusals.defers(event):
+                    self._skips_owed.update(dict.fromkeys(self._subscribers_to_skips(event.job), event.count))
+                case MakeUpGivenUp():
+                    self._skips_owed.update(self._subscribers_to_skips(event.job))
                 case NotificationDelivered() | NotificationGivenUp():
                     self._end(event, record.at)
+
+    def _subscribers_to_skips(self, job):
+        return [each.webhook for each in self._current.get(job, ()) if SKIPPED in each.on]
 
     def _run_ended(self, event, at):
         if isinstance(event, RunSucceeded):
@@ -199,6 +206,7 @@ class Receivers:
         pending += self._lapses.unsettled()
         leader, held = self._world.leader, Counter()
         now_ms = 0 if leader is None else leader.clock.now(self._world.timeline.now_ns).wall_ms
+        pending += self._refusals.unsettled(now_ms)
         for name, queue in self._world.consistency.state.notifications.queues.items():
             in_time = (each for job, each in queue.held.items() if now_ms < queue.windows[job] + SKIP_WINDOW_MS)
             held[name] = sum(each.details.count for each in in_time)

@@ -23,7 +23,7 @@ from slimjobs.eventlog.events.cluster import (
     MemberNamed,
     SightLost,
 )
-from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides, Source
+from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides, Source, Subscription
 from slimjobs.eventlog.events.faults import (
     AffectedWork,
     FailedRun,
@@ -86,6 +86,7 @@ from slimjobs.eventlog.events.schedules import (
     BackupExpected,
     BackupRestored,
     JobDismissed,
+    MakeUpGivenUp,
     ScheduleAdded,
     ScheduleFired,
     ScheduleId,
@@ -362,6 +363,8 @@ FAULTS = [
     ],
 ]
 
+NOTIFIES_OF_SKIPS = Definition(notify=(Subscription("ops", (NotifyOutcome.SCHEDULE_SKIPPED,)),))
+
 SMALL_LOGS = {
     "faults": FAULTS,
     "undone-work": [
@@ -525,6 +528,13 @@ SMALL_LOGS = {
             for n, job in enumerate(("fib", "other"))
         ),
         [RunEnqueued(run(1), "fib", 2)],
+    ],
+    "refused-times": [
+        *FOUNDING,
+        [LevelRaised(10), DefinitionDeclared(3, "fib", Source.CONFIGURATION, NOTIFIES_OF_SKIPS)],
+        [ScheduleAdded(schedule(n), "fib", Source.API, DAILY, AT) for n in (1, 2)],
+        [ScheduleSkipped(schedule(n), AT, AT, 1, SkipReason.REFUSED, AT + 86_400_000) for n in (1, 2)],
+        [MakeUpGivenUp(schedule(1), AT, "fib")],
     ],
     "foreign-jobs": FOREIGN_JOBS,
     "archive": [*FOUNDING, [ArchiveAdvanced("9f86d081884c7d65", 3, 1, 2)]],

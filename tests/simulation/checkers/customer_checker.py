@@ -125,6 +125,9 @@ class CustomerChecker:
             self._fired(customer, event, record)
         elif isinstance(event, schedules.ScheduleMadeUp):
             self._made_up(customer, event, record)
+        elif isinstance(event, schedules.MakeUpGivenUp):  # `RefusalChecker` judges its time
+            customer.waiting = None
+            self._count_case("refused times given up")
         elif isinstance(event, schedules.ScheduleSkipped):
             instants = [each for each in customer.due if event.first <= each <= event.last]
             assert len(instants) == event.count, f"{event} differs from the times of {customer}: {instants}"

@@ -1,8 +1,8 @@
 """Events of overdue jobs, and of the notifications that tell webhooks about runs, schedules and overdue jobs.
 
-A notification follows from `RunSucceeded`, `RunFailed`, `RunDeleted`, `ScheduleSkipped` or `JobOverdue` and the job's
-`Notify`, or from `FaultMessageQueued`. It ends with exactly one `NotificationDelivered` or `NotificationGivenUp`. The
-log knows only the name of a webhook; its URL and secret stay in the configuration of each node.
+A notification follows from `RunSucceeded`, `RunFailed`, `RunDeleted`, `ScheduleSkipped`, `MakeUpGivenUp` or
+`JobOverdue` and the job's `Notify`, or from `FaultMessageQueued`. It ends with exactly one `NotificationDelivered` or
+`NotificationGivenUp`. The log knows only the name of a webhook; its URL and secret stay in each node's configuration.
 """
 
 from __future__ import annotations

@@ -243,6 +243,22 @@ class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=Fa
     """The instant has had a run without success, and gets a new one instead of a retry."""
 
 
+# The folds could derive this for the next instant and for an edit. But the replay of an archive has only digests of
+# parameters, so it may not recognize a run by hand, and would derive other notifications.
+@event("MakeUpGivenUp", archive="schedule instant job")
+@added(10)
+class MakeUpGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=49, gc=False):
+    """The leader will not make up a refused instant, so the job's webhooks are notified of the skip now.
+
+    The starting deadline has passed, the next instant is due, or the times were edited. The instant stays owed. This is
+    only logged if a webhook was subscribed to the job's skips when the instant was refused.
+    """
+
+    schedule: ScheduleId
+    instant: int
+    job: str
+
+
 @event("JobDismissed", archive="job intended reason")
 @added(6, name="dismissing a job's faults")
 @added(7, "intended")
@@ -289,6 +305,7 @@ ScheduleEvent = (
     | ScheduleFired
     | ScheduleSkipped
     | ScheduleMadeUp
+    | MakeUpGivenUp
     | JobDismissed
     | BackupExpected
     | BackupRestored

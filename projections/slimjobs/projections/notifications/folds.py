@@ -6,7 +6,7 @@ Take a job with `ExpectSuccessSeconds: 3600` and a webhook for `Overdue`. After 
     10:02  `WebhookFailing`           the receiver is down. The notification stays pending, also for a new leader
     10:15  `NotificationDelivered`    the notification is removed
 
-The notifications about the end of a run are added by `run_folds`.
+The notifications about the end of a run are added by `run_folds`, and those about skipped times by `skip_folds`.
 """
 
 from __future__ import annotations
@@ -26,35 +26,14 @@ from slimjobs.eventlog.events.notifications import (
     WebhookFailing,
 )
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
-from slimjobs.projections.notifications import tables, undone_folds
+from slimjobs.eventlog.events.schedules import MakeUpGivenUp
+from slimjobs.projections.notifications import skip_folds, tables, undone_folds
 from slimjobs.projections.notifications.faults import ReportedFaults
 from slimjobs.projections.notifications.health import JobHealth
 from slimjobs.projections.notifications.parameters import aliases_to_send, parameters_of_faults
 from slimjobs.projections.notifications.undone import UndoneList
 from slimjobs.projections.state import State
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table, one_per_block
-
-
-def notify_of_skip(state: State, event: ScheduleSkipped) -> None:
-    """Notify the webhooks of the job's current definition of skipped times, unless the schedule was paused."""
-    job = state.schedules.by_id[event.schedule].job
-    version = state.definition_for(job)
-    if version is None or event.reason is SkipReason.PAUSED:
-        return
-    notification = tables.Notification(
-        job=job,
-        outcome=NotifyOutcome.SCHEDULE_SKIPPED,
-        reason=event.reason.value,
-        at=state.at,
-        details=tables.SkippedInstants(event.schedule, event.first, event.last, event.count),
-        aliases=aliases_to_send(state, (event.schedule,)),
-    )
-    for subscription in version.definition.notify:
-        if notification.outcome in subscription.on:
-            state.notifications.add_skip(
-                subscription.webhook, version.name, notification, state.cluster, state.index, state.at
-            )
 
 
 def webhooks_in_use(state: State) -> dict[str, str]:
@@ -133,6 +112,7 @@ TOPIC: Final = Topic(
         NotificationGivenUp: _give_up_notification,
         NotificationReleased: _release_held_notification,
         WebhookFailing: lambda state, event: state.notifications.mark_failing(event, state.at),
+        MakeUpGivenUp: skip_folds.notify_of_given_up_time,
         JobOverdue: _mark_overdue,
         JobRecovered: _mark_recovered,
         FaultsChanged: _update_reported_faults,

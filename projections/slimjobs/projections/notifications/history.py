@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from slimjobs.eventlog.events import faults, notifications
+from slimjobs.eventlog.events import faults, notifications, schedules
 from slimjobs.projections.history.mapping import Rules, operation
 from slimjobs.projections.history.views import ChangeTopic
 from slimjobs.projections.runs.history import add_to_run
@@ -17,6 +17,7 @@ RULES: Final[Rules] = {
     notifications.NotificationGivenUp: add_to_run,
     notifications.NotificationReleased: None,
     notifications.WebhookFailing: None,
+    schedules.MakeUpGivenUp: None,
     faults.FaultsChanged: None,
     faults.FaultMessageQueued: None,
     notifications.JobOverdue: operation(ChangeTopic.QUEUE, "Overdue", name_field="job"),

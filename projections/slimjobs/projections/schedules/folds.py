@@ -6,7 +6,7 @@ from typing import Final
 
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
-from slimjobs.projections.notifications.folds import notify_of_skip
+from slimjobs.projections.notifications.skip_folds import notify_of_skip
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import (
     LATE_MS,
@@ -87,9 +87,9 @@ def _fired(state: State, event: schedules.ScheduleFired) -> None:
 
 def _skipped(state: State, event: schedules.ScheduleSkipped) -> None:
     _count_due(state, event.schedule, event.reason, event.count)
-    notify_of_skip(state, event)
     work.note_skip(state, event)
     skip_instants(state, event)
+    notify_of_skip(state, event)
 
 
 def skip_instants(state: State, event: schedules.ScheduleSkipped) -> None:

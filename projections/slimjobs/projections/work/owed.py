@@ -35,6 +35,9 @@ from slimjobs.projections.work.usual_time import USUAL_TIME_LEVEL
 ROW_BYTES: Final = 200
 """The memory that one `Owed` takes when its schedule keeps failing or being skipped."""
 
+DEFERRED_SKIP_LEVEL: Final = 10
+"""From this event level on, webhooks are notified of a refused time only when the leader gives it up."""
+
 MIN_BACKLOG_LAG_MS: Final = HOUR_MS
 """A schedule has a backlog only if its runs start at least this long after their scheduled times."""
 
@@ -77,6 +80,13 @@ class Claim(enum.IntEnum):
     REPEAT = 1  # a retry, a make-up, or a run of a dismissed job. A failure makes its time unmet; a stop does not
     SETTLED = 2  # the time is no longer owed, usually after a later success. The entry only tells the run's schedule
     REFUSED = 3  # the leader's make-up of a refused time. Like REPEAT, but the concurrency policy counts the run
+
+
+class SkipNotification(enum.StrEnum):
+    """What became of a notification about a refused time that was not sent at once (see `refusals`)."""
+
+    DEFERRED = "Deferred"  # it is sent if the leader gives the time up
+    RELEASED = "Released"  # the leader has given the time up
 
 
 class Pending(NamedTuple):
@@ -125,6 +135,7 @@ class Lag(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @added(WORK_LEVEL)
 @added(USUAL_TIME_LEVEL, "lag")
+@added(DEFERRED_SKIP_LEVEL, "skip_notification")
 class Owed(msgspec.Struct, array_like=True, gc=False):
     """The times that one schedule owes."""
 
@@ -138,6 +149,8 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     """The schedule's last pause that ended while it owed a time. That period does not make the work late."""
     lag: Lag | None = None
     """None unless the schedule has a backlog."""
+    skip_notification: SkipNotification | None = None
+    """Belongs to the schedule's last skip. None if its notification was not deferred."""
 
     def note_lag(self, lag_ms: int, at: int) -> None:
         """Notes the lag of a run that has succeeded at the time `at`."""

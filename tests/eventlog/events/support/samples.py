@@ -340,6 +340,7 @@ EVENTS: tuple[Event, ...] = (
     ),
     schedules.ScheduleMadeUp(SCHEDULE, AT, RUN, "fib", was_refused=True, replaced=(RUN,)),
     schedules.ScheduleMadeUp(SCHEDULE, AT, RUN, "fib", after_failure=True),
+    schedules.MakeUpGivenUp(SCHEDULE, AT, "fib"),
     schedules.BackupRestored("c1", 50_000, 3, is_full=True),
     schedules.ScheduleAdded(
         SCHEDULE,

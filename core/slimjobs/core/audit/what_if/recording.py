@@ -91,6 +91,7 @@ _PLAIN_INPUTS: Final = (
     | PoolResumed
     | schedules.SchedulePaused
     | schedules.ScheduleResumed
+    | schedules.MakeUpGivenUp
     | ForeignJobsChanged
     | cluster.ClusterFounded
 )

@@ -58,6 +58,7 @@ from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Rights
 from slimjobs.eventlog.events.schedules import (
     Author,
+    MakeUpGivenUp,
     Plan,
     ScheduleAdded,
     ScheduleFired,
@@ -454,6 +455,9 @@ class WhatIfSimulation:
                     self._fire_as_recorded(schedule)
                 case ScheduleMadeUp(schedule, _, run):
                     if schedule in state.schedules.by_id and (run in state.queued or run in state.active):
+                        self._apply((event,))
+                case MakeUpGivenUp(schedule, instant) if schedule in state.schedules.by_id:
+                    if state.schedules.by_id[schedule].missed_at == instant:
                         self._apply((event,))
                 case cluster_events.ClusterFounded(cluster):
                     self._apply(recover(state, cluster, "simulated", NodeId(1)))

@@ -18,7 +18,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs import trigger as run_trigger
 from slimjobs.core.decide.runs.group_items import GroupItems, forbid_items
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
-from slimjobs.core.decide.schedules.edits import with_past_times
+from slimjobs.core.decide.schedules.edits import given_up_by_edit, with_past_times
 from slimjobs.core.decide.schedules.management import Calendar, may_undo_change, next_instant, skip_before_change
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.record import Event
@@ -147,6 +147,8 @@ def _decide_replacement(
     elif is_switched:
         events.append(ScheduleResumed(known.schedule, next_due, known.job))
         after.paused_since = NEVER
+    else:
+        events += given_up_by_edit(state, known, new, at)
     return Decision(_in_force(state, after, is_new=False), tuple(events))
 
 

@@ -1,6 +1,7 @@
 """What an edit means for the past times of a schedule. The fold has no calendar, so the event says it.
 
 An edit can pass over a time (see `cron.passed_over`). New bounds can exclude times that the schedule still owes.
+With other times, the leader no longer makes up a refused time.
 """
 
 from __future__ import annotations
@@ -12,9 +13,10 @@ from msgspec.structs import replace
 
 from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.configuration.cron.passed_over import passed_over_time
-from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded
+from slimjobs.eventlog.events.schedules import MakeUpGivenUp, Plan, ScheduleAdded
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.refusals import is_notification_deferred
 
 PASSED_OVER_LEVEL: Final = 9
 """The event level that added `ScheduleAdded.passed_over`."""
@@ -43,6 +45,20 @@ def with_past_times(
         calendar(former.plan), timetable, at, last_run_for=_last_run_for(former), passed_before=former.passed_over
     )
     return replace(edited, passed_over=passed_over)
+
+
+def given_up_by_edit(state: State, former: Schedule, edited: ScheduleAdded, at: int) -> tuple[MakeUpGivenUp, ...]:
+    """The event to log after the result of `with_past_times`, if the edit ends the waiting of a refused time."""
+    skips_next_time = NEVER != former.next_due <= at
+    ends_waiting = edited.plan.timing != former.plan.timing or skips_next_time
+    if not ends_waiting or not is_notification_deferred(state, former):
+        return ()
+    instant = former.missed_at
+    is_before_start = edited.owed_from is not None and instant < edited.owed_from
+    is_after_end = edited.owed_until is not None and instant > edited.owed_until
+    if is_before_start or is_after_end:
+        return ()  # nobody wants its run any more, as after a removal
+    return (MakeUpGivenUp(edited.schedule, instant, edited.job),)
 
 
 def _last_time_until(state: State, former: Schedule, calendar: Callable[[Plan], Timetable], end: int, at: int) -> int:

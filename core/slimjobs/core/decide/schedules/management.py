@@ -13,7 +13,7 @@ from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.decide import access, commands, errors
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs import trigger as run_trigger
-from slimjobs.core.decide.schedules.edits import with_past_times
+from slimjobs.core.decide.schedules.edits import given_up_by_edit, with_past_times
 from slimjobs.core.decide.schedules.pairing import pair_schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
@@ -194,10 +194,12 @@ def decide_declared(
         if due is None:
             due = instants.get(plan.timing) or next_instant(calendar(plan), at)
         added = ScheduleAdded(schedule, job, source, plan, due)
-        if previous is not None:
+        if previous is None:
+            events.append(added)
+        else:
             added = _continue_from(previous, added)
             added = with_past_times(state, previous, added, calendar, at, is_paused=previous.is_paused)
-        events.append(added)
+            events += (added, *given_up_by_edit(state, previous, added, at))
     return tuple(events)
 
 

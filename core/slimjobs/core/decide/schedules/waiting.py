@@ -15,10 +15,11 @@ from typing import NamedTuple
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.schedules.firing import is_too_late
-from slimjobs.projections.schedules.ledger import LastOutcome, LedgerOutcome, TimeStatus
+from slimjobs.eventlog.events.schedules import MakeUpGivenUp
+from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import Cause, Unmet
+from slimjobs.projections.work.refusals import awaits_make_up, is_notification_deferred
 
 
 class WaitingTime(NamedTuple):
@@ -35,7 +36,7 @@ def may_wait(schedule: Schedule, at: int) -> bool:
 
 def waiting_time(state: State, schedule: Schedule, at: int) -> WaitingTime | None:
     """The time of this schedule that waits for its run."""
-    was_refused = _is_refusal_owed(state, schedule)
+    was_refused = awaits_make_up(state, schedule)
     instant = schedule.missed_at if was_refused else blocked_instant(schedule)
     if instant is None or instant > at or schedule.is_paused or is_too_late(schedule, instant, at):
         return None
@@ -49,17 +50,11 @@ def blocked_instant(schedule: Schedule) -> int | None:
     return row.last if row is not None and row.outcome is LedgerOutcome.OVERLAP else None
 
 
-# The folds clear `missed_at` at a dismissal, a change of the times, a make-up, a run by hand and a full restore.
-# Below event level 9 they keep no last outcome, so a time that was refused then never waits.
-def _is_refusal_owed(state: State, schedule: Schedule) -> bool:
-    """Whether the latest instant was refused, is still owed, and has seen no pause since."""
-    owed = state.owed.by_id.get(schedule.schedule)
-    if owed is None or schedule.last_outcome != LastOutcome(TimeStatus.SKIPPED, schedule.missed_at):
-        return False
-    if owed.last_pause is not None and owed.last_pause[1] >= schedule.missed_at:
-        return False
-    refusal = Unmet(schedule.missed_at, Cause.REFUSED)
-    return any(each._replace(is_outdated=False) == refusal for each in owed.unmet())
+def give_up(state: State, schedule: Schedule) -> tuple[MakeUpGivenUp, ...]:
+    """The event for a refused time that can wait no longer; none unless its notification is deferred."""
+    if not is_notification_deferred(state, schedule):
+        return ()
+    return (MakeUpGivenUp(schedule.schedule, schedule.missed_at, schedule.job),)
 
 
 # Thousands of waiting times would keep the queue full, and every trigger and every schedule on time would be refused.

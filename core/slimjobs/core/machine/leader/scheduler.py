@@ -131,10 +131,12 @@ class Scheduler:
         self.has_more = True
 
     def make_up(self, now: Now) -> None:
-        """Try to queue the runs of a few waiting times. Schedules that are on time go first."""
+        """Try to queue the runs of a few waiting times, and give up expired ones. Schedules on time go first."""
         if not self.has_more and not self._journal.has_backlog(causes.SCHEDULE_PREFIX):
             context = self._context(now)
             self._waiting.try_some(self._journal.state, context.at, lambda each: self._make_up(each, context, now))
+            given_up = self._waiting.expired(self._journal.state, context.at, MAX_FIRES_PER_BATCH)
+            self._journal.record(given_up, causes.TIME, now.wall_ms)
 
     def fire_one(self, schedule_id: ScheduleId, now: Now) -> None:
         """Fire or skip one schedule ahead of the others, if it is due."""
@@ -223,7 +225,8 @@ class Scheduler:
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
         if not all(self._delete(schedule.job, run, cause, actors, now) for run in replaced):
             return False
-        events = firing.decide_due(schedule, timetable, context, decide_run, replaced)
+        given_up = waiting.give_up(self._journal.state, schedule)
+        events = (*given_up, *firing.decide_due(schedule, timetable, context, decide_run, replaced))
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 
     def _delete(self, job: str, run: RunId, cause: str, actors: RecordActors, now: Now) -> bool:

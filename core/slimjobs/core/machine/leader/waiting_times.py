@@ -16,10 +16,11 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from slimjobs.core.decide.schedules.waiting import may_wait
-from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.core.decide.schedules.waiting import give_up, may_wait
+from slimjobs.eventlog.events.schedules import MakeUpGivenUp, ScheduleId
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work.owed import SkipNotification
 
 TRIES_PER_TURN: Final = 8
 RETRY_INTERVAL_MS: Final = 1000
@@ -43,14 +44,41 @@ class WaitingTimes:
         self._retried_at = 0
         self._tried_queue: tuple[int, ...] | None = None
         """The `_queue_version` at the last retry. The next retry waits until it changes, unless this is None."""
+        self._next_expiry: int | None = None
+        """No time with a deferred notification expires before this. None if there is no such time."""
 
     def on_elected(self) -> None:
         self._searched_rules = ()
 
     def next_try_ms(self, state: State) -> int | None:
-        """When `try_some` has something to do (Unix ms). That may be in the past."""
+        """When `try_some` or `expired` has something to do (Unix ms). That may be in the past."""
         self._collect(state)
-        return 0 if self._to_try else self._retry_ms(state)
+        if self._to_try:
+            return 0
+        return min((each for each in (self._retry_ms(state), self._next_expiry) if each is not None), default=None)
+
+    def expired(self, state: State, at: int, limit: int) -> list[MakeUpGivenUp]:
+        """The events for up to `limit` times whose starting deadline has passed. It repeats any that are not logged."""
+        self._collect(state)
+        events: list[MakeUpGivenUp] = []
+        if self._next_expiry is None or at < self._next_expiry:
+            return events
+        self._next_expiry = None
+        for schedule in state.schedules.by_id.values():
+            expiry = _expiry(state, schedule)
+            if expiry is not None and expiry <= at:
+                events += give_up(state, schedule)
+            else:
+                self._note_expiry(expiry)
+            if len(events) == limit:
+                break
+        if events:
+            self._next_expiry = at  # more may have expired, or the disk may be too full for these events
+        return events
+
+    def _note_expiry(self, expiry: int | None) -> None:
+        if expiry is not None and (self._next_expiry is None or expiry < self._next_expiry):
+            self._next_expiry = expiry
 
     def try_some(self, state: State, at: int, try_one: Callable[[Schedule], TryResult]) -> None:
         """Try at most `TRIES_PER_TURN` schedules. The definitions take turns."""
@@ -111,12 +139,21 @@ class WaitingTimes:
 
     def _add(self, state: State, schedules: Iterable[Schedule]) -> None:
         for schedule in schedules:
+            self._note_expiry(_expiry(state, schedule))
             if may_wait(schedule, state.at):
                 definition = schedule.job if schedule.job in state.current else DEFAULT_DEFINITION
                 if definition not in self._by_definition:
                     self._by_definition[definition] = []
                     self._to_try.append(definition)
                 self._by_definition[definition].append(schedule.schedule)
+
+
+def _expiry(state: State, schedule: Schedule) -> int | None:
+    """From when the schedule's refused time is too late to start. None if no notification can be waiting for that."""
+    owed = None if schedule.missed_at == NEVER else state.owed.by_id.get(schedule.schedule)
+    if owed is None or owed.skip_notification is not SkipNotification.DEFERRED:
+        return None
+    return schedule.missed_at + 1000 * schedule.plan.starting_deadline_seconds + 1
 
 
 def _rules_version(state: State) -> tuple[int, ...]:

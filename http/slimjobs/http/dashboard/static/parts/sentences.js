@@ -98,6 +98,7 @@ const SENTENCES = {
   ScheduleFired: () => "A schedule triggered the run",
   ScheduleSkipped: (event) => `A schedule skipped ${count(event.Count, "run")}${why(event)}`,
   ScheduleMadeUp: () => "The run made up for one that its schedule had skipped",
+  MakeUpGivenUp: () => "A schedule gave up starting a run that had been refused",
 
   NotificationDelivered: (event) => `The webhook ${event.Webhook} was notified`,
   NotificationGivenUp: (event) =>

@@ -1,0 +1,100 @@
+"""Checks by the committed log that a refused time is notified when it is given up, and only then."""
+
+from slimjobs.eventlog.events import schedules
+from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, LevelRaised
+from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.projections.schedules.inputs import input_matcher, is_by_hand
+from tests.simulation.checkers.invariants import Invariant
+
+DEFERRING_LEVEL = 10
+
+
+class RefusalChecker:
+    """`has_subscriber` tells whether a webhook gets the skips of a job."""
+
+    def __init__(self, checked, has_subscriber):
+        self._checked = checked
+        self._has_subscriber = has_subscriber
+        self._level = 1
+        self._definitions = {}
+        self._added = {}
+        self._deferred = {}
+        """For each schedule, the refused time of which nobody was notified yet."""
+
+    def defers(self, skip):
+        """Whether the notification of this skip waits."""
+        is_external = self._added[skip.schedule].author is schedules.Author.EXTERNAL
+        is_made_up = skip.reason is schedules.SkipReason.REFUSED and not is_external
+        return is_made_up and self._level >= DEFERRING_LEVEL and self._has_subscriber(skip.job)
+
+    def read(self, record):
+        ended = {}  # the times whose waiting this record ends, by schedule
+        for event in record.events:
+            self._read_event(event, ended)
+        for event in record.events:
+            if isinstance(event, schedules.MakeUpGivenUp):
+                self._checked.count(Invariant.NOTIFIED)
+                if event.schedule not in ended:
+                    assert event.schedule in self._expired(record.at), f"{event} has no cause"
+                    ended[event.schedule] = self._deferred.pop(event.schedule)
+                assert ended.pop(event.schedule) == event.instant, f"{event} names another time"
+        assert not ended, f"{record.events} end the waiting of {ended} without a notification"
+
+    def _read_event(self, event, ended):
+        match event:
+            case LevelRaised(level):
+                self._level = level
+            case DefinitionDeclared(number):
+                self._definitions[number] = event.definition
+            case schedules.ScheduleAdded():
+                self._read_addition(event, ended)
+            case schedules.ScheduleFired(schedule) | schedules.ScheduleSkipped(schedule):
+                self._end_waiting(schedule, ended)
+                if isinstance(event, schedules.ScheduleSkipped) and self.defers(event):
+                    self._deferred[schedule] = event.last
+            case schedules.ScheduleRemoved(schedule, successor=successor) if successor is not None:
+                self._added[successor] = self._added[schedule]
+                for times in (self._deferred, ended):
+                    if schedule in times:
+                        times[successor] = times.pop(schedule)
+            case _:
+                for times in (self._deferred, ended):
+                    for schedule in [each for each in times if self._ends_silently(event, each, times[each])]:
+                        del times[schedule]
+
+    def _read_addition(self, event, ended):
+        former = self._added.get(event.schedule, event)
+        self._added[event.schedule] = event
+        if former.plan.timing != event.plan.timing:
+            self._end_waiting(event.schedule, ended)
+        instant = ended.get(event.schedule)
+        if instant is not None and not (event.owed_from or 0) <= instant <= (event.owed_until or instant):
+            del ended[event.schedule]
+
+    def _end_waiting(self, schedule, ended):
+        if schedule in self._deferred:
+            ended[schedule] = self._deferred.pop(schedule)
+
+    def _ends_silently(self, event, schedule, instant):
+        added = self._added[schedule]
+        match event:
+            case schedules.SchedulePaused() | schedules.ScheduleRemoved():
+                return event.schedule == schedule
+            case schedules.ScheduleMadeUp():
+                return (event.schedule, event.instant) == (schedule, instant)
+            case schedules.JobDismissed(job):
+                return job == added.job
+            case schedules.BackupRestored():
+                return event.is_full
+            case ClockReset():
+                return instant > event.to_ms
+            case RunEnqueued() if event.job == added.job and is_by_hand(event):
+                return input_matcher(event, self._definitions[event.definition], self._level)(added.plan.overrides)
+        return False
+
+    def _expired(self, at):
+        deadlines = {each: self._added[each].plan.starting_deadline_seconds for each in self._deferred}
+        return [each for each, instant in self._deferred.items() if at - instant > 1000 * deadlines[each]]
+
+    def unsettled(self, at):
+        return [f"the refused time of {each.hex()} is not given up" for each in self._expired(at)]

@@ -199,6 +199,7 @@ def stored_data(sh, _):
             sh(f"logs {job} {directory}")
             sh(f"result {job} {directory}")
         sh.both(f"audit verify {archive} --key {key}")
+        sh(f"audit verify {archive} --key {key} --quiet")
         [newest] = json.loads(sh(f"history --json --limit 1 --archive {archive}"))
         for number, run in enumerate((latest[min(latest)], newest)):
             sh(f"audit prove {archive} {{Job}}/{{Id}} --output {folder}/proof-{number}.json", **run)
@@ -249,6 +250,25 @@ def aliases(sh, service):
     sh.both("schedule remove report/customer-17", "history --schedule report/customer-17")
 
 
+def starts_and_ends(sh, _):
+    sh.both("schedule add --not-before 2030-01-01 --not-after 2030-01-31 --key trial report @daily")
+    sh.both("schedule set --not-before 2030-01-01T08:00+01:00 --not-after 2030-01-31 report/trial '* 3 * * *'")
+    sh("schedule set --not-before 2030-01-31 --not-after 2030-01-01 report/trial @daily")
+    sh.both("schedule list report")
+
+
+def make_up_of_a_job(sh, service):
+    service.job("part", exit_codes=[1])
+    for city in ("lyon", "nice"):
+        sh(f"schedule set --param CITY={city} part/{city} @daily")
+    service.advance(DAY)
+    service.job("part")
+    make_up = "schedule run part --from 2024-03-01 --to 2024-03-31"
+    sh.both("status", f"{make_up} --dry-run", f"{make_up} --param CITY=lyon --yes")
+    service.advance(600)
+    sh.both(f"{make_up} --dry-run", "schedule list part", "history part --limit 3 --quiet", "changes part --quiet")
+
+
 def outage(sh, service):
     service.job("broken")
     sh("run --wait broken")
@@ -291,6 +311,8 @@ SECTIONS = (
     restore,
     single_retry,
     aliases,
+    starts_and_ends,
+    make_up_of_a_job,
 )
 
 

@@ -104,7 +104,7 @@ def assert_responses(node, expectations):
     def all_hold():
         found.clear()
         for each in expectations:
-            found.extend(differences(each["holds"], _observed(node, each), each["get"]))
+            found.extend(differences(each["holds"], observed(node.request("GET", each["get"]), each), each["get"]))
         return not found
 
     try:
@@ -121,8 +121,8 @@ def assert_history(cluster, node, expected):
     assert set(expected["only_in_store"]) <= {run["Id"] for run in runs}
 
 
-def _observed(node, expectation):
-    response = node.request("GET", expectation["get"])
+def observed(response, expectation):
+    """The part of a response that the expectation's `holds` describes."""
     if "only" in expectation and response.status == 200:
         return [entry for entry in response.body if not differences(expectation["only"], entry)]
     if not expectation.get("digest"):

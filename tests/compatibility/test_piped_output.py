@@ -52,7 +52,7 @@ NOT_COMPARED = {
 
 VARYING = [
     ("", r"\b[0-9a-f]{8}-[0-9]+\b(?=[\",])"),  # the id of a request
-    ("--version|cluster status", r"\d+\.\d+\.\d+"),
+    ("--version|cluster status", r"\d+\.\d+\.\d+ *"),  # with its padding, since versions differ in length
     ("cluster status", r'\b([0-9a-f]{12}|[0-9a-f]{64})\b|(?<="EventLevel": )\d+'),  # the state's hash covers its level
     ("cluster backup", r'(?<="Bytes": )\d+'),
     ("cluster recover|^archives:", r"\b[0-9a-f]{16}\b"),  # the id of a new cluster or archive

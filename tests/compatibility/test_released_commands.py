@@ -21,6 +21,7 @@ from tests.compatibility.public_surface import (
     PRODUCT_DEFAULTS,
     jobs_needing_attention,
     json_lines,
+    open_archive,
     run_command,
     run_json,
     run_to_success,
@@ -40,7 +41,7 @@ from tests.compatibility.releases import (
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.deploy.cli.support.machine import temporary_machine
-from tests.support.builds import CURRENT, EIGHTH_CODE
+from tests.support.builds import CURRENT, EIGHTH_CODE, NINTH_CODE
 from tests.support.clusters import Cluster
 from tests.support.ports import free_port, unreserved_ports
 from tests.support.processes import Process, environment
@@ -49,6 +50,7 @@ pytestmark = pytest.mark.slow
 
 BACKUP = FIRST_RELEASE.folder / "schedule-jobs-backup.json"
 STOPPED = Archive(FIRST_RELEASE, "stopped.tar.gz")
+WITH_FAILED_TIMES = Archive(RELEASE_OF[NINTH_CODE], "stopped.tar.gz")
 OLD_RUN = "greet/h7ymikj5eoprilm4"
 SIGNED_RUN = "fail/fmo33vruqjpv3gva"
 INDEXED_RUN = FOURTH_RELEASE.expected["signed"]["signed-with-gap.tgz"]["run"]
@@ -109,6 +111,9 @@ class Command:
 
     def process(self, log, *arguments):
         return Process([*CURRENT.program, *map(str, self._record(arguments))], log, env=environment({}))
+
+    def stderr(self, *arguments):
+        return run_command(*self._record(arguments)).stderr
 
     def run_in_process(self, *arguments):
         return slimjobs_in_process(*map(str, self._record(arguments)))
@@ -190,6 +195,11 @@ def assert_bulk_action(command, node, run_id):
     assert command.json(*selected, "--param", "DAY=sunday", "--yes", "--url", node.url)["Count"] == 0
     assert command.json("--job", *nothing, "--yes", "--url", node.url)["Count"] == 0
     assert command.json(*also_selected, "-y", "--url", node.url)["Count"] == 1
+
+
+def assert_quiet_omits_summary(command, *arguments):
+    assert command.stderr(*arguments, "--json") != ""
+    assert command.stderr(*arguments, "--json", "--quiet") == ""
 
 
 @exercise("")
@@ -493,6 +503,7 @@ def history(command, node, signed, indexed):
     assert command.json(*selected, "--param", "DAY=sunday", "--url", node.url) == []
     assert run_id in command.run(*also_selected, "--csv", "--url", node.url)
     assert command.json(*nothing, "--url", node.url) == []
+    assert_quiet_omits_summary(command, *selected, "--url", node.url)
     for source in (["--archive", signed / "archive"], ["--directory", signed / "slimfaas-0"]):
         assert [row["Job"] for row in command.json("fail", "--failed", "--tail", 1, "--limit", 1, *source)] == ["fail"]
 
@@ -507,6 +518,7 @@ def changes(command, node, signed, indexed):
     period = ["--from", 1770033680000, "--to", 1770033690000]
     archived = command.json(*period, "--archive", signed / "archive")
     assert archived
+    assert_quiet_omits_summary(command, *period, "--archive", signed / "archive")
     logged = command.json(*period, "--directory", signed / "slimfaas-0")
     assert [row["Index"] for row in archived] == [row["Index"] for row in logged]
 
@@ -566,6 +578,7 @@ def audit_verify(command, signed, indexed):
     verified = command.json(signed / "archive", "--key", signed / "test-only.key.pub", *flags)
     assert verified["Compared"]
     assert (signed / "saved.txt").read_text() == verified["Checkpoint"]
+    assert_quiet_omits_summary(command, signed / "archive", "--key", signed / "test-only.key.pub")
 
 
 @exercise("audit forget")
@@ -603,10 +616,12 @@ def events(command, node, tmp_path):
 def schedule_add(command, node):
     arguments = ["lines", "0 0 29 2 *", "a", "b", "--time-zone", "Asia/Tokyo", "--key", "added", "--url", node.url]
     arguments = ["--priority", 2, "--concurrency-policy", "Forbid", "--starting-deadline", "1h", *arguments]
+    arguments += ["--not-before", "2080-01-01", "--not-after", "2089-12-31"]
     added = command.json(*arguments)
     assert command.json(*arguments) == added
     expected = {"Schedule": "0 0 29 2 *", "TimeZone": "Asia/Tokyo", "Args": ["a", "b"], "Priority": 2}
     expected |= {"ConcurrencyPolicy": "Forbid", "StartingDeadlineSeconds": 3600}
+    expected |= {"NotBefore": "2080-01-01", "NotAfter": "2089-12-31"}
     assert differences(expected, node.get(f"/job-schedules/lines/{added['Id']}")) == []
     keyed = command.json("--param", "DAY=1", "--concurrency-key", "acme", "part", "@yearly", "--url", node.url)
     expected = {"Parameters": {"DAY": "1"}, "ConcurrencyKey": "acme"}
@@ -617,6 +632,7 @@ def schedule_add(command, node):
 def schedule_set(command, node):
     flags = ["--param", "DAY=1", "--time-zone", "Asia/Tokyo", "--concurrency-key", "acme", "--priority", 2]
     flags += ["--concurrency-policy", "Forbid", "--starting-deadline", "1h", "--paused"]
+    flags += ["--not-before", "2080-01-01", "--not-after", "2089-12-31"]
     created = command.json(*flags, "part/customer-17", "0 0 29 2 *", "a", "b", "--url", node.url)
     expected = {
         "Id": created["Id"],
@@ -629,6 +645,8 @@ def schedule_set(command, node):
         "Priority": 2,
         "ConcurrencyPolicy": "Forbid",
         "StartingDeadlineSeconds": 3600,
+        "NotBefore": "2080-01-01",
+        "NotAfter": "2089-12-31",
         "Paused": True,
     }
     assert differences(expected, node.get("/job-schedules/part/customer-17")) == []
@@ -656,7 +674,7 @@ def schedule_pause_or_resume(command, node):
 
 
 @exercise("schedule run")
-def schedule_run(command, node):
+def schedule_run(command, node, tmp_path):
     node.until_status("lines", command.json(add_schedule(node), "--url", node.url)["Id"], "Succeeded")
     run_id = command.json(add_schedule(node), "--for", "2024-02-29", "--url", node.url)["Id"]
     assert node.get(f"/runs/{run_id}")["ScheduledTimestamp"] == 1709164800000
@@ -665,6 +683,13 @@ def schedule_run(command, node):
     for flag, added in [("--dry-run", 0), ("--yes", 1), ("-y", 1)]:
         command.run(*period, flag)
         assert len(node.get("/runs?job=lines")) == before + added
+
+    with open_archive(WITH_FAILED_TIMES, WITH_FAILED_TIMES.unpack(tmp_path)) as cluster:
+        day = ["--from", "2026-06-09", "--to", "2026-06-09", "--dry-run", "--url", cluster.nodes[0].url]
+        assert "globex" in command.run("report", *day)
+        selected = command.run("report", "--param", "CUSTOMER=acme", *day)
+    assert "acme" in selected
+    assert "globex" not in selected
 
 
 @exercise("schedule remove")

@@ -14,6 +14,7 @@ from tests.compatibility.public_surface import (
     assert_prints,
     assert_responses,
     json_lines,
+    observed,
     open_archive,
     run_command,
     run_json,
@@ -43,7 +44,7 @@ CHECKED = {
     "installations": {"at", "answers", "mails", "new_run_of"},  # in test_released_installations
     "signed": {"log", "run", "verify", "verify_proof", "commands"},  # in test_released_signed_archives
 }
-OPTIONAL_IN_STEPS = {"body", "hides", "headers", "source"}
+OPTIONAL_IN_STEPS = {"body", "hides", "headers", "only", "source"}
 
 
 def cases(archives, *mark_functions):
@@ -108,13 +109,17 @@ def assert_continues(cluster, release, steps):
         response = cluster.request(step["method"], step["path"], body_of(step), **options)
         assert "hides" not in step or step["hides"] not in response.text
         found = differences(step["status"], response.status, "status")
-        return found + differences(step["holds"], response.body) if "holds" in step else found
+        return found + differences(step["holds"], observed(response, step)) if "holds" in step else found
 
     for step in steps:
         if step["method"] == "GET":
             cluster.until(lambda step=step: not mismatches(step), str(step))
         else:
             assert mismatches(step) == [], step
+
+
+def needs_no_input(definition):
+    return definition["Command"] and not definition.get("Parameters")
 
 
 def clock_after(archive):
@@ -236,7 +241,7 @@ def test_released_data_survives_a_new_snapshot_and_a_restart(archive, hold_level
 
     with open_archive(archive, tmp_path, SlimData__SnapshotIntervalEntries=2, **settings) as cluster:
         definitions = cluster.request("GET", "/jobs/status").body["Definitions"]
-        job = next(each["Name"] for each in definitions if each["Definition"]["Command"])
+        job = next(each["Name"] for each in definitions if needs_no_input(each["Definition"]))
 
         def write_until_snapshot():
             key = {"Idempotency-Key": uuid.uuid4().hex}

@@ -443,7 +443,72 @@ def use_dismissals_with_a_reason(client):
     assert client.call("GET", "/runs/{id}", 200, {"id": run}).body["Dismissal"]["Reason"] == "OPS-142"
 
 
+def use_starts_and_ends(client):
+    preview = {"schedule": "@daily", "from": "1970-01-01", "notBefore": "1970-01-03", "notAfter": "1970-01-04"}
+    assert client.call("GET", "/schedule-preview", 200, preview).body["Instants"] == [2 * DAY_MS, 3 * DAY_MS]
+
+    body = {"Schedule": "@daily", "NotBefore": "2080-01-01", "NotAfter": "2080-01-31"}
+    added = client.call("POST", "/job-schedules/{name}", 201, {"name": "yearly"}, body).body
+    template, schedule = "/job-schedules/{name}/{id}", {"name": "yearly", "id": added["Id"]}
+    assert differences(body, client.call("GET", template, 200, schedule).body) == []
+    moved = {**body, "NotBefore": "2081-01-01", "NotAfter": "2081-01-31"}
+    assert differences(moved, client.call("PUT", template, 200, schedule, moved).body) == []
+
+
+def use_make_ups_of_failed_times(client):
+    added = client.call("POST", "/job-schedules/{name}", 201, {"name": "fail"}, {"Schedule": "0 0 29 2 *"}).body
+    template = "/job-schedules/{name}/{id}/run"
+    leap_day = {"name": "fail", "id": added["Id"], "for": "2024-02-29T00:00Z"}
+    failed = client.call("POST", template, 202, leap_day).body["Id"]
+    client.node.until_status("fail", failed, "Failed")
+    again = client.call("POST", template, 202, {**leap_day, "insteadOf": failed}).body["Id"]
+    assert again != failed
+    client.node.until_status("fail", again, "Failed")
+    assert client.node.get(f"/runs/{again}")["ScheduledTimestamp"] == 1709164800000
+
+
+def use_lists_of_failures(client):
+    for job in ("fail", "noisy"):
+        run = client.node.trigger(job)
+        client.node.until_status(job, run, "Failed")
+        unresolved = client.call("GET", "/runs", 200, {"job": job, "unresolved": "latest"}).body
+        assert [row["Id"] for row in unresolved] == [run]
+
+    def failures(parameters):
+        entries = client.call("GET", "/attention", 200, parameters).body
+        return [entry for entry in entries if entry["Kind"] == "RunFailed"]
+
+    first, *others = failures({})
+    assert differences([{"SimilarCount": len(others)}, {"Job": first["Job"]}], failures({"limit": 1})) == []
+
+
+def use_known_states(client):
+    run = {"name": "blocked", "id": client.node.trigger("blocked")}
+    outdated = {**run, "wait": 60, "X-SlimFaas-Known-State": "Running/1"}
+    assert client.call("GET", "/job/{name}/{id}", 200, outdated).body["Status"] == "Queued"
+
+
+def use_searches(client):
+    """Needs a node on which nothing changes."""
+    for alias in ("shop-1", "shop-2", "other"):
+        client.call("PUT", "/job-schedules/{name}/{id}", 201, {"name": "greet", "id": alias}, SCHEDULE)
+    second = {"offset": 1, "limit": 1, "consistency": "stale"}
+    schedules = {"job": "greet", "q": "shop", **second}
+    jobs = {"q": "ly", "sort": "name", "from": "2024-03-01", "to": "2024-03-02", **second}
+    for template, search, expected in [
+        ("/jobs/schedules", schedules, {"Total": 2, "Schedules": [{"Alias": "shop-2"}]}),
+        ("/jobs/schedules", {**schedules, "owing": "true"}, {"Total": 0, "Schedules": []}),
+        ("/jobs/overview", jobs, {"Total": 2, "Jobs": [{"Name": "yearly"}]}),
+    ]:
+        page = client.call("GET", template, 200, search)
+        assert differences(expected, page.body) == []
+        client.call("GET", template, 304, {**search, "If-None-Match": page.headers["ETag"]})
+    for alias in ("shop-1", "shop-2", "other"):
+        client.call("DELETE", "/job-schedules/{name}/{id}", 204, {"name": "greet", "id": alias})
+
+
 USES = (
+    (9, use_searches),
     (3, use_conditional_reads),
     (3, use_groups_and_keys),
     (3, use_pools),
@@ -469,6 +534,10 @@ USES = (
     (8, use_aliases),
     (8, use_filters_by_parameter_and_caller),
     (8, use_dismissals_with_a_reason),
+    (9, use_starts_and_ends),
+    (9, use_make_ups_of_failed_times),
+    (9, use_lists_of_failures),
+    (9, use_known_states),
 )
 """In the order in which they run, each with the event level of the first release that has its routes."""
 

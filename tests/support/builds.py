@@ -42,7 +42,18 @@ FIFTH_CODE = ReleasedCode("0.5.0", "a559167e06ff9abb1f8b137d4e9acbd3105a1dd3", 5
 SIXTH_CODE = ReleasedCode("0.6.0", "93083becd54cb77c0e93028384a76b86150e589a", 6)
 SEVENTH_CODE = ReleasedCode("0.7.0", "caa8f197a8ffc5b83b3aa4a7815638161bfba8f9", 7)
 EIGHTH_CODE = ReleasedCode("0.8.0", "25b16921c7eb8428542ddafc724771185b0e3c7e", 8)
-RELEASED_CODE = (FIRST_CODE, SECOND_CODE, THIRD_CODE, FOURTH_CODE, FIFTH_CODE, SIXTH_CODE, SEVENTH_CODE, EIGHTH_CODE)
+NINTH_CODE = ReleasedCode("0.9.0", "d76666611a75335d195d6c010cc57784a7caa80a", 9)
+RELEASED_CODE = (
+    FIRST_CODE,
+    SECOND_CODE,
+    THIRD_CODE,
+    FOURTH_CODE,
+    FIFTH_CODE,
+    SIXTH_CODE,
+    SEVENTH_CODE,
+    EIGHTH_CODE,
+    NINTH_CODE,
+)
 LAST_CODE = RELEASED_CODE[-1]
 TIERED_CODE = (*(pytest.param(each, marks=pytest.mark.release_check) for each in RELEASED_CODE[:-1]), LAST_CODE)
 """Parameters for a test that CI runs only with the last release."""

@@ -12,6 +12,7 @@ _FAULTS: Final = "core/node/history/queries/open_faults.py"
 _MAKE_UPS: Final = "core/node/history/queries/make_ups.py"
 _SKIPS: Final = "core/node/history/queries/make_up_skips.py"
 _TESTS: Final = "core/node/history/queries/test_after_failure.py"
+_CHECKER: Final = "simulation/checkers/test_scheduled_work.py::test_make_ups_of_the_service_are_accepted"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
@@ -132,5 +133,19 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "row.queue and not scope.viewer.sees_all_jobs:",
         "False:",
         (f"{_TESTS}::test_role_that_sees_only_some_names_under_default_cannot_tell_whether_the_fault_was_open",),
+    ),
+    Mutant(
+        "make-up-takes-success-for-failure",
+        "core/decide/schedules/make_up.py",
+        "(None, RunStatus.FAILED)",
+        "(None, RunStatus.FAILED, RunStatus.SUCCEEDED)",
+        (f"{_CHECKER}[succeed-0]",),
+    ),
+    Mutant(
+        "make-up-starts-beside-retry",
+        "core/decide/schedules/make_up.py",
+        "[] if owed is None else owed.runs_for(instant)",
+        "[]",
+        (f"{_CHECKER}[fail-retry-0]",),
     ),
 )

@@ -33,7 +33,7 @@ class Invariant(enum.StrEnum):
     DONE_ONCE = "no retry of a group or of failures repeats work that has succeeded or is under way"
     GROUPS = "a group ends once, after its items; they start only while it is open, and its counts equal their states"
     INSTANTS = "every instant of a schedule fires once, or is skipped with a recorded reason"
-    MADE_UP = "only a past instant without a run is made up for, and a scheduled run knows its instant"
+    MADE_UP = "only a past instant that lacks its work is made up for, and a scheduled run knows its instant"
     CUSTOMER_TIMES = "each due time of a customer has one run, with the plan that was in force then, or a good reason"
     CUSTOMER_REQUESTS = "a customer's request takes effect at most once, as its response says, and only for a change"
     CUSTOMER_MAKE_UPS = "only a due time without a success or an unfinished run is made up for, within the bounds"

@@ -23,6 +23,7 @@ from slimjobs.eventlog.events.runs import (
     RunSucceeded,
 )
 from tests.simulation.checkers.invariants import CheckCounter, Invariant
+from tests.simulation.checkers.scheduled_work import ScheduledWork
 
 NEVER = -1
 
@@ -51,6 +52,7 @@ class ScheduleChecker:
         self.fired: set[tuple[schedules.ScheduleId, int]] = set()
         self.made_up: set[tuple[schedules.ScheduleId, int]] = set()
         self.resets = 0
+        self.work = ScheduledWork()
         self._were_due: dict[schedules.ScheduleId, set[int]] = defaultdict(set)  # also before an edit, outside pauses
         self._finishing: set[RunId] = set()
         self._enqueued: dict[RunId, RunEnqueued] = {}
@@ -118,6 +120,7 @@ class ScheduleChecker:
                             expected.not_awaited.add(event.requeued_as)
                         expected.runs.discard(run)
                         expected.not_awaited.discard(run)
+            self.work.read(event)
 
     def _note_not_awaited(self, event: object) -> None:
         """A run's success is not needed once it is stopped, its time is void, or another run may have done its work."""
@@ -226,12 +229,20 @@ class ScheduleChecker:
         assert event.instant <= record.at, f"{event} is for a time in the future"
         has_run = (event.schedule, event.instant) in self.fired | self.made_up
         assert event.after_failure or not has_run, f"{event} is a second run"
+        if event.after_failure:
+            self._follows_failure(event)
         self.made_up.add((event.schedule, event.instant))
         expected = self.schedules[event.schedule]
         if record.cause.startswith(causes.SCHEDULE_PREFIX):
             self._made_up_by_leader(expected, event, record.at)
         if expected.plan.catches_up or event.was_refused:
             expected.runs.add(event.run)
+
+    def _follows_failure(self, event: schedules.ScheduleMadeUp) -> None:
+        time = self.work.times[event.schedule].get(event.instant)
+        assert time is not None, f"{event} is for a time that has had no run"
+        assert not time.has_succeeded, f"{event} repeats work that has succeeded"
+        assert not time.under_way, f"{event} repeats work that is under way"
 
     def _made_up_by_leader(self, expected: Expected, event: schedules.ScheduleMadeUp, at: int) -> None:
         is_exclusive = expected.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW

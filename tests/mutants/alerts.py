@@ -16,6 +16,7 @@ LATE_WORK: Final = "core/machine/test_late_work.py"
 GROWING: Final = "core/machine/test_growing_failure_alerts.py"
 REPLACED: Final = "core/machine/test_replaced_try_alerts.py"
 RETURNING: Final = "core/machine/test_returning_failure_alerts.py"
+RECEIVER: Final = "simulation/test_fault_receiver.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
@@ -143,5 +144,21 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "if isinstance(slots, str) and count_holds(state, slots) > 0:",
         "if False:",
         (f"{LATE_WORK}::test_worker_stays_a_notice_while_a_run_waits_for_the_hold_on_another_slot_of_its_pool",),
+    ),
+    Mutant(
+        "alerts-lone-end-is-only-counted",
+        "core/machine/alerts/messages.py",
+        "now_ms, began, ended, ongoing,",
+        "now_ms, began, FaultList(1) if ended.count == 1 else ended, ongoing,",
+        (f"{RECEIVER}::test_end_of_a_lone_failure_must_be_named",),
+    ),
+    Mutant(
+        "alerts-any-rare-schedule-ends-the-hold",
+        "core/machine/alerts/holding.py",
+        "    if next_runs:",
+        "    if not all(_is_due_soon(each, now_ms) for each in state.schedules.of(row.job)):\n"
+        "        return 0\n"
+        "    if next_runs:",
+        (f"{RECEIVER}::test_failure_of_the_hourly_schedule_returns_only_when_that_is_removed",),
     ),
 )

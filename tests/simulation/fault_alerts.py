@@ -26,10 +26,10 @@ from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FaultMessageQueued
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
-from slimjobs.projections.schedules.tables import NEVER
 from tests.simulation.checkers.invariants import Invariant
+from tests.simulation.checkers.prompt_returns import PromptReturns
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
-from tests.simulation.fault_receiver import HOUR, FaultReceiver, described
+from tests.simulation.fault_receiver import FaultReceiver, described
 from tests.simulation.notifications import WEBHOOKS
 
 if TYPE_CHECKING:
@@ -67,9 +67,8 @@ class FaultAlerts:
         self._random = rng = Random(f"{simulation.scenario.seed} fault alerts")
         names = rng.choice([WEBHOOKS[:1], WEBHOOKS]) if rng.random() < SHARE else ()
         was_clock_ahead = simulation.clock_operator.was_ahead
-        self.receivers = {name: FaultReceiver(was_clock_ahead, self._was_rarely_due) for name in names}
-        self._rarely_due: set[tuple[str, int]] = set()
-        """Each job that had a schedule which was not due within the hour, with the time of the message in ms."""
+        self._prompt_returns = PromptReturns(self._world.consistency.schedule_checker)
+        self.receivers = {name: FaultReceiver(was_clock_ahead, self._prompt_returns.allows) for name in names}
         self._received: set[bytes] = set()
         self._pending = 0
         self._resets: list[int] = []
@@ -142,27 +141,17 @@ class FaultAlerts:
         consistency = self._world.consistency
         if self._lasting_node not in consistency.membership.voters:
             self._lasting_node = None
+        self._prompt_returns.read(record)
         for event in record.events:
             match event:
                 case FaultMessageQueued():
                     self._pending += len(event.webhooks)
-                    self._note_rarely_due(event.written_at)
                 case NotificationDelivered() | NotificationGivenUp() if event.outcome is NotifyOutcome.FAULTS:
                     self._pending -= 1
                     if event.notification not in self._received:
                         self.receivers[event.webhook].miss()
                 case ClockReset():
                     self._resets.append(consistency.last_index)
-
-    def _note_rarely_due(self, at_ms: int) -> None:
-        state = self._world.consistency.state
-        for job in state.current:
-            next_times = (each.next_due for each in state.schedules.of(job))
-            if any(each == NEVER or each > at_ms + HOUR * 1000 for each in next_times):
-                self._rarely_due.add((job, at_ms))
-
-    def _was_rarely_due(self, entry: dict, at: float) -> bool:
-        return (entry["Job"], round(at * 1000)) in self._rarely_due
 
     def unsettled(self) -> list[str]:
         """What should have ended, but has not."""

@@ -23,9 +23,12 @@ PAUSES = ("QueuePaused", "PoolPaused")
 LISTS = ("Began", "Ended", "Ongoing", "Notices")
 
 
-def is_rarely_due(job, at):
-    """Whether one of the job's schedules is not due within an hour of this time."""
-    return any(next_time(each.expression, at) > at + HOUR for each in job.schedules)
+def has_rare_failure(job, attempts, at):
+    """Whether one of the job's schedules has failed in the hour before this time, and is not due in the hour after."""
+    scheduled = (run for run in runs_of(attempts, until=at) if run.job in job.names and run.time is not None)
+    failed = [run for run in scheduled if run.exit_code and run.end > at - HOUR]
+    rare = (each for each in job.schedules if next_time(each.expression, at) > at + HOUR)
+    return any(schedule.name in (None, run.work) for schedule in rare for run in failed)
 
 
 class Recipient:
@@ -33,7 +36,7 @@ class Recipient:
 
     def __init__(self, world, violation):
         self.world, self._violation = world, violation
-        self.receiver = FaultReceiver(may_return_at_once=lambda entry, at: is_rarely_due(self._job_of(entry), at))
+        self.receiver = FaultReceiver(may_return_at_once=self._may_return_at_once)
         self.counts = Counter()
         """How often each check had something to check."""
         self._jobs = {}
@@ -98,6 +101,9 @@ class Recipient:
                 self._entries[job].append((at, name, entry))
             if MAX_LISTED == len(data[name]) < data[f"{name}Count"]:
                 self._cut_at[name].append(at)
+
+    def _may_return_at_once(self, entry, at):
+        return has_rare_failure(self._job_of(entry), self.world.simulation.attempts, at)
 
     def _job_of(self, entry):
         """A paused pool has one job, whose name it bears."""

@@ -1,0 +1,108 @@
+"""Which unnamed ends and prompt returns the simulator's receiver accepts, in the messages of a real machine."""
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.decide import commands
+from slimjobs.core.machine.alerts import known_faults
+from tests.core.machine.support.alert_scene import AlertScene
+from tests.core.machine.support.requests import records_of
+from tests.core.machine.support.work_scene import HOUR, JOB, MINUTE, plan
+from tests.simulation.checkers.invariants import CheckCounter
+from tests.simulation.checkers.prompt_returns import PromptReturns
+from tests.simulation.checkers.schedule_checker import ScheduleChecker
+from tests.simulation.fault_receiver import FaultReceiver
+
+HOURLY = plan("10 * * * *", "hourly")
+NIGHTLY = plan("20 0 * * *", "nightly")
+EVENING = plan("0 20 * * *", "evening")
+
+
+def payloads_of(received):
+    return [msgspec.to_builtins(each.message.payload) for each in received]
+
+
+def broken_rules(scene, payloads):
+    checker = ScheduleChecker(CheckCounter())
+    returns = PromptReturns(checker)
+    for record in records_of(scene.world.disk.history.values()):
+        checker.read(record)
+        returns.read(record)
+    receiver = FaultReceiver(may_return_at_once=returns.allows)
+    return [rule for each in payloads for rule in receiver.receive(each)]
+
+
+def fail_and_recover(scene):
+    """Returns the two messages. It is 00:06 afterwards."""
+    scene.fail_once()
+    [began] = scene.wait(2 * MINUTE)
+    scene.succeed_once()
+    [ended] = scene.wait(2 * MINUTE)
+    return payloads_of([began, ended])
+
+
+def fail_after(scene, minutes):
+    received = scene.wait(minutes * MINUTE)
+    scene.fail()
+    return payloads_of(received + scene.wait(MINUTE))
+
+
+def test_end_of_a_lone_failure_must_be_named():
+    scene = AlertScene()
+    began, ended = fail_and_recover(scene)
+    assert broken_rules(scene, [began, ended]) == []
+    ended["data"]["Ended"] = []
+    assert "1 ends are not named" in broken_rules(scene, [began, ended])[0]
+
+
+@pytest.mark.parametrize(("skips", "ends", "is_accepted"), [(10, 1, False), (12, 2, True), (12, 3, False)])
+@pytest.mark.parametrize("begin_together", [True, False])
+def test_only_ends_beyond_the_tenth_skip_may_be_counted(skips, ends, is_accepted, begin_together):
+    scene = AlertScene([plan(f"0 {1 + 3 * (number % 2)} * * *", str(number)) for number in range(skips)])
+    received = []
+    for hours in [5] if begin_together else [2, 3]:
+        scene.outage(hours * HOUR)
+        received += scene.wait(5 * MINUTE)
+    scene.send(commands.DismissJob("dump", True))
+    payloads = payloads_of(received + scene.wait(MINUTE))
+    assert broken_rules(scene, payloads) == []
+    payloads[-1]["data"] |= {"Ended": [], "EndedCount": ends, "OngoingCount": skips - ends}
+    assert (not broken_rules(scene, payloads)) == is_accepted
+
+
+def test_failure_of_the_rare_schedule_may_return_at_once():
+    scene = AlertScene([plan("50 * * * *"), NIGHTLY])
+    payloads = fail_and_recover(scene)
+    [returned] = fail_after(scene, minutes=15)
+    assert broken_rules(scene, [*payloads, returned]) == []
+
+
+def test_failure_of_a_rare_follow_up_may_return_at_once():
+    scene = AlertScene({"starter": [NIGHTLY]}, {"starter": replace(JOB, on_success=("dump",)), "dump": JOB})
+    payloads = fail_and_recover(scene)
+    scene.wait(15 * MINUTE)
+    scene.succeed(job="starter")
+    [returned] = fail_after(scene, minutes=1)
+    assert broken_rules(scene, [*payloads, returned]) == []
+
+
+def test_failure_of_the_hourly_schedule_returns_only_when_that_is_removed():
+    scene = AlertScene([HOURLY, EVENING])
+    payloads = fail_and_recover(scene) + fail_after(scene, minutes=5)
+    assert broken_rules(scene, payloads) == []
+    scene.declare([EVENING])
+    payloads += payloads_of(scene.wait(MINUTE))
+    assert len(payloads) == 3
+    assert broken_rules(scene, payloads) == []
+
+
+@pytest.mark.parametrize("is_triggered", [False, True])
+def test_rare_schedule_that_has_not_failed_is_no_excuse(monkeypatch, is_triggered):
+    monkeypatch.setattr(known_faults, "hold_ms", lambda *_: 0)
+    scene = AlertScene([EVENING] if is_triggered else [HOURLY, EVENING])
+    payloads = fail_and_recover(scene)
+    if is_triggered:
+        scene.trigger()
+    [rule] = broken_rules(scene, payloads + fail_after(scene, minutes=5))
+    assert "after its end" in rule

@@ -17,6 +17,7 @@ from typing import Final
 import click
 import pytest
 
+from slimjobs.core import version
 from slimjobs.core.configuration.document import schedules, services
 from slimjobs.core.configuration.fields import job_fields
 from slimjobs.core.configuration.settings.settings import SETTINGS
@@ -44,7 +45,9 @@ LINK: Final = re.compile(r"\[(?P<text>[^\]]+)\]\((?P<target>[^)#\s]+)(?:#[^)]*)?
 SECTION: Final = re.compile(r"\]\((?P<page>[^)#\s]*)#(?P<heading>[^)]+)\)")
 NAME: Final = re.compile(r"`(\w+)`")
 # Releases of SlimFaas, such as 0.85.0, have two digits in the middle and may be named.
-VERSION: Final = re.compile(r"\bevent\s+levels?\b|\blevel\s+\d|(?<![\d.])0\.\d\.\d+\b(?!\.\d)", re.I)
+# SlimFaas' versions, such as 0.85.0, are higher than ours and may appear anywhere.
+OWN_MINORS: Final = "|".join(map(str, range(int(version.VERSION.split(".")[1]) + 1)))
+VERSION: Final = re.compile(rf"\bevent\s+levels?\b|\blevel\s+\d+|(?<![\d.])0\.(?:{OWN_MINORS})\.\d+\b(?!\.\d)", re.I)
 
 SHELL_OPERATORS: Final = frozenset({"&&", "||", "&", "|", ";"})
 REDIRECTION: Final = re.compile(r" 2?>>? [\w.]+")
@@ -179,7 +182,7 @@ def headings(page: Path) -> set[str]:
 
 
 def test_versions_appear_only_in_upgrading_and_for_contributors() -> None:
-    assert {"event level", "level 2", "0.1.0", "0.2.0"} <= set(VERSION.findall(read("docs/upgrading.md")))
+    assert {"event level", "level 2", "0.1.0", "0.2.0", "0.10.0"} <= set(VERSION.findall(read("docs/upgrading.md")))
     exempt = ("CHANGELOG.md", "docs/upgrading", "docs/development/", "ARCHITECTURE.md")
     pages = [page for page in GUIDES if not page.startswith(exempt)]
     assert [(page, found) for page in pages for found in VERSION.findall(read(page))] == []

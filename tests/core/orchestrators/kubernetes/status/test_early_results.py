@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from slimjobs.core.orchestrators.kubernetes.objects import KEEP_RESULT, STOP_SIDECARS, JobObject, PodObject
 from slimjobs.core.orchestrators.kubernetes.status.phases import summarize_job, summarize_pod
 from slimjobs.eventlog.events.cluster import LevelRaised
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import ResultKept
 from slimjobs.projections.runs.listing import attempt_warnings
 from tests.core.decide.support.log_builder import FIB
@@ -45,7 +46,7 @@ FINISHING = pod("Running", wrote("42"))
 EVICTED_WHILE_EXITING = pod("Running", wrote("42"), deleted=(50, 30), conditions=EVICTED)
 
 
-def leader_after(*states, level=9):
+def leader_after(*states, level=EVENT_LEVEL):
     leader = Leader(level, replace(FIB, keep_result=True), ACTIVE)
     leader.watch(pod("Running", running()), *states)
     return leader
@@ -69,7 +70,7 @@ def test_new_leader_keeps_the_result_of_a_pod_that_is_gone(exited):
     assert not has_lost_result(leader)
 
 
-@pytest.mark.parametrize("level", [8, 9])
+@pytest.mark.parametrize("level", [8, EVENT_LEVEL])
 @pytest.mark.parametrize("is_new_leader", [False, True])
 def test_result_is_recorded_once(level, is_new_leader):
     leader = leader_after(FINISHING, level=level)
@@ -97,7 +98,7 @@ def test_result_that_is_lost_at_level_8_gets_a_warning(is_upgraded):
     assert has_lost_result(leader)
 
 
-@pytest.mark.parametrize("level", [8, 9])
+@pytest.mark.parametrize("level", [8, EVENT_LEVEL])
 def test_sidecar_that_a_late_stop_kills_does_not_cost_the_result(level):
     killed = pod("Failed", wrote("42"), sidecar=ended(143, until=51), deleted=(55, 0))
     leader = leader_after(pod("Running", wrote("42"), sidecar=running()), killed, level=level)
@@ -111,7 +112,7 @@ def test_exit_that_no_leader_saw_gets_a_warning():
     assert has_lost_result(leader)
 
 
-@pytest.mark.parametrize("level", [8, 9])
+@pytest.mark.parametrize("level", [8, EVENT_LEVEL])
 def test_job_that_writes_no_result_gets_no_warning(level):
     leader = leader_after(pod("Running", wrote("")), pod("Succeeded", wrote("")), level=level)
     assert leader.outcome(COMPLETE) == "Succeeded"
@@ -138,7 +139,7 @@ def test_new_leader_withdraws_the_result_when_it_finds_the_next_attempt():
     assert results(leader) == [b"42", b""]
 
 
-@pytest.mark.parametrize(("level", "expected"), [(8, []), (9, [b"42"])])
+@pytest.mark.parametrize(("level", "expected"), [(8, []), (EVENT_LEVEL, [b"42"])])
 def test_success_never_gets_the_result_of_an_earlier_failure(level, expected):
     failed = pod("Failed", wrote("broken", code=1))
     leader = leader_after(failed, second_pod("Running", wrote("42", since=61, until=70)), level=level)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache
 from typing import Final
@@ -15,7 +15,7 @@ from slimjobs import client
 from slimjobs.client.arguments import CA_FILE_VARIABLE, TOKEN_VARIABLE, URL_VARIABLE
 from slimjobs.client.errors import PROXY_CAUSES
 from slimjobs.client.json_reader import JsonReader, MalformedJson
-from slimjobs.client.transport import JsonObject, OnHeaders
+from slimjobs.client.transport import ClientResponse, JsonObject, OnHeaders
 from slimjobs.deploy.cli.connectors import CONNECT_SECONDS, InstalledConnector, LocalConnector
 from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR, read_endpoint
 from slimjobs.deploy.cli.installed.installation import InstalledService, find_installation
@@ -27,20 +27,13 @@ Row = JsonObject
 _SETTING_NAMES: Final = {"url": "--url", "token": TOKEN_VARIABLE, "ca_file": f"{CA_FILE_VARIABLE}:"}
 
 
-def connect(url: str, warnings: list[str] | None = None) -> client.Client:
+def connect(url: str, on_warning: Callable[[str], None] | None = None) -> client.Client:
     """A client that tries each URL once, unless a gateway limits its rate. It sends only the keys that the user gives.
 
     The token comes from the environment: as an option, other users of the machine could read it. A user who gives
-    neither a URL nor a token gets those of this machine's installation. Each warning is printed, and appended to
-    `warnings`.
+    neither a URL nor a token gets those of this machine's installation. Each warning goes to `on_warning` once,
+    although a preview and its request have the same warnings. By default, it is printed.
     """
-
-    @cache  # once, although a preview and its request have the same warnings
-    def on_warning(warning: str) -> None:
-        print_warning(warning)
-        if warnings is not None:
-            warnings.append(warning)
-
     installation = default_installation(url)
     try:
         connector: client.Connector
@@ -53,7 +46,7 @@ def connect(url: str, warnings: list[str] | None = None) -> client.Client:
             connect_timeout=CONNECT_SECONDS,
             generate_keys=False,
             on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
-            on_warning=on_warning,
+            on_warning=cache(on_warning or print_warning),
             connector=connector,
         )
     except client.InvalidArgument as error:
@@ -124,6 +117,11 @@ def restriction_of(caller: Row) -> str:
 def is_admin(caller: Row) -> bool:
     """Whether a response of `/whoami` is that for an administrator. A server without roles names none."""
     return bool(caller["Internal"]) and caller.get("Role") in (None, "admin")
+
+
+def is_replayed(response: ClientResponse) -> bool:
+    """Whether the request has repeated an earlier one, and so has created nothing."""
+    return "idempotent-replayed" in map(str.lower, response.headers)
 
 
 def print_warnings(response: JsonObject) -> None:

@@ -85,12 +85,24 @@ def test_nothing_is_said_if_the_schedule_goes_on(simulation, change):
     assert succeed(simulation, "schedule", *change).stderr == ""
 
 
+@pytest.mark.parametrize("stop", STOPS, ids=" ".join)
+def test_nothing_is_said_with_json(simulation, stop):
+    schedule = simulation.client.get_schedule("report", "acme")
+    simulation.client.pause_queue("report")
+    simulation.advance(HOUR)
+    done = succeed(simulation, "schedule", *stop, "--json")
+    printed = json.loads(done.stdout)
+    [row] = printed if "--owner" in stop else [printed]
+    assert row["Id"] == schedule.id
+    assert len(queued(simulation)) == 1
+    assert done.stderr == ""
+
+
 def test_try_that_waits_is_named(simulation):
-    schedule = simulation.client.set_schedule("requeued", "acme", DAILY)
+    simulation.client.set_schedule("requeued", "acme", DAILY)
     simulation.job("requeued", exit_codes=[1])
     simulation.advance(HOUR)
-    done = succeed(simulation, "schedule", "remove", "--json", "requeued/acme", token="app")
-    assert json.loads(done.stdout) == {"Id": schedule.id}
+    done = succeed(simulation, "schedule", "remove", "requeued/acme", token="app")
     assert follow_advice(simulation, done.stderr, token="app") == 1
     assert queued(simulation) == []
 
@@ -111,13 +123,13 @@ def test_many_runs_get_one_command_and_a_retry_gets_its_own(simulation):
 
 
 @pytest.mark.parametrize("refusal", [problem(400, "invalid"), problem(403, "forbidden"), problem(503, "unavailable")])
-def test_pause_succeeds_if_the_runs_cannot_be_read(tmp_path, refusal):
+def test_pause_succeeds_if_the_schedule_and_its_runs_cannot_be_read(tmp_path, refusal):
     with node(tmp_path, JOBS) as served:
         served.ready()
         slimjobs_in_process("schedule", "set", "report/acme", "0 0 29 2 *", SLIMJOBS_URL=served.url)
-        with relay(served, PASS, refuse_with(refusal)) as refusing:
+        with relay(served, refuse_with(refusal), PASS, refuse_with(refusal)) as refusing:
             done = slimjobs_in_process("schedule", "pause", "report/acme", SLIMJOBS_URL=refusing.url)
-    assert len(refusing.requests) == 2
+    assert len(refusing.requests) == 3
     assert done.returncode == 0
     assert done.stdout == "report/acme is paused\n"
     assert done.stderr == ""

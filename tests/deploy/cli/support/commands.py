@@ -16,8 +16,9 @@ def in_process(url, monkeypatch, capfd):
     """A function that runs a command line against this service, checks its exit code and returns its output."""
     monkeypatch.setenv("SLIMJOBS_URL", url)
 
-    def run(line, code=0):
-        monkeypatch.setattr("sys.argv", ["slimjobs", *line.split()])
+    def run(line, code=0, *, arguments=()):
+        """`arguments` follow the line, and may have spaces."""
+        monkeypatch.setattr("sys.argv", ["slimjobs", *line.split(), *arguments])
         with pytest.raises(SystemExit) as ended:
             main.main()
         printed = capfd.readouterr()

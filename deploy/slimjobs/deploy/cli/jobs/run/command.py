@@ -14,7 +14,7 @@ import click
 from slimjobs.client import Client, ClientError, DryRunResult, RequestRefused, RunRef, TriggerOptions
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments import options as cli_options
-from slimjobs.deploy.cli.client import Row, connect, print_warnings, trigger_error
+from slimjobs.deploy.cli.client import Row, connect, print_warning, print_warnings, trigger_error
 from slimjobs.deploy.cli.jobs.run.items_file import Item, read_items
 from slimjobs.deploy.cli.printing.run_text import (
     command_text,
@@ -126,7 +126,12 @@ def run_job(
         raise click.UsageError("With --key, use --at: --in gives each repetition another time, which the key refuses.")
     due = cli_options.instant_or_delay(at, delay, "--at and --in")
     warnings: list[str] = []
-    client = connect(url, warnings)
+
+    def print_and_keep(warning: str) -> None:
+        print_warning(warning)
+        warnings.append(warning)
+
+    client = connect(url, print_and_keep)
     given = read_items(items, cache(lambda: _item_parameters(client, name))) if items else None
     options = TriggerOptions(
         parameters=parameters,

@@ -12,8 +12,9 @@ import click
 from slimjobs.client import NotFound, ScheduleOptions
 from slimjobs.client.schedule_arguments import ALIAS_RULE, explain_unknown_bounds, schedule_body, schedules_path
 from slimjobs.deploy.cli.arguments import options
-from slimjobs.deploy.cli.client import connect, print_warning, print_warnings
+from slimjobs.deploy.cli.client import Row, connect, is_replayed, print_warning, print_warnings
 from slimjobs.deploy.cli.jobs.schedule.queued_runs import warn_of_queued_runs
+from slimjobs.deploy.cli.jobs.schedule.repetitions import settings_of, should_warn
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
 from slimjobs.deploy.cli.sources.candidates import SCHEDULE_TO_REPLACE
 
@@ -49,9 +50,6 @@ _plan_options: Final = options.combine_options(
 _KEYS_WITH_OPTIONS: Final = frozenset({"Parameters", "ConcurrencyKey", "Priority", "NotBefore", "NotAfter"})
 """The optional keys of a schedule's JSON that `set` controls."""
 
-_KEYS_OF_THE_SERVICE: Final = frozenset({"Owner", "Ended", "PassedOver"})
-"""The optional keys that are no settings."""
-
 
 @click.command("add")
 @click.argument("name")
@@ -81,8 +79,10 @@ def add_schedule(
     headers = {"Idempotency-Key": key} if key is not None else {}
     client = connect(url)
     with explain_unknown_bounds(client.transport.url):
-        created = client.request("POST", schedules_path(name), body, headers).body
-    print_warnings(created)
+        response = client.request("POST", schedules_path(name), body, headers)
+    created = response.body
+    if should_warn(has_changed=not is_replayed(response)):
+        print_warnings(created)
     click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
 
 
@@ -107,18 +107,27 @@ def set_schedule(
     for `schedule add`.
 
     A replaced schedule keeps its id, its past times and its pause. All settings that you do not give return to their
-    defaults.
+    defaults. If nothing changes, warnings about the schedule appear only on a terminal.
     """
     if "/" not in schedule.strip("/"):
         problem = f"'{schedule}' is not NAME/ALIAS, such as report/customer-17; {ALIAS_RULE}"
         raise options.IdMissing(schedule, problem, "schedule list")
     name, _, alias = schedule.partition("/")
-    client, former_keys = connect(url), set[str]()
-    with suppress(NotFound):
-        former_keys = set(client.get_schedule(name, alias).raw)
-    stored = client.set_schedule(name, alias, expression, arguments or None, **plan)
-    if dropped := sorted(former_keys - stored.raw.keys() - _KEYS_WITH_OPTIONS - _KEYS_OF_THE_SERVICE):
+    warnings: list[str] = []
+    client = connect(url, warnings.append)
+    former: Row = {}
+    try:
+        with suppress(NotFound):
+            former = settings_of(client.get_schedule(name, alias).raw)
+        stored = client.set_schedule(name, alias, expression, arguments or None, **plan)
+        warns = should_warn(has_changed=settings_of(stored.raw) != former)
+        if not warns:
+            warnings = [each for each in warnings if each not in stored.raw.get("Warnings", ())]
+    finally:  # a warning about the token may explain a refusal
+        for warning in warnings:
+            print_warning(warning)
+    if dropped := sorted(former.keys() - stored.raw.keys() - _KEYS_WITH_OPTIONS):
         print_warning(f"the schedule no longer has {', '.join(dropped)}; only REST and the Python client can set that")
     click.echo(json.dumps(stored.raw) if as_json else f"{name}/{stored.id}")
-    if plan.get("paused"):
+    if warns and plan.get("paused") and not as_json:
         warn_of_queued_runs(client, [(name, stored.id)])

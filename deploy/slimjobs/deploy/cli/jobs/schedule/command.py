@@ -20,6 +20,7 @@ from slimjobs.deploy.cli.jobs.schedule.listing import list_schedules
 from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
 from slimjobs.deploy.cli.jobs.schedule.make_up_requests import RemoteSchedule, trigger_schedule
 from slimjobs.deploy.cli.jobs.schedule.queued_runs import warn_of_queued_runs
+from slimjobs.deploy.cli.jobs.schedule.repetitions import is_paused, should_warn
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
@@ -72,10 +73,13 @@ def _only_schedule(url: str, text: str, as_json: bool) -> str:
 def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_json: bool) -> None:
     name, id_or_alias = _name_and_id(schedule)
     client = connect(url)
+    warns = outcome != "resumed" and not as_json
+    if warns and outcome == "paused":
+        warns = should_warn(has_changed=not is_paused(client, name, id_or_alias))
     client.request(method, schedule_path(name, id_or_alias) + suffix)
     schedule_id = _id_of(name, id_or_alias)
     click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} is {outcome}")
-    if outcome != "resumed":
+    if warns:
         warn_of_queued_runs(client, [(name, schedule_id)])
 
 
@@ -169,7 +173,7 @@ def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
 
     On a terminal, the NAME of a job is enough if it has only one schedule.
 
-    A run that is already queued still starts. The command says how to cancel it.
+    A run that is already queued still starts. Without --json, the command says how to cancel it.
     """
     _change(url, _only_schedule(url, schedule, as_json), "POST", "/pause", "paused", as_json)
 
@@ -195,7 +199,7 @@ def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
 def schedule_remove(schedule: str | None, owner: str | None, dry_run: bool, url: str, as_json: bool) -> None:
     """Remove a schedule that was added with `add`, `set` or over HTTP.
 
-    A run that is already queued still starts. The command says how to cancel it.
+    A run that is already queued still starts. Without --json, the command says how to cancel it.
 
     Only administrators may use --owner. If it is interrupted, repeat it.
     """
@@ -214,7 +218,7 @@ def schedule_remove(schedule: str | None, owner: str | None, dry_run: bool, url:
     else:
         for row in rows:
             click.echo(f"{row['Name']}/{row['Id']} {'would be' if dry_run else 'is'} removed")
-    if not dry_run:
+    if not dry_run and not as_json:
         warn_of_queued_runs(client, ((row["Name"], row["Id"]) for row in found))
 
 

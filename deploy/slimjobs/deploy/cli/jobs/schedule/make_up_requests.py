@@ -21,7 +21,7 @@ from slimjobs.client.schedule_arguments import schedule_path, schedules_path
 from slimjobs.client.transport import with_query
 from slimjobs.core.work.make_up import MakeUpPeriod, PeriodRuns, PlannedInstant
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
-from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.client import Row, is_replayed
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.exits import CommandError, ExitCode
 
@@ -46,7 +46,7 @@ def trigger_schedule(
     """Run a schedule now, or for a past instant. Returns the response, and whether its run is new."""
     query = {"for": instant, "insteadOf": instead_of}
     response = client.request("POST", with_query(f"{schedule_path(job, schedule)}/run", query))
-    return response.body, "idempotent-replayed" not in map(str.lower, response.headers)
+    return response.body, not is_replayed(response)
 
 
 def retry_run(client: Client, run: str) -> MakeUpOutcome:

@@ -111,7 +111,7 @@ LAST_RELEASE = RELEASE_OF[LAST_CODE]
 
 def gate_marks(release):
     """The marks for a case of this release: the gate runs only those of the last one, and the area `releases` all."""
-    return [] if release == LAST_RELEASE else [pytest.mark.older_release]
+    return [] if release == LAST_RELEASE else [pytest.mark.slow, pytest.mark.older_release]
 
 
 def release_cases(releases=RELEASES):

@@ -53,12 +53,16 @@ def test_archive_and_proof_are_verified_and_read(release, name, expected, tmp_pa
     release.unpack(name, tmp_path)
     assert differences(expected["verify"], [verify(tmp_path, "archive")]) == []
     assert differences(expected["verify_proof"], [verify(tmp_path, "proof.json")]) == []
+    assert_prints(corrected_commands(release, expected, tmp_path / "data"), "--archive", tmp_path / "archive")
+
+
+@every_archive
+def test_new_proof_and_verified_answers_are_the_released_ones(release, name, expected, tmp_path):
+    release.unpack(name, tmp_path)
     assert differences(expected["verify_proof"], [prove(tmp_path, expected["run"])]) == []
-    commands = list(corrected_commands(release, expected, tmp_path / "data"))
-    assert_prints(commands, "--archive", tmp_path / "archive")
     if (tmp_path / "archive.index").exists():
         verified = ["--archive", tmp_path / "archive", "--public-key", tmp_path / "test-only.key.pub"]
-        assert_prints(commands, *verified)
+        assert_prints(corrected_commands(release, expected, tmp_path / "data"), *verified)
 
 
 @pytest.fixture(scope="module")

@@ -44,7 +44,6 @@ GUIDES: Final = tuple(str(page.relative_to(REPOSITORY)) for page in PAGES if pag
 LINK: Final = re.compile(r"\[(?P<text>[^\]]+)\]\((?P<target>[^)#\s]+)(?:#[^)]*)?\)")
 SECTION: Final = re.compile(r"\]\((?P<page>[^)#\s]*)#(?P<heading>[^)]+)\)")
 NAME: Final = re.compile(r"`(\w+)`")
-# Releases of SlimFaas, such as 0.85.0, have two digits in the middle and may be named.
 # SlimFaas' versions, such as 0.85.0, are higher than ours and may appear anywhere.
 OWN_MINORS: Final = "|".join(map(str, range(int(version.VERSION.split(".")[1]) + 1)))
 VERSION: Final = re.compile(rf"\bevent\s+levels?\b|\blevel\s+\d+|(?<![\d.])0\.(?:{OWN_MINORS})\.\d+\b(?!\.\d)", re.I)

@@ -1,4 +1,4 @@
-"""Mutants of what the routes and the history add to the machine. The fault simulator cannot find these."""
+"""Mutants of what the routes, the history and reads in steps add to the machine. The fault simulator misses these."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Final
 
 from tests.mutants.mutant import Mutant
 
+IN_STEPS: Final = "core/machine/test_attention_in_steps.py"
 CALLERS: Final = ("simulation/rest/test_callers.py::test_work_is_done_once_and_limits_hold[0]",)
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -67,10 +68,38 @@ MUTANTS: Final[Sequence[Mutant]] = (
         CALLERS,
     ),
     Mutant(
+        "attention-trusts-a-disturbed-search",
+        "core/machine/attention/listing.py",
+        "if has_fault(found) or state_key(state) == began_with:",
+        "if True:",
+        (f"{IN_STEPS}::test_change_between_any_steps_does_not_hide_that_there_is_a_fault",),
+    ),
+    Mutant(
+        "late-work-is-described-after-its-step",
+        "core/machine/attention/late_work.py",
+        "if late.job in self._described:",
+        "if False:",
+        (f"{IN_STEPS}::test_change_between_any_steps_does_not_hide_that_there_is_a_fault",),
+    ),
+    Mutant(
+        "late-schedules-are-judged-in-one-step",
+        "core/machine/attention/lateness.py",
+        "from _late_times(moment, waits, budget)",
+        "from filter(None, _late_times(moment, waits, budget))",
+        (f"{IN_STEPS}::test_no_step_examines_all_schedules",),
+    ),
+    Mutant(
+        "reads-in-steps-run-together",
+        "core/node/state_reads.py",
+        "lock or nullcontext()",
+        "nullcontext()",
+        ("http/routes/test_reads_in_steps.py::test_concurrent_reads_take_their_steps_one_read_after_another",),
+    ),
+    Mutant(
         "rest-attention-lacks-failures",
         "core/machine/attention/failures.py",
-        "yield from listed.values()",
-        "pass",
+        "for item in listed.values():",
+        "for item in ():",
         CALLERS,
     ),
     Mutant(

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.requests.queries import SearchSchedules
 from slimjobs.core.machine.requests.schedule_search import page_of_schedules
+from slimjobs.core.machine.stepping import StepBudget, at_once
 from slimjobs.eventlog.events.aliases import id_of_alias
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
@@ -22,7 +23,7 @@ NINE = MIDNIGHT_MS + 9 * HOUR * 1000
 
 def search(state, viewer=ADMINISTRATOR, **filters):
     query = SearchSchedules(job=None, text="", owing=False, offset=0, limit=50, **viewer.as_fields())
-    return page_of_schedules(state, replace(query, **filters), state.at)
+    return at_once(page_of_schedules(state, replace(query, **filters), state.at, StepBudget(1)))
 
 
 def customers(page):

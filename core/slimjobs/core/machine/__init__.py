@@ -10,4 +10,5 @@ as soon as it has decided it, so its state runs ahead of the commit. Responses a
 Read `inputs`, `outputs` and `machine` first. `components` creates the parts, `routing` passes inputs to them,
 `raft_driver` runs the Raft loop, `journal` appends and applies records, and `outbox` collects the outputs. Then read
 `requests`, `leader` and `cluster`. The two gauges, `problems` and `overview` can be read on their own.
+`stepping` divides long reads into steps, which run between the calls.
 """

@@ -18,12 +18,23 @@ from slimjobs.core.machine.cluster.compaction import SpaceDemand
 from slimjobs.core.machine.cluster.messages import ForwardedRequest, ForwardedResponse
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.components import Components
-from slimjobs.core.machine.inputs import CommandRequest, DeliveryRefused, Input, MemoryMeasured, Now, QueryRequest
+from slimjobs.core.machine.inputs import (
+    CommandRequest,
+    DeliveryRefused,
+    Input,
+    MemoryMeasured,
+    Now,
+    QueryRequest,
+    Token,
+)
 from slimjobs.core.machine.outputs import Output, WakeAt
 from slimjobs.core.machine.problems.problem import fault_as_problem, released_problems
 from slimjobs.core.machine.raft_driver import RaftDriver
+from slimjobs.core.machine.requests.pending import Value
+from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.machine.routing import InputRouter
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.runs import AttemptStarted, RunId
 from slimjobs.eventlog.raft import Index, NodeId, Role, Start
@@ -184,6 +195,10 @@ class Machine:
     def state(self) -> State:
         """The state, including records that are not committed yet."""
         return self._journal.state
+
+    def read_in_steps(self, query: Query, token: Token, now: Now, budget: StepBudget) -> Steps[Value]:
+        """The steps that compute a view of `state`. Nobody may see the view before that state is committed."""
+        return self._parts.queries.read_in_steps(query, token, self.state.dependencies, now, budget)
 
     @property
     def ended_runs(self) -> Sequence[RunId]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections import defaultdict
 from collections.abc import Callable, Generator
 from typing import Final, Protocol, TypeVar
 
@@ -17,6 +18,8 @@ from slimjobs.core.machine import outputs
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.requests.queries import ListRuns, Query
+from slimjobs.core.machine.requests.table import READ_IN_STEPS
+from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.node.event_feed.feed import EventFeed
@@ -71,6 +74,8 @@ class MachineService(ABC):
         self._feed: EventFeed | None = None
         self._turn_waiters = trio.lowlevel.ParkingLot()
         self._last_token = 0
+        # Scrapes do not wait behind dashboards, nor callers with a role behind external ones.
+        self._step_locks = defaultdict[tuple[type, bool], trio.StrictFIFOLock](trio.StrictFIFOLock)
 
     @abstractmethod
     def _post(self, item: machine_inputs.Input) -> None:
@@ -89,7 +94,27 @@ class MachineService(ABC):
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         """See `NodeService`."""
+        if type(query) in READ_IN_STEPS:
+            return await self._query_in_steps(query, stale)
         return await self._request(lambda token: machine_inputs.QueryRequest(token, query, stale))
+
+    async def _query_in_steps(self, query: Query, stale: bool) -> Reply:
+        """The reply has the index of the first step. Later steps may have seen later records."""
+
+        def read(state: State) -> Steps[Reply]:
+            index = max(reached.index, state.index)
+            view = yield from self._machine.read_in_steps(query, self._new_token(), self._clock.now(), StepBudget())
+            return Reply(index, view)
+
+        reached = await self.query(INDEX_QUERY, stale)
+        if isinstance(reached.value, Refusal):
+            return reached
+        lock = self._step_locks[type(query), query.rights.has_role]
+        reply = await read_in_steps(self._machine, self._wait_for_commit, read, reached.index, lock)
+        return Reply(reached.index, reply) if isinstance(reply, Refusal) else reply
+
+    async def _wait_for_commit(self) -> Reply:
+        return await self.query(INDEX_QUERY, stale=True)
 
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone | Unavailable:
         """See `NodeService`."""
@@ -109,7 +134,7 @@ class MachineService(ABC):
 
     async def read_in_steps(self, read: Callable[[State], Generator[None, None, _T]], index: int) -> _T | Refusal:
         """See `NodeService`."""
-        return await read_in_steps(self._machine, lambda: self.query(INDEX_QUERY, stale=True), read, index)
+        return await read_in_steps(self._machine, self._wait_for_commit, read, index)
 
     def queue_position(self, run: RunId) -> int:
         """See `NodeService`."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Generator
+from contextlib import nullcontext
 from typing import Final, TypeVar
 
 import trio
@@ -22,22 +23,27 @@ async def read_in_steps(
     stale_query: Callable[[], Awaitable[Reply]],
     read: Callable[[State], Generator[None, None, _T]],
     index: int,
+    lock: trio.StrictFIFOLock | None = None,
 ) -> _T | Refusal:
-    """See `NodeService.read_in_steps`. `stale_query` returns once the present state is committed, with its index."""
+    """See `NodeService.read_in_steps`. `stale_query` returns once the present state is committed, with its index.
+
+    Reads with the same `lock` run one after another. Otherwise each would add a step to every pass of the event loop.
+    """
     state = machine.state
     reply = await stale_query()
     if isinstance(reply.value, Refusal):
         return reply.value
     if reply.index < index:  # a leader that was deposed meanwhile may be rebuilding its state
         return _RELOADED
-    steps = read(state)
-    try:
-        while machine.state is state:
-            next(steps)
-            await trio.lowlevel.checkpoint()
-        return _RELOADED
-    except StopIteration as end:
-        view: _T = end.value
+    async with lock or nullcontext():
+        steps = read(state)
+        try:
+            while machine.state is state:
+                next(steps)
+                await trio.lowlevel.checkpoint()
+            return _RELOADED
+        except StopIteration as end:
+            view: _T = end.value
     # A leader's state is ahead of what is committed. Either the commit follows, or the state is rebuilt.
     reply = await stale_query()
     if isinstance(reply.value, Refusal):

@@ -90,6 +90,9 @@ _ROWS_START: Final = _LAST_OUTCOME.size
 _ROWS_BYTES: Final = ROWS_KEPT * _ROW.size
 _WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value, LedgerOutcome.MADE_UP.value})
 _MISSED: Final = (LedgerOutcome.NO_LEADER.value, LedgerOutcome.DEADLINE.value, LedgerOutcome.REFUSED.value)
+_DUE_OUTCOMES: Final = {
+    each.value: each for each in LedgerOutcome if each not in (LedgerOutcome.MADE_UP, LedgerOutcome.PASSED_OVER)
+}
 _IS_SKIP: Final = bytes(outcome != _PADDING and outcome not in _WITH_RUN for outcome in range(256))
 _OUTCOME_OFFSET: Final = _ROW.size - RUN_ID_BYTES - 1
 _NO_RUN: Final = RunId(bytes(RUN_ID_BYTES))
@@ -121,16 +124,18 @@ def rows(ledger: bytes) -> Iterator[LedgerRow]:
 
 def latest(ledger: bytes) -> tuple[LedgerOutcome | None, int]:
     """The outcome and the time of the latest instant that was due. Make-ups of earlier instants do not count."""
-    made_up = set()
-    for start in reversed(range(_ROWS_START, len(ledger), _ROW.size)):
+    made_up: tuple[int, ...] = ()
+    start = len(ledger) - _ROW.size
+    while start >= _ROWS_START:  # the first row usually ends it, and a `range` would cost as much as that row
         low, high, _, outcome, tail = _ROW.unpack_from(ledger, start)
+        instant = high << 32 | low if outcome in _WITH_RUN else int.from_bytes(tail)
+        if outcome in _DUE_OUTCOMES:
+            return LedgerOutcome.MADE_UP if instant in made_up else _DUE_OUTCOMES[outcome], instant
         if outcome == _PADDING:
             break
-        instant = high << 32 | low if outcome in _WITH_RUN else int.from_bytes(tail)
         if outcome == LedgerOutcome.MADE_UP:
-            made_up.add(instant)
-        elif outcome != LedgerOutcome.PASSED_OVER:
-            return LedgerOutcome.MADE_UP if instant in made_up else LedgerOutcome(outcome), instant
+            made_up += (instant,)
+        start -= _ROW.size
     return None, NEVER
 
 

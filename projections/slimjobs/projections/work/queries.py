@@ -32,12 +32,16 @@ def failed_schedules(state: State, job: str) -> Iterator[tuple[Schedule, Unmet]]
 
     The schedule of an external caller is never among them, because `mark_unmet` does not record its failures.
     """
-    for schedule, owed in owing_schedules(state, job):
-        if schedule.is_paused:
-            continue
-        failure = owed.failure
+    for schedule, _ in owing_schedules(state, job):
+        failure = failure_of(state, schedule)
         if failure is not None:
             yield schedule, failure
+
+
+def failure_of(state: State, schedule: Schedule) -> Unmet | None:
+    """The latest failed time of a schedule; None unless it is among the `failed_schedules`."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    return None if owed is None or schedule.is_paused else owed.failure
 
 
 def has_failed_schedule(state: State, job: str) -> bool:

@@ -9,7 +9,7 @@ it is described from its row and from the work that it has left undone. For exam
 
 from __future__ import annotations
 
-from functools import cache, partial
+from functools import cache
 from typing import Final
 
 from msgspec.structs import replace
@@ -22,6 +22,7 @@ from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH
 from slimjobs.core.machine.alerts.sightings import Sighting
 from slimjobs.core.machine.attention.extent import OF_OWED_TIMES, make_up_command, schedule_of
+from slimjobs.core.machine.stepping import UNLIMITED, at_once
 from slimjobs.eventlog.events.faults import Fault, FaultOutcome, ReportedFault
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.parameters import aliases_to_send
@@ -38,7 +39,7 @@ class FaultDescriber:
         self._state = state
         self._outcomes = outcomes
         self._default_time_zone = default_time_zone
-        self._make_up_command = cache(partial(make_up_command, state))
+        self._make_up_command = cache(lambda job: at_once(make_up_command(state, job, UNLIMITED)))
 
     def ended_fault(self, fault: AnyFault) -> Fault:
         entry = self._basic_entry(fault)
@@ -119,7 +120,7 @@ class FaultDescriber:
             page = f"{run.job}/{run.id}"
             return replace(entry, remedy=described.remedy, page=page, failed_run=run, schedule=failures.schedule)
         # A job's fault can cover the schedules of many customers. Send the alias of the one that the text is about.
-        schedule = self._only_if_aliased(schedule_of(state, described.job, described.subject))
+        schedule = self._only_if_aliased(at_once(schedule_of(state, described.job, described.subject, UNLIMITED)))
         return replace(entry, remedy=described.remedy, page=_page(described), schedule=schedule)
 
     def _only_if_aliased(self, schedule: ScheduleId | None) -> ScheduleId | None:

@@ -27,6 +27,7 @@ from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.core.machine.attention.schedules import first_missed_at, missed_with_settling_run, possibly_missed
 from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import Holdups
+from slimjobs.core.machine.stepping import at_once
 from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
@@ -55,7 +56,7 @@ class SightingFinder:
 
     def images_not_pulled(self) -> Iterator[AttentionEntry]:
         """These faults often pass within a minute, so the caller times them first. `find` leaves them out."""
-        return (each for each in self._entries.of_queues if each.kind == AttentionKind.IMAGE_NOT_PULLED)
+        return (each for each in at_once(self._entries.of_queues()) if each.kind == AttentionKind.IMAGE_NOT_PULLED)
 
     def find(
         self, holdups: Holdups, findings: Iterable[AttentionEntry], from_history: Iterable[AttentionEntry] | None
@@ -86,7 +87,7 @@ class SightingFinder:
         paused = (each for each in self._state.schedules.by_id.values() if each.is_paused)
         redacted = replace(holdups, reasons=tuple((run, _REDACTED_REASON) for run, _ in holdups.reasons))
         within_retention = (each for each in from_history if (each.at or 0) >= self._kept_since)
-        return self._entries.items(chain(unpaused, paused), redacted, findings, within_retention)
+        return filter(None, self._entries.items(chain(unpaused, paused), redacted, findings, within_retention))
 
     def _fault_sighting(self, item: AttentionItem, skip_keys: Mapping[ScheduleId, str]) -> Sighting | None:
         """None if another sighting stands for this fault."""

@@ -27,5 +27,7 @@ Begin with `listing`, which builds the response for one caller from two parts:
 `extent` then adds how many of a job's schedules are affected, and `shortening` applies the caller's limit. `lasting`
 selects the entries that may be intended, which the alerts send only after a day.
 
+A request reads all this in steps, between which the state may change (`machine.stepping`). The alerts read it at once.
+
 Late work takes the most code. Read `grace` for the formula, and `lateness` for the search that applies it.
 """

@@ -9,6 +9,7 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.item import AttentionItem, item_of
 from slimjobs.core.machine.attention.remedies import Remedies
+from slimjobs.core.machine.stepping import VISITS_PER_JOB, StepBudget, Steps, at_once, remaining_schedules
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
@@ -16,7 +17,7 @@ from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.outcomes import Outcome
 from slimjobs.projections.work.owed import Cause, Unmet
-from slimjobs.projections.work.queries import failed_schedules
+from slimjobs.projections.work.queries import failure_of
 
 
 def failure_entry(job: str, run: str, ended_at: int) -> AttentionEntry:
@@ -32,14 +33,17 @@ class Failures:
     `kept_since`: the history has the runs that ended since then (Unix ms).
     """
 
-    def __init__(self, state: State, viewer: Rights, jobs: Collection[str], kept_since: int) -> None:
+    def __init__(
+        self, state: State, viewer: Rights, jobs: Collection[str], kept_since: int, budget: StepBudget
+    ) -> None:
+        self._budget = budget
         self._state = state
         self._viewer = viewer
         self._jobs = jobs
         self._kept_since = kept_since
         self._remedies = Remedies(state, viewer, kept_since)
 
-    def items(self, from_history: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
+    def items(self, from_history: Iterable[AttentionEntry]) -> Iterator[AttentionItem | None]:
         """The failure of each job's last run, then the first of each job's schedules, then the warnings.
 
         A job can have both failures, and they can be of the same run.
@@ -50,13 +54,18 @@ class Failures:
             if (failure := self.latest(job)) is not None:
                 describe = partial(failure_entry, job, run_id_text(failure.run), failure.at)
                 listed[job] = AttentionItem(AttentionKind.RUN_FAILED, True, job, failure.at, describe)
-        yield from listed.values()
-        if state.owed.by_id:
-            yield from filter(None, map(self._of_schedules, state.schedules.by_job))
+            yield from self._budget.spend(VISITS_PER_JOB)
+        for item in listed.values():
+            yield item
+            yield from self._budget.spend(VISITS_PER_JOB)
+        for job in list(state.schedules.by_job) if state.owed.by_id else ():
+            yield from self._of_schedules(job)
+            yield from self._budget.spend(VISITS_PER_JOB)
         for job in self._jobs if self._viewer.has_role else ():
             last = self._visible(job, state.work.of(job).ended_last)
             if last is not None and last.warning and job not in listed:
                 yield item_of(self._warning(job, last))
+            yield from self._budget.spend(VISITS_PER_JOB)
 
     def unknown_jobs(self) -> set[str]:
         """The jobs whose last run only the history knows."""
@@ -75,37 +84,52 @@ class Failures:
         return access.may_use_job(self._state, self._viewer, Right.READ, job)
 
     def _is_public_at(self, job: str, at: int) -> bool:
+        if self._viewer.has_role:
+            return True
         version = self._state.definition_for(job)
         private_until = None if version is None else self._state.work.of(version.name).private_until
-        return self._viewer.has_role or private_until is None or at > private_until
+        return private_until is None or at > private_until
 
-    def _of_schedules(self, job: str) -> AttentionItem | None:
+    def _of_schedules(self, job: str) -> Iterator[AttentionItem | None]:
         """The first failure of a schedule that later runs of the job have not settled."""
-        schedule, failure = next(failed_schedules(self._state, job), (None, None))
-        if (
-            schedule is None
-            or failure is None
-            or not (self._may_read(job) and self._is_public_at(job, failure.ended_at))
-        ):
-            return None
-        describe = partial(self.of_schedule, schedule, failure)
-        return AttentionItem(AttentionKind.RUN_FAILED, True, job, failure.ended_at, describe, schedule.schedule)
+        for schedule in remaining_schedules(self._state, job):
+            failure = failure_of(self._state, schedule)
+            if failure is None:
+                yield from self._budget.spend()
+                continue
+            if self._may_read(job) and self._is_public_at(job, failure.ended_at):
+                describe = partial(self.of_schedule, schedule, failure)
+                yield AttentionItem(AttentionKind.RUN_FAILED, True, job, failure.ended_at, describe, schedule.schedule)
+            return
 
-    def count_failing_schedules(self, job: str) -> int:
-        return sum(self._is_public_at(job, failure.ended_at) for _, failure in failed_schedules(self._state, job))
+    def count_failing_schedules(self, job: str) -> Steps[tuple[int, tuple[Schedule, Unmet] | None]]:
+        """Returns their number, and the one that began to fail last.
 
-    def newest_failing_schedule(self, job: str) -> tuple[Schedule, Unmet]:
-        """The one that began to fail last. Among equals it is that of the last failure, whose details are known."""
+        Among equals, that is the schedule of the last failure, whose details are known.
+        """
         state = self._state
         failures = state.faults.failures.get(job)
         last_run = None if failures is None else failures.last.run
+        count = 0
+        newest = None
+        highest_newness = 0, False
+        for schedule in remaining_schedules(state, job):
+            failure = failure_of(state, schedule)
+            if failure is not None:
+                count += self._is_public_at(job, failure.ended_at)
+                unmet = state.owed.by_id[schedule.schedule].unmet()
+                newness = min(each.ended_at for each in unmet if each.cause is Cause.FAILED), failure.run == last_run
+                if newest is None or newness > highest_newness:
+                    newest = schedule, failure
+                    highest_newness = newness
+            yield from self._budget.spend()
+        return count, newest
 
-        def newness(failing: tuple[Schedule, Unmet]) -> tuple[int, bool]:
-            schedule, failure = failing
-            unmet = state.owed.by_id[schedule.schedule].unmet()
-            return min(each.ended_at for each in unmet if each.cause is Cause.FAILED), failure.run == last_run
-
-        return max(failed_schedules(state, job), key=newness)
+    def newest_failing_schedule(self, job: str) -> tuple[Schedule, Unmet]:
+        """The one that began to fail last."""
+        _, newest = at_once(self.count_failing_schedules(job))
+        assert newest is not None, "the job has no failing schedule"
+        return newest
 
     def of_schedule(self, schedule: Schedule, failure: Unmet) -> AttentionEntry:
         """The entry of a schedule whose run for an instant has failed."""

@@ -21,7 +21,6 @@ from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.machine.attention.hooks import HookRefusals
-from slimjobs.core.machine.attention.schedules import count_missed
 from slimjobs.core.machine.attention.stuck_runs import StuckRuns
 from slimjobs.core.machine.attention.unreachable_members import UnreachableMembers
 from slimjobs.core.machine.cluster.members import Members
@@ -30,7 +29,6 @@ from slimjobs.core.machine.inputs import AttentionReported, ConfigurationAccepte
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.known import KnownProblems
-from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.raft import Raft, Role
 
 MAX_PER_KIND: Final = 20
@@ -70,7 +68,6 @@ class Findings:
         self._problems = problems
         self._by_source: dict[str, tuple[AttentionEntry, ...]] = {}
         self._configuration = ConfigurationAccepted(frozenset(), 0)
-        self._missed_schedules = StateCache(count_missed)
         self._alert_problems: tuple[AttentionEntry, ...] = ()
         self._alert_problems_expire_ns = 0
 
@@ -155,10 +152,6 @@ class Findings:
     def faults(self, now: Now) -> list[AttentionEntry]:
         """The faults among `of_cluster`, except `Problems`, which have their own metric and log messages."""
         return [each for each in self.of_cluster(now) if each.is_fault and each.kind != AttentionKind.PROBLEM]
-
-    def count_faults(self, now: Now) -> int:
-        """The `faults` and the schedules with a missed time. The metric `slimfaas_jobs_faults` adds the late jobs."""
-        return len(self.faults(now)) + self._missed_schedules(self._journal.state)
 
     def _own_entries(self, now: Now) -> Iterator[AttentionEntry]:
         state = self._journal.state

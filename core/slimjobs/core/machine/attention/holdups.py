@@ -12,6 +12,7 @@ from slimjobs.core.machine.attention.lateness import find_late
 from slimjobs.core.machine.attention.pace import MINUTE_MS
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import Holdups
+from slimjobs.core.machine.stepping import UNLIMITED
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Raft, Role
@@ -68,8 +69,8 @@ class HoldupTracker:
         return bool(late and late - self._late_work((outage,), now_ms))
 
     def _late_work(self, outages: tuple[Interval, ...], now_ms: int) -> set[str]:
-        found = find_late(moment_of(self._journal.state, Holdups((), outages), now_ms))
-        return {each.job for each in found if each.is_fault or each.may_be_worker}
+        found = find_late(moment_of(self._journal.state, Holdups((), outages), now_ms), UNLIMITED)
+        return {each.job for each in filter(None, found) if each.is_fault or each.may_be_worker}
 
     def holdups(self, now_ms: int) -> Holdups | None:
         """The recent outages, and for each job the oldest run that is held up, with the reason.

@@ -19,6 +19,7 @@ class AttentionItem(NamedTuple):
     at: int
     """The entry's time (Unix ms), or 0 if it has none."""
     describe: Callable[[], AttentionEntry]
+    """It reads the state, so call it in the step that has yielded the item."""
     schedule: ScheduleId | None = None
     """The schedule that has failed, was skipped or is paused."""
     may_be_worker: bool = False

@@ -40,13 +40,16 @@ BACKLOG_SHRINK_MS: Final = DAY_MS
 """A backlog is catching up if it has shrunk within its usual time plus this. Load often varies with the time of day."""
 
 
-def find_late_times(moment: Moment, waits: Waits, schedule: Schedule, owed: Owed) -> list[Late]:
-    """The oldest time of the schedule's backlog and its oldest unmet time, as far as they are late."""
-    state = moment.state
+def may_be_late(moment: Moment, schedule: Schedule, owed: Owed) -> bool:
+    """A quick check, which rules out most schedules."""
     if moment.now_ms - owed.oldest < NOTICE_AFTER_MS:
-        return []  # nothing is old enough to be late. Most schedules end here
-    if is_lateness_tolerated(schedule) or _is_listed_as_failed_or_skipped(state, owed):
-        return []
+        return False
+    return not (is_lateness_tolerated(schedule) or _is_listed_as_failed_or_skipped(moment.state, owed))
+
+
+def find_late_times(moment: Moment, waits: Waits, schedule: Schedule, owed: Owed) -> list[Late]:
+    """For a schedule that `may_be_late`: the oldest time of its backlog and its oldest unmet time, if they are late."""
+    state = moment.state
     version = state.definition_for(schedule.job)
     if version is None:
         return []

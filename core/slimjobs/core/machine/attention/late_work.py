@@ -20,6 +20,7 @@ from slimjobs.core.machine.attention.lateness import find_late
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.problems.stalled_work import DEPENDENCY_WAIT_MS
 from slimjobs.core.machine.requests.queries import Holdups
+from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.core.redaction import wait_detail
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
@@ -56,24 +57,32 @@ class LateEntries:
         self._viewer = viewer
         self._now_ms = now_ms
         self._remedies = Remedies(state, viewer, kept_since)
+        self._described: dict[str, AttentionEntry] = {}
+        """By job, the entry of the worst work, if an earlier step has found that work."""
 
-    def items(self, others: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
+    def items(self, others: Iterable[AttentionEntry], budget: StepBudget) -> Iterator[AttentionItem | None]:
         """An item for each late job, sorted by name. `others` are the caller's other entries, which may explain one."""
         watch = self._state.conditions.get("Jobs")  # the leader's watch of the orchestrator
         if self._viewer.has_role and watch is not None and watch.detail:
             return  # the watch has failed, so no run can start or end. A caller with a role sees that as a problem
-        worst, late_runs = self._find_by_job(others)
+        worst, late_runs = yield from self._find_by_job(others, budget)
         for late in sorted(worst, key=lambda late: late.job):
             describe = partial(self._entry, late)
             item = AttentionItem(AttentionKind.WORK_LATE, late.is_fault, late.job, late.since, describe)
             yield item._replace(may_be_worker=late.may_be_worker, late_runs=late_runs.get(late.job, ()))
 
-    def _find_by_job(self, others: Iterable[AttentionEntry]) -> tuple[Collection[Late], dict[str, list[RunId]]]:
+    def _find_by_job(
+        self, others: Iterable[AttentionEntry], budget: StepBudget
+    ) -> Steps[tuple[Collection[Late], dict[str, list[RunId]]]]:
         """Returns the most serious late work of each job, and by job all active runs whose lateness is a fault."""
         explained = {each.job for each in others if each.kind in _KINDS_THAT_EXPLAIN_LATENESS}
         worst: dict[str, Late] = {}
         late_runs: dict[str, list[RunId]] = {}
-        for late in find_late(self._moment):
+        for late in find_late(self._moment, budget):
+            if late is None:  # the step ends, and the runs that were found may be gone in the next one
+                self._described = {job: self._entry(each) for job, each in worst.items()}
+                yield
+                continue
             if late.is_fault and late.run is not None and late.run in self._state.active:
                 late_runs.setdefault(late.job, []).append(late.run)
             is_worse = late.job not in worst or self._seriousness(late) > self._seriousness(worst[late.job])
@@ -81,6 +90,7 @@ class LateEntries:
                 continue
             if self._may_see(late) and not self._awaits_listed_dependency(late):
                 worst[late.job] = late
+                self._described.pop(late.job, None)
         return worst.values(), late_runs
 
     def _seriousness(self, late: Late) -> tuple[bool, bool, bool, int]:
@@ -108,6 +118,8 @@ class LateEntries:
         return any(not each.ready and self._now_ms - each.since >= DEPENDENCY_WAIT_MS for each in known)
 
     def _entry(self, late: Late) -> AttentionEntry:
+        if late.job in self._described:
+            return self._described[late.job]
         severity = AttentionSeverity.FAULT if late.is_fault else AttentionSeverity.NOTICE
         since = utc_offset_seconds(late.since)
         lead = f"its work has not moved since {since}" if late.schedule is None else f"its work for {since} is not done"

@@ -25,10 +25,12 @@ from typing import Final
 
 from slimjobs.core.machine.attention.grace import Late, Moment, is_lateness_tolerated
 from slimjobs.core.machine.attention.late_runs import late_group, late_program, late_queued, next_item, schedule_of
-from slimjobs.core.machine.attention.late_times import find_late_times
+from slimjobs.core.machine.attention.late_times import find_late_times, may_be_late
 from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.core.machine.attention.waits import Waits
 from slimjobs.core.machine.attention.workers import as_worker, is_working, may_be_worker
+from slimjobs.core.machine.state_cache import state_key
+from slimjobs.core.machine.stepping import StepBudget, still_in
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import Queue, Run, State, unpack_tombstone
 from slimjobs.projections.work.outcomes import WORK_LEVEL
@@ -42,8 +44,11 @@ A lane has the queued runs of one job that have the same dependencies.
 DELETED_RUN_END_MS: Final = HOUR_MS
 """A deleted run keeps its slot until its process is gone. If that takes this long, runs behind it count as stalled."""
 
+VISITS_PER_JUDGEMENT: Final = 12
+"""Judging a schedule or a queue, and describing the result, counts as so many visits of a step."""
 
-def find_late(moment: Moment) -> Iterator[Late]:
+
+def find_late(moment: Moment, budget: StepBudget) -> Iterator[Late | None]:
     """All late work, possibly several items for one job.
 
     Below `WORK_LEVEL` nothing is found, because the state cannot tell late work from slow work.
@@ -53,15 +58,30 @@ def find_late(moment: Moment) -> Iterator[Late]:
         return
     late_active = _late_active_runs(moment)
     waits = Waits(moment, _overstaying_runs(moment, late_active))
-    for schedule, owed in state.owed.by_id.items():
-        yield from find_late_times(moment, waits, state.schedules.by_id[schedule], owed)
+    judged_state = state_key(state)
+    yield from _late_times(moment, waits, budget)
+    if state_key(state) != judged_state:  # some of these runs may have ended
+        late_active = _late_active_runs(moment)
+        waits = Waits(moment, _overstaying_runs(moment, late_active))
     blockers = _runs_that_block_others(state, waits)
     for run, late in late_active:
         if run.stop is None:  # `stuck_runs` reports a run that was told to stop and does not
             yield _downgrade_if_harmless(moment, waits, blockers, run, late)
-    for queue in state.waiting_queues():
+    for queue in still_in(state.queues, (each.name for each in state.waiting_queues())):
         runs = chain(_first_run_of_each_lane(state, queue), _delayed_runs(moment, queue))
         yield from filter(None, (late_queued(moment, waits, queue, each) for each in runs))
+        yield from budget.spend(VISITS_PER_JUDGEMENT)
+
+
+def _late_times(moment: Moment, waits: Waits, budget: StepBudget) -> Iterator[Late | None]:
+    state = moment.state
+    for schedule in still_in(state.schedules.by_id, state.owed.by_id):
+        owed = state.owed.by_id.get(schedule.schedule)
+        if owed is not None and may_be_late(moment, schedule, owed):
+            yield from find_late_times(moment, waits, schedule, owed)
+            yield from budget.spend(VISITS_PER_JUDGEMENT)
+        else:
+            yield from budget.spend()
 
 
 def _late_active_runs(moment: Moment) -> list[tuple[Run, Late]]:

@@ -1,23 +1,28 @@
-"""Builds the list of what needs attention for one caller."""
+"""Builds the list of what needs attention for one caller, and counts the faults. Both work in steps (`stepping`)."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
-from typing import Final
+from collections.abc import Callable, Collection, Iterable, Iterator
+from functools import partial
+from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import DismissJob
 from slimjobs.core.machine.attention.extent import Extent
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
+from slimjobs.core.machine.attention.schedules import count_missed
 from slimjobs.core.machine.attention.service import service_entries
 from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import AttentionList, Holdups, ShowAttention
 from slimjobs.core.machine.requests.reads import ReadContext
-from slimjobs.eventlog.events.roles import ADMINISTRATOR
+from slimjobs.core.machine.state_cache import state_key
+from slimjobs.core.machine.stepping import StepBudget, Steps, at_once, remaining_schedules
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, Right
 from slimjobs.projections.state import State
 
 MAX_LISTED: Final = 100
@@ -30,29 +35,71 @@ _SUMMARIES: Final[dict[str, tuple[str, str]]] = {
 }
 """The kinds to which `MAX_LISTED` applies, with the text and the remedy of the entry that counts the rest."""
 
+_T = TypeVar("_T")
 
-def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since: int) -> AttentionList:
+
+def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since: int) -> Steps[AttentionList]:
     """Faults come before notices. Among each, those of the service come first, and then the jobs by name.
 
     `kept_since`: the history has the runs that ended since then (Unix ms).
     """
+    search = partial(_find_entries, query, ctx, node, kept_since)
+    entries = yield from _confirmed(ctx.state, search, lambda found: any(each.is_fault for each in found))
+    return AttentionList(tuple(entries))
+
+
+def count_faults(
+    state: State, holdups: Holdups | None, findings: Collection[AttentionEntry], now_ms: int, budget: StepBudget
+) -> Steps[int]:
+    """The schedules with a missed time. With the leader's `holdups`, also the jobs with the fault `WorkLate`."""
+
+    def search() -> Steps[int]:
+        count = yield from count_missed(state, budget)
+        if holdups is None:
+            return count
+        for item in StateEntries(state, ADMINISTRATOR, now_ms, 0, budget).late_work(holdups, findings):
+            if item is None:
+                yield
+            else:
+                count += item.is_fault
+        return count
+
+    return _confirmed(state, search, bool)
+
+
+def _confirmed(state: State, search: Callable[[], Steps[_T]], has_fault: Callable[[_T], bool]) -> Steps[_T]:
+    """Repeats a search that has found no fault while the state was changing.
+
+    Say a late run fails after the failures were read, and before the late work is. The search then sees neither fault.
+    It is repeated only once, since the state of a busy node changes all the time.
+    """
+    began_with = state_key(state)
+    found = yield from search()
+    if has_fault(found) or state_key(state) == began_with:
+        return found
+    return (yield from search())
+
+
+def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since: int) -> Steps[list[AttentionEntry]]:
+    state = ctx.state
+    budget = ctx.budget
     of_service = service_entries(ctx, query.findings, query.rights, node)
-    of_state = StateEntries(ctx.state, query.rights, ctx.now_ms, kept_since)
-    schedules = (each for job in ctx.state.schedules.by_job for each in ctx.state.schedules.of(job))
+    yield from budget.spend(len(state.schedules.by_id))  # for the search for problems
+    of_state = StateEntries(state, query.rights, ctx.now_ms, kept_since, budget)
+    schedules = (each for job in list(state.schedules.by_job) for each in remaining_schedules(state, job))
     items = of_state.items(schedules, query.holdups or Holdups(), of_service, query.failures)
+    listed = yield from _capped(_without_repeated_failures(items))
     entries = [
         *(each for each in (*query.failures, *of_service) if not each.job),
-        *_capped(_without_repeated_failures(items)),
+        *listed,
         *(each for each in of_service if each.job),
     ]
     entries.sort(key=lambda each: (not each.is_fault, each.job, each.kind == AttentionKind.WORK_LATE))
-    extent = Extent(ctx.state, query.rights, of_state.failures)
-    return AttentionList(tuple(extent.add_to(entries)))
-
-
-def count_late_jobs(state: State, holdups: Holdups, findings: Iterable[AttentionEntry], now_ms: int) -> int:
-    """The number of jobs for which an administrator's list has the fault `WorkLate`."""
-    return sum(each.is_fault for each in StateEntries(state, ADMINISTRATOR, now_ms, 0).late_work(holdups, findings))
+    entries = yield from Extent(state, query.rights, of_state.failures, budget).add_to(entries)
+    if query.rights.has_role:
+        return entries
+    still_public = set(access.usable_jobs(state, query.rights, Right.SEE, {each.job for each in entries}))
+    return [each for each in entries if not each.job or each.job in still_public]
 
 
 def notices_to_dismiss(
@@ -70,14 +117,15 @@ def notices_to_dismiss(
     of_state = StateEntries(state, command.rights, now_ms, kept_since)
     paused = (each for each in state.schedules.of(command.job) if each.is_paused)
     items = of_state.items(paused, Holdups(holdups.reasons if holdups else ()), (), ())
-    return tuple(_capped(each for each in items if each.job == command.job and is_lasting(each)))
+    lasting = (each for each in filter(None, items) if each.job == command.job and is_lasting(each))
+    return tuple(at_once(_capped(lasting)))
 
 
-def _without_repeated_failures(items: Iterable[AttentionItem]) -> Iterator[AttentionItem]:
+def _without_repeated_failures(items: Iterable[AttentionItem | None]) -> Iterator[AttentionItem | None]:
     """Keeps the failure of a schedule only if it has a run, and neither its job nor that run is listed already."""
     jobs, runs = set[str](), set[str]()
     for item in items:
-        if item.kind == AttentionKind.RUN_FAILED:
+        if item is not None and item.kind == AttentionKind.RUN_FAILED:
             run = item.describe().subject
             if item.schedule is None:
                 jobs.add(item.job)
@@ -87,19 +135,23 @@ def _without_repeated_failures(items: Iterable[AttentionItem]) -> Iterator[Atten
         yield item
 
 
-def _capped(items: Iterable[AttentionItem]) -> Iterator[AttentionEntry]:
+def _capped(items: Iterable[AttentionItem | None]) -> Steps[list[AttentionEntry]]:
+    entries = []
     selections = defaultdict[tuple[str, bool], _Selection](_Selection)
     for item in items:
-        if item.kind in _SUMMARIES:
+        if item is None:
+            yield
+        elif item.kind in _SUMMARIES:
             selections[item.kind, item.is_fault].add(item)
         else:
-            yield item.describe()
+            entries.append(item.describe())
     for (kind, is_fault), selection in selections.items():
-        yield from selection.entries()
+        entries += selection.entries()
         if (unlisted := selection.total - MAX_LISTED) > 0:
             text, remedy = _SUMMARIES[kind]
             severity = AttentionSeverity.FAULT if is_fault else AttentionSeverity.NOTICE
-            yield AttentionEntry(kind, severity, f"{unlisted} more {text}", remedy, similar_count=unlisted)
+            entries.append(AttentionEntry(kind, severity, f"{unlisted} more {text}", remedy, similar_count=unlisted))
+    return entries
 
 
 class _Selection:
@@ -108,19 +160,19 @@ class _Selection:
     def __init__(self) -> None:
         self.total = 0
         self._count_by_job: dict[str, int] = {}
-        self._firsts: list[AttentionItem] = []
-        self._further: list[AttentionItem] = []
+        self._firsts: list[AttentionEntry] = []
+        self._further: list[AttentionEntry] = []
 
     def add(self, item: AttentionItem) -> None:
         self.total += 1
         if item.job in self._count_by_job:
             self._count_by_job[item.job] += 1
             if len(self._further) < MAX_LISTED:
-                self._further.append(item)
+                self._further.append(item.describe())
         elif len(self._firsts) < MAX_LISTED:
             self._count_by_job[item.job] = 1
-            self._firsts.append(item)
+            self._firsts.append(item.describe())
 
     def entries(self) -> Iterator[AttentionEntry]:
-        for item in [*self._firsts, *self._further][:MAX_LISTED]:
-            yield replace(item.describe(), similar_count=self._count_by_job[item.job])
+        for entry in [*self._firsts, *self._further][:MAX_LISTED]:
+            yield replace(entry, similar_count=self._count_by_job[entry.job])

@@ -38,7 +38,7 @@ def _count_instants(timetables: TimetableCache, timing: Timing, first_ms: int, l
 
 
 class Pace:
-    """The usual times and graces in one state, which must not change while this is in use."""
+    """The usual times and graces in one state. It keeps the definitions, so use it for only one read."""
 
     def __init__(self, state: State) -> None:
         self._state = state

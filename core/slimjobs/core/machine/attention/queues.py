@@ -8,6 +8,7 @@ from functools import partial
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.remedies import Remedies
+from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
@@ -15,21 +16,28 @@ from slimjobs.projections.state import State
 from slimjobs.projections.views import PoolStatus, Restriction, RunStatus
 
 
-def job_entries(state: State, job: str, viewer: Rights, remedies: Remedies) -> Iterator[AttentionEntry]:
+def job_entries(
+    state: State, job: str, viewer: Rights, remedies: Remedies, budget: StepBudget
+) -> Steps[list[AttentionEntry]]:
     """The entries for a definition that cannot pull its image, or is overdue, paused or limited."""
     fault = partial(AttentionEntry, severity=AttentionSeverity.FAULT, job=job)
+    entries = []
     if run := next(_runs_without_image(state, job, viewer), ""):
         text = "its image cannot be pulled"
-        yield fault(AttentionKind.IMAGE_NOT_PULLED, text=text, remedy=f"slimjobs show {run}", subject=run)
+        entries.append(fault(AttentionKind.IMAGE_NOT_PULLED, text=text, remedy=f"slimjobs show {run}", subject=run))
     if (since := state.health.of(job).overdue_since) >= 0:
         text = f"overdue since {utc_offset_seconds(since)}"
-        yield fault(AttentionKind.JOB_OVERDUE, text=text, remedy=remedies.for_overdue(job), at=since)
+        remedy = yield from remedies.for_overdue(job, budget)
+        entries.append(fault(AttentionKind.JOB_OVERDUE, text=text, remedy=remedy, at=since))
     if (pause := state.restrictions.pauses.get(job)) is not None:
         text = _restriction_text(pause, viewer)
-        yield fault(AttentionKind.QUEUE_PAUSED, text=text, remedy=f"slimjobs queue resume {job}", at=pause.until)
+        entries.append(
+            fault(AttentionKind.QUEUE_PAUSED, text=text, remedy=f"slimjobs queue resume {job}", at=pause.until)
+        )
     if (limit := state.restrictions.limits.get(job)) is not None:
         text, remedy = _restriction_text(limit, viewer), f"slimjobs queue limit {job} --remove"
-        yield fault(AttentionKind.QUEUE_LIMITED, text=text, remedy=remedy, at=limit.until)
+        entries.append(fault(AttentionKind.QUEUE_LIMITED, text=text, remedy=remedy, at=limit.until))
+    return entries
 
 
 def pool_entries(pools: Iterable[PoolStatus], viewer: Rights) -> Iterator[AttentionEntry]:

@@ -6,14 +6,14 @@ from typing import NamedTuple
 
 from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.decide import access
+from slimjobs.core.machine.stepping import StepBudget, Steps, remaining_schedules
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Author, schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import Unmet
-from slimjobs.projections.work.queries import owing_schedules
+from slimjobs.projections.work.owed import Pending, Unmet
 
 
 class Remedies(NamedTuple):
@@ -32,19 +32,33 @@ class Remedies(NamedTuple):
             return _run_schedule(schedule)
         return f"slimjobs retry {schedule.job}/{run_id_text(run)}"
 
-    def for_overdue(self, job: str) -> str:
+    def for_overdue(self, job: str, budget: StepBudget) -> Steps[str]:
         """The command for the latest time that the job's schedules owe, or else for a run like their last one."""
         state = self.state
         if not (self.viewer.has_role and access.may_use_job(state, self.viewer, Right.READ, job)):
             return f"slimjobs run {job}"
-        rows = [(each, owed) for each, owed in owing_schedules(state, job) if not each.is_paused]
-        if pending := [next(owed.pending()) for _, owed in rows if owed.packed_pending]:
-            return f"slimjobs show {job}/{run_id_text(min(pending).run)}"
-        if unmet := [(each, owed.unmet()[-1]) for each, owed in rows]:
-            return self.for_time(*max(unmet, key=lambda each: each[1].instant))
-        trusted = (each for each in state.schedules.of(job) if each.author is not Author.EXTERNAL)
-        schedules = [each for each in trusted if bounds.includes(each.plan, state.at)]
-        return _run_schedule(max(schedules, key=lambda each: each.last_fired)) if schedules else f"slimjobs run {job}"
+        oldest_pending: Pending | None = None
+        latest_unmet: tuple[Schedule, Unmet] | None = None
+        last_fired: Schedule | None = None
+        for schedule in remaining_schedules(state, job):
+            owed = state.owed.by_id.get(schedule.schedule)
+            if owed is None or schedule.is_paused:
+                is_later = last_fired is None or schedule.last_fired > last_fired.last_fired
+                if is_later and schedule.author is not Author.EXTERNAL and bounds.includes(schedule.plan, state.at):
+                    last_fired = schedule
+            elif owed.packed_pending:
+                pending = next(owed.pending())
+                oldest_pending = min(pending, oldest_pending or pending)
+            else:
+                unmet = owed.unmet()[-1]
+                if latest_unmet is None or unmet.instant > latest_unmet[1].instant:
+                    latest_unmet = schedule, unmet
+            yield from budget.spend()
+        if oldest_pending is not None:
+            return f"slimjobs show {job}/{run_id_text(oldest_pending.run)}"
+        if latest_unmet is not None:
+            return self.for_time(*latest_unmet)
+        return f"slimjobs run {job}" if last_fired is None else _run_schedule(last_fired)
 
 
 def make_up(schedule: Schedule, instant: int) -> str:

@@ -23,6 +23,7 @@ from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.late_times import has_settling_run
 from slimjobs.core.machine.attention.pace import DAY_MS
 from slimjobs.core.machine.attention.remedies import Remedies, make_up
+from slimjobs.core.machine.stepping import StepBudget, Steps, still_in
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
@@ -60,10 +61,14 @@ def possibly_missed(state: State) -> Iterator[Schedule]:
     return (each for each in state.schedules.by_id.values() if each.missed_at != NEVER or each.schedule in owed)
 
 
-def count_missed(state: State) -> int:
+def count_missed(state: State, budget: StepBudget) -> Steps[int]:
     """The number of schedules whose skip is a fault."""
-    skips = (_skip_to_list(state, each) for each in possibly_missed(state))
-    return sum(skip.is_fault for skip in skips if skip is not None)
+    count = 0
+    for schedule in still_in(state.schedules.by_id, (each.schedule for each in possibly_missed(state))):
+        skip = _skip_to_list(state, schedule)
+        count += skip is not None and skip.is_fault
+        yield from budget.spend()
+    return count
 
 
 def missed_with_settling_run(state: State) -> Iterator[Schedule]:
@@ -82,8 +87,8 @@ def first_missed_at(state: State, schedule: ScheduleId) -> int | None:
 
 
 def schedule_items(
-    state: State, schedules: Iterable[Schedule], remedies: Remedies, now_ms: int
-) -> Iterator[AttentionItem]:
+    state: State, schedules: Iterable[Schedule], remedies: Remedies, now_ms: int, budget: StepBudget
+) -> Iterator[AttentionItem | None]:
     """At most one item for each of these schedules.
 
     Two kinds of pause are not listed. A schedule with an alias belongs to an application, which pauses it on purpose.
@@ -98,6 +103,7 @@ def schedule_items(
             kind = AttentionKind.SCHEDULE_SKIPPED
             describe = partial(_skipped_entry, state, schedule, skip, remedies)
             yield AttentionItem(kind, skip.is_fault, schedule.job, skip.instant, describe, schedule.schedule)
+        yield from budget.spend()
 
 
 def lost_pauses(state: State, jobs: Iterable[str], now_ms: int) -> Iterator[AttentionEntry]:

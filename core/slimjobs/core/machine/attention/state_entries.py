@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import partial
 
 from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.decide import access
@@ -15,6 +14,7 @@ from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_items
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.requests.reads import visible_pools
+from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, still_in
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.projections.runs.listing import existing_definitions
 from slimjobs.projections.schedules.tables import Schedule
@@ -27,15 +27,29 @@ class StateEntries:
     `kept_since`: the history has the runs that ended since then (Unix ms).
     """
 
-    def __init__(self, state: State, viewer: Rights, now_ms: int, kept_since: int) -> None:
+    def __init__(
+        self, state: State, viewer: Rights, now_ms: int, kept_since: int, budget: StepBudget = UNLIMITED
+    ) -> None:
+        self._budget = budget
         self._state = state
         self._viewer = viewer
         self._now_ms = now_ms
         self._kept_since = kept_since
         self._remedies = Remedies(state, viewer, kept_since)
-        jobs = dict.fromkeys(self._allowed(Right.SEE, existing_definitions(state)))
-        self.failures = Failures(state, viewer, jobs, kept_since)
-        self.of_queues = [each for job in jobs for each in job_entries(state, job, viewer, self._remedies)]
+        self._jobs = dict.fromkeys(self._allowed(Right.SEE, existing_definitions(state)))
+        self.failures = Failures(state, viewer, self._jobs, kept_since, budget)
+        self._of_queues: list[AttentionEntry] | None = None
+
+    def of_queues(self) -> Steps[list[AttentionEntry]]:
+        """The entries of jobs that cannot pull their image, or are overdue, paused or limited. They are read once."""
+        if self._of_queues is None:
+            self._of_queues = []
+            for queue in still_in(self._state.queues, self._jobs):
+                self._of_queues += yield from job_entries(
+                    self._state, queue.name, self._viewer, self._remedies, self._budget
+                )
+                yield from self._budget.spend(VISITS_PER_JOB)
+        return self._of_queues
 
     def items(
         self,
@@ -43,8 +57,8 @@ class StateEntries:
         holdups: Holdups,
         of_service: Iterable[AttentionEntry],
         from_history: Iterable[AttentionEntry],
-    ) -> Iterator[AttentionItem]:
-        """The whole list, however long.
+    ) -> Iterator[AttentionItem | None]:
+        """The whole list, however long, with None at the end of each step.
 
         Only these `schedules` are searched for skips and pauses. `of_service` has the findings that may explain late
         work, and `from_history` the failures from before event level 6.
@@ -53,17 +67,19 @@ class StateEntries:
         with_schedules = dict.fromkeys(self._allowed(Right.READ, state.schedules.by_job))
         pools = visible_pools(state, viewer, with_holders=False) if state.pools.pauses else ()
         yield from self.failures.items(from_history)
-        yield from map(item_of, (*self.of_queues, *pool_entries(pools, viewer)))
+        of_queues = yield from self.of_queues()
+        yield from map(item_of, (*of_queues, *pool_entries(pools, viewer)))
         now_ms = max(self._now_ms, state.at)
         visible = (each for each in schedules if each.job in with_schedules)
-        yield from schedule_items(state, visible, self._remedies, now_ms)
+        yield from schedule_items(state, visible, self._remedies, now_ms, self._budget)
         yield from map(item_of, lost_pauses(state, with_schedules, now_ms))
         yield from self.late_work(holdups, of_service)
 
-    def late_work(self, holdups: Holdups, of_service: Iterable[AttentionEntry]) -> Iterator[AttentionItem]:
+    def late_work(self, holdups: Holdups, of_service: Iterable[AttentionEntry]) -> Iterator[AttentionItem | None]:
         """Only the `items` of the kind `WorkLate`."""
+        of_queues = yield from self.of_queues()
         work = LateEntries(self._state, holdups, self._viewer, self._now_ms, self._kept_since)
-        return work.items((*of_service, *self.of_queues))
+        yield from work.items((*of_service, *of_queues), self._budget)
 
     def _allowed(self, right: Right, jobs: Iterable[str]) -> Iterator[str]:
-        return filter(partial(access.may_use_job, self._state, self._viewer, right), jobs)
+        return access.usable_jobs(self._state, self._viewer, right, jobs)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Generator, Iterator
 
 import msgspec
 
 from slimjobs.core.machine.attention.findings import Findings
 from slimjobs.core.machine.attention.holdups import HoldupTracker
-from slimjobs.core.machine.attention.listing import count_late_jobs
+from slimjobs.core.machine.attention.listing import count_faults
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.inputs import Now, QueryRequest, Token
 from slimjobs.core.machine.journal import Journal
@@ -21,6 +21,7 @@ from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.requests.table import QUERIES, QueryContext
 from slimjobs.core.machine.requests.waiters import RunWaiters
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.machine.stepping import UNLIMITED, StepBudget, Steps, at_once
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
@@ -94,6 +95,12 @@ class QueryServer:
 
     def read_locally(self, query: Query, token: Token, dependencies_seen: Collection[str], now: Now) -> Value:
         """The view of this node's state as it is now. Followers use this too."""
+        return at_once(self.read_in_steps(query, token, dependencies_seen, now, UNLIMITED))
+
+    def read_in_steps(
+        self, query: Query, token: Token, dependencies_seen: Collection[str], now: Now, budget: StepBudget
+    ) -> Steps[Value]:
+        """The steps that compute a view. Only the queries in `READ_IN_STEPS` may take more than one."""
         context = QueryContext(
             state=self._journal.state,
             observed=dependencies_seen,
@@ -102,21 +109,24 @@ class QueryServer:
             max_rows=self._memory.view_rows,
             node=self._name,
             kept_since=self._kept_since(now.wall_ms),
-            count_faults=lambda: self._count_faults(now),
+            budget=budget,
+            count_faults=lambda: self._count_faults(now, budget),
             cluster=lambda: self._cluster(now),
             dry_run=lambda each: self._executor.dry_run(each, token, now),
         )
-        return self._memory.admit_view(QUERIES[type(query)].read(query, context))
+        result = QUERIES[type(query)].read(query, context)
+        view = (yield from result) if isinstance(result, Generator) else result
+        return self._memory.admit_view(view)
 
     def _cluster(self, now: Now) -> ClusterView:
         findings, holdups = self._attention.of_cluster(now), self._holdups.holdups(now.wall_ms)
         return msgspec.structs.replace(self._members.view(), findings=findings, holdups=holdups)
 
-    def _count_faults(self, now: Now) -> int:
-        count = self._attention.count_faults(now)
-        if (holdups := self._holdups.holdups(now.wall_ms)) is None:
-            return count
-        return count + count_late_jobs(self._journal.state, holdups, self._attention.of_cluster(now), now.wall_ms)
+    def _count_faults(self, now: Now, budget: StepBudget) -> Steps[int]:
+        of_service = self._attention.faults(now)
+        holdups = self._holdups.holdups(now.wall_ms)
+        of_state = yield from count_faults(self._journal.state, holdups, of_service, now.wall_ms, budget)
+        return len(of_service) + of_state
 
     def _view(self, query: Query, token: Token, dependencies_seen: Collection[str], now: Now) -> Value:
         view = self.read_locally(query, token, dependencies_seen, now)

@@ -15,6 +15,7 @@ from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.core.decide.runs.trigger import undefined_name
 from slimjobs.core.machine.problems.problem import Problem, released_problems
 from slimjobs.core.machine.requests import queries, schedule_search
+from slimjobs.core.machine.stepping import UNLIMITED, StepBudget, Steps
 from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -51,6 +52,8 @@ class ReadContext(msgspec.Struct, frozen=True):
     """Estimates count from this time, or from the log's time if it is 0."""
     max_rows: int | None = None
     """The most queued runs that a status may list with the memory that is free."""
+    budget: StepBudget = UNLIMITED
+    """Tells a read in steps when to yield."""
 
 
 def list_runs(query: queries.ListRuns, ctx: ReadContext) -> RunPage | Refusal:
@@ -94,9 +97,9 @@ def list_schedules(query: queries.ListSchedules, ctx: ReadContext) -> ScheduleLi
     return schedules_of(state, job, query.parameters, query.rights)
 
 
-def search_schedules(query: queries.SearchSchedules, ctx: ReadContext) -> SchedulePage | Refusal:
+def search_schedules(query: queries.SearchSchedules, ctx: ReadContext) -> Steps[SchedulePage | Refusal]:
     refusal = None if query.job is None else _refuse_list(ctx.state, query.rights, Right.READ, query.job)
-    return refusal or schedule_search.page_of_schedules(ctx.state, query, ctx.now_ms)
+    return refusal or (yield from schedule_search.page_of_schedules(ctx.state, query, ctx.now_ms, ctx.budget))
 
 
 def list_fires(query: queries.ListFires, ctx: ReadContext) -> FireList | Refusal:
@@ -139,11 +142,12 @@ def _started_by(state: State, job: str) -> tuple[tuple[str, tuple[str, ...]], ..
     return tuple((key, tuple(sorted(names))) for key, names in starters.items() if names)
 
 
-def show_gauges(query: queries.ShowGauges, ctx: ReadContext, faults: int) -> Gauges:
+def show_gauges(query: queries.ShowGauges, ctx: ReadContext) -> Gauges:
+    """All gauges except the number of faults."""
     state, caller = ctx.state, query.rights
     count = sum(each.kind != AttentionKind.HARMLESS_PROBLEM for each in released_problems(ctx.problems(state)))
     gauges = gauges_of(state, viewer=caller, problems=count)
-    gauges = msgspec.structs.replace(gauges, pools=visible_pools(state, caller, with_holders=False), faults=faults)
+    gauges = msgspec.structs.replace(gauges, pools=visible_pools(state, caller, with_holders=False))
     if (grant := caller.grant) is None or not grant.jobs:
         return gauges
     rows = (each for each in gauges.definitions if each.definition != OTHERS and grant.covers(each.definition))

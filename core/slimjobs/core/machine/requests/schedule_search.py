@@ -20,6 +20,7 @@ from slimjobs.core.configuration.cron.bounds import is_after_end
 from slimjobs.core.decide import access
 from slimjobs.core.machine.attention.extent import make_up_command
 from slimjobs.core.machine.requests.queries import SearchSchedules
+from slimjobs.core.machine.stepping import StepBudget, Steps, remaining_schedules
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author
@@ -94,8 +95,8 @@ def _lists(field: str, number: str) -> bool:
     return number.lstrip("0") in [item.lstrip("0") for item in field.split(",")]
 
 
-def page_of_schedules(state: State, query: SearchSchedules, now_ms: int) -> SchedulePage:
-    """The caller of this function checks the right to `query.job`."""
+def page_of_schedules(state: State, query: SearchSchedules, now_ms: int, budget: StepBudget) -> Steps[SchedulePage]:
+    """The caller of this function checks the right to `query.job`. Only the summaries of `owing` take further steps."""
     viewer = query.rights
     jobs = [] if query.job else sorted(access.usable_jobs(state, viewer, Right.READ, state.schedules.by_job))
     end = query.offset + query.limit
@@ -112,14 +113,13 @@ def page_of_schedules(state: State, query: SearchSchedules, now_ms: int) -> Sche
         if due != NEVER and (next_due is None or due < next_due) and not schedule.is_paused:
             next_due = due
     page = list(islice(chain(*ranks), query.offset, end))
-    owing = dict.fromkeys(each.job for each in page) if query.owing else {}
-    return SchedulePage(
-        rows=tuple(_found(state, each) for each in page),
-        total=total,
-        next_due=next_due,
-        jobs=tuple(jobs[:MAX_JOB_NAMES]),
-        owing=tuple(_owing_job(state, job) for job in owing),
-    )
+    rows = tuple(_found(state, each) for each in page)
+    owing = []
+    if query.owing:
+        yield from budget.spend(total)
+        for job in dict.fromkeys(each.job for each in page):
+            owing.append((yield from _owing_job(state, job, budget)))
+    return SchedulePage(rows=rows, total=total, next_due=next_due, jobs=tuple(jobs[:MAX_JOB_NAMES]), owing=tuple(owing))
 
 
 def _matches(state: State, query: SearchSchedules, jobs: Iterable[str], now_ms: int) -> Iterator[tuple[Schedule, bool]]:
@@ -152,6 +152,10 @@ def _found(state: State, schedule: Schedule) -> FoundSchedule:
     )
 
 
-def _owing_job(state: State, job: str) -> OwingJob:
-    count = sum(_owes_time(state, each) for each in state.schedules.of(job))
-    return OwingJob(job, count, make_up_command(state, job))
+def _owing_job(state: State, job: str, budget: StepBudget) -> Steps[OwingJob]:
+    count = 0
+    for schedule in remaining_schedules(state, job):
+        count += _owes_time(state, schedule)
+        yield from budget.spend()
+    command = yield from make_up_command(state, job, budget)
+    return OwingJob(job, count, command)

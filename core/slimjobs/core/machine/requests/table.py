@@ -5,6 +5,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Iterable
 from functools import reduce
+from inspect import isgeneratorfunction
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import msgspec
@@ -13,6 +14,7 @@ from slimjobs.core.decide import validation
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.machine.attention.listing import show_attention
 from slimjobs.core.machine.requests import queries, reads
+from slimjobs.core.machine.stepping import Steps
 from slimjobs.projections import views
 from slimjobs.projections.metrics.gauges import Gauges
 from slimjobs.projections.schedules.backups import BackupView, backup_view
@@ -28,7 +30,7 @@ class QueryContext(reads.ReadContext, frozen=True, kw_only=True):
     node: str
     kept_since: int
     """The retention keeps the runs that ended since then (Unix ms)."""
-    count_faults: Callable[[], int]
+    count_faults: Callable[[], Steps[int]]
     cluster: Callable[[], queries.ClusterView]
     dry_run: Callable[[queries.CheckTrigger], views.DryRun | Refusal]
     """Only the leader may call it, so its query is never sent as a stale one."""
@@ -39,8 +41,11 @@ class QuerySpec(msgspec.Struct, Generic[Q], frozen=True):
 
     query: type[Q]
     view: type[queries.View]
-    read: Callable[[Q, QueryContext], queries.View | Refusal]
-    """Checks the query's `rights`, unless it is `Privileged`. Must not change the state."""
+    read: Callable[[Q, QueryContext], queries.View | Refusal | Steps[queries.View | Refusal]]
+    """Checks the query's `rights`, unless it is `Privileged`. Must not change the state.
+
+    The node runs a generator function outside the machine's calls, with other work between its steps.
+    """
     validate: Callable[[Q], str] | None
     """What is wrong with the form of a forwarded query. None: only its types are checked."""
     is_local: bool
@@ -56,6 +61,18 @@ def _validate_dry_run(query: queries.CheckTrigger) -> str:
     if len(query.trigger.runs) != 1:
         return "a dry run of other than one run"
     return validation.validate_trigger(query.trigger)
+
+
+def _show_attention(query: queries.ShowAttention, ctx: QueryContext) -> Steps[queries.AttentionList]:
+    return (yield from show_attention(query, ctx, ctx.node, ctx.kept_since))
+
+
+def _show_gauges(query: queries.ShowGauges, ctx: QueryContext) -> Steps[Gauges]:
+    """The counters are read in the first step, so that they belong to the index of the response."""
+    gauges = reads.show_gauges(query, ctx)
+    yield from ctx.budget.spend(len(ctx.state.schedules.by_id) + len(ctx.state.queues))
+    faults = yield from ctx.count_faults()
+    return msgspec.structs.replace(gauges, faults=faults)
 
 
 def _by_type(rows: Iterable[QuerySpec[Any]]) -> dict[type, QuerySpec[Any]]:
@@ -115,7 +132,7 @@ _ROWS: Final = (
     QuerySpec(
         queries.ShowAttention,
         queries.AttentionList,
-        read=lambda query, ctx: show_attention(query, ctx, ctx.node, ctx.kept_since),
+        read=_show_attention,
         validate=None,
         is_local=True,
     ),
@@ -129,7 +146,7 @@ _ROWS: Final = (
     QuerySpec(
         queries.ShowGauges,
         Gauges,
-        read=lambda query, ctx: reads.show_gauges(query, ctx, ctx.count_faults()),
+        read=_show_gauges,
         validate=None,
         is_local=True,
     ),
@@ -142,6 +159,7 @@ _ROWS: Final = (
     ),
 )
 QUERIES: Final = _by_type(_ROWS)
+READ_IN_STEPS: Final = frozenset(row.query for row in QUERIES.values() if isgeneratorfunction(row.read))
 
 # A decoder needs the union of all subclasses. A type checker cannot compute it, and gets the base class.
 if TYPE_CHECKING:

@@ -25,6 +25,8 @@ class WaitChecker:
         self._numbers = {}
         self._queued = {}
         """The name of the definition of each queued run."""
+        self._unscheduled = {}
+        """For each run without a scheduled time: its event, and when it was enqueued."""
         self._seconds_waited = Counter()
 
     def read(self, customers, record):
@@ -38,6 +40,10 @@ class WaitChecker:
                     del self._definitions[event.name]
                 case runs.RunEnqueued():
                     self._read_new_run(customers, event)
+                    if event.scheduled_at is None:
+                        self._unscheduled[event.run] = event, record.at
+                case runs.RunSucceeded(run) if run in self._unscheduled:
+                    self._read_success(customers, *self._unscheduled.pop(run))
                 case runs.RunAdmitted() | runs.RunFailed() | runs.RunDeleted():
                     self._queued.pop(event.run, None)
                 case schedules.JobDismissed(job):
@@ -55,6 +61,11 @@ class WaitChecker:
                 customer.waiting = None
             elif event.scheduled_at is None and event.retry_of is None and _has_input_of(customer, event):
                 self._end_waits([customer], "a run by hand")
+
+    def _read_success(self, customers, event, enqueued_at):
+        """After an outage, a run by hand can come after a time, but before its refusal. Its success does the work."""
+        were_due = (each for each in customers if each.waiting is not None and each.waiting <= enqueued_at)
+        self._end_waits((each for each in were_due if _has_input_of(each, event)), "a success by hand")
 
     def _end_waits(self, customers, cause):
         for customer in customers:

@@ -2,7 +2,7 @@
 
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, LevelRaised
-from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.runs import RunEnqueued, RunSucceeded
 from slimjobs.projections.schedules.inputs import input_matcher, is_by_hand
 from tests.simulation.checkers.invariants import Invariant
 
@@ -18,6 +18,8 @@ class RefusalChecker:
         self._level = 1
         self._definitions = {}
         self._added = {}
+        self._unscheduled = {}
+        """The event and the time of each run that is not for a scheduled time."""
         self._deferred = {}
         """For each schedule, the refused time of which nobody was notified yet."""
 
@@ -30,6 +32,8 @@ class RefusalChecker:
     def read(self, record):
         ended = {}  # the times whose waiting this record ends, by schedule
         for event in record.events:
+            if isinstance(event, RunEnqueued) and event.scheduled_at is None:
+                self._unscheduled[event.run] = event, record.at
             self._read_event(event, ended)
         for event in record.events:
             if isinstance(event, schedules.MakeUpGivenUp):
@@ -88,9 +92,16 @@ class RefusalChecker:
                 return event.is_full
             case ClockReset():
                 return instant > event.to_ms
-            case RunEnqueued() if event.job == added.job and is_by_hand(event):
-                return input_matcher(event, self._definitions[event.definition], self._level)(added.plan.overrides)
+            case RunEnqueued() if is_by_hand(event):
+                return self._has_input_of(added, event)
+            case RunSucceeded(run) if run in self._unscheduled:  # it may be from between the time and its refusal
+                enqueued, enqueued_at = self._unscheduled[run]
+                return enqueued_at >= instant and self._has_input_of(added, enqueued)
         return False
+
+    def _has_input_of(self, added, enqueued):
+        has_input = input_matcher(enqueued, self._definitions[enqueued.definition], self._level)
+        return enqueued.job == added.job and has_input(added.plan.overrides)
 
     def _expired(self, at):
         deadlines = {each: self._added[each].plan.starting_deadline_seconds for each in self._deferred}

@@ -17,6 +17,7 @@ COPY projections projections
 COPY core core
 COPY http http
 COPY deploy/slimjobs deploy/slimjobs
+COPY deploy/compile_lean.py /slimjobs/
 # Removes the build tools, libraries' own tests, and the Kubernetes client's unused parts, which are nearly all of it.
 # Of the descriptions of AWS services, the archiver needs only S3 and those that issue credentials.
 # `AsyncClient` goes too, since the image lacks its extra.
@@ -34,11 +35,13 @@ RUN pip install --no-deps --no-index --no-build-isolation --no-compile . \
 FROM python:3.12-slim
 COPY --from=build /slimjobs /slimjobs
 # MALLOC_ARENA_MAX: otherwise each thread that waits for the API server would keep memory of its own.
+# GLIBC_TUNABLES: nor does a thread keep a cache of freed blocks, whose pages could not be returned to the system.
 # PYTHONNODEBUGRANGES: tracebacks name lines but no columns, which saves a third of a MiB.
-ENV PATH=/slimjobs/bin:$PATH PYTHONDONTWRITEBYTECODE=1 MALLOC_ARENA_MAX=2 PYTHONNODEBUGRANGES=1 SlimData__Directory=/database
+ENV PATH=/slimjobs/bin:$PATH PYTHONDONTWRITEBYTECODE=1 PYTHONNODEBUGRANGES=1 SlimData__Directory=/database \
+    MALLOC_ARENA_MAX=1 GLIBC_TUNABLES=glibc.malloc.tcache_count=0
 # The base image has no bytecode of its standard library. Without this, each start would mostly compile.
-RUN python -m compileall -q --invalidation-mode unchecked-hash -x '/(idlelib|lib2to3|pip|test|tkinter|turtledemo)/' \
-    "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')" /slimjobs/lib \
+RUN python /slimjobs/compile_lean.py "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')" /slimjobs/lib \
+ && rm /slimjobs/compile_lean.py \
  && install --directory --owner=10001 --group=10001 /database
 USER 10001:10001
 EXPOSE 5000 3262

@@ -33,6 +33,7 @@ GATE = (
     "deploy/server/test_mail.py::test_fault_reaches_postfix_and_its_refusal_is_a_problem",
     "release/test_packages.py::test_client_wheel_installs_alone_and_runs_a_job",
     "e2e/test_memory_with_keys.py::test_different_keys_fit_the_pod",
+    "e2e/test_memory_when_idle.py",
     # ESLint and TypeScript. They need npm, so `make test` cannot run them.
     "e2e/dashboard/test_javascript.py::test_new_files_pass",
 )

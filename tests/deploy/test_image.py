@@ -65,8 +65,9 @@ def test_image_runs_unprivileged() -> None:
     names = [name for name, _ in final]
     assert "RUN" not in names[names.index("USER") :]
     variables = " ".join(arguments_of(final, "ENV")).split()
-    assert {"PYTHONDONTWRITEBYTECODE=1", "MALLOC_ARENA_MAX=2", "SlimData__Directory=/database"} <= set(variables)
+    assert {"PYTHONDONTWRITEBYTECODE=1", "MALLOC_ARENA_MAX=1", "SlimData__Directory=/database"} <= set(variables)
     assert "PYTHONNODEBUGRANGES=1" in variables
+    assert "GLIBC_TUNABLES=glibc.malloc.tcache_count=0" in variables
     assert arguments_of(final, "ENTRYPOINT") == ['["slimjobs"]']
     assert arguments_of(final, "CMD") == ['["serve"]']
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator, Mapping
 from importlib.metadata import Distribution, distributions
@@ -23,6 +24,7 @@ from tests.deploy.support.pods import PEER_PORT
 from tests.e2e.containers.support.compose import ComposeProject
 from tests.e2e.containers.support.engines import BUSYBOX, real_engine
 from tests.e2e.support.image import Image, built_image
+from tests.e2e.support.image_environment import image_environment
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, built, one
 from tests.e2e.support.node_pods import container_environment, service_account
 from tests.support.builds import Build
@@ -46,6 +48,22 @@ for module in pkgutil.walk_packages(slimjobs.__path__, "slimjobs."):
     importlib.import_module(module.name)
 from slimjobs.core.orchestrators.kubernetes.api_server.lean_client import kubeconfig_loader
 kubeconfig_loader()
+"""
+PRINT_TEXTS: Final = """
+import click
+from slimjobs.deploy.cli.main import slimjobs
+from slimjobs.http.openapi.document import document
+
+def print_help(command, name, parent):
+    context = command.make_context(name, [], parent, resilient_parsing=True, terminal_width=100)
+    command = context.command  # a lazy command is loaded by now
+    print(command.get_help(context))
+    if isinstance(command, click.Group):
+        for each in command.list_commands(context):
+            print_help(command.get_command(context, each), each, context)
+
+print_help(slimjobs, "slimjobs", None)
+print(document().decode())
 """
 WRITABLE: Final = """
 import os
@@ -167,6 +185,23 @@ def test_startup_compiles_nothing(image: Image) -> None:
     loading = image.run("-v", "-c", IMPORT_ALL, program="python").stderr
     assert "/slimjobs/deploy/__pycache__/entry." in loading
     assert re.findall(r"^# code object from (\S+\.py)$", loading, re.M) == []
+
+
+def test_help_and_openapi_document_equal_those_of_the_source(image: Image) -> None:
+    ordinary = subprocess.run([sys.executable, "-c", PRINT_TEXTS], capture_output=True, text=True, check=True).stdout
+    assert "Usage: slimjobs schedule set" in ordinary
+    assert image.run("-c", PRINT_TEXTS, program="python").stdout == ordinary
+
+
+def test_memory_tests_have_the_variables_and_the_bytecode_of_the_image(image: Image) -> None:
+    program = (
+        "import json, os, trio, slimjobs.projections.fold as fold;"
+        "print([json.__doc__, trio.run.__doc__, fold.apply.__doc__, fold.apply.__annotations__]);"
+        "print([os.environ[each] for each in ('MALLOC_ARENA_MAX', 'GLIBC_TUNABLES', 'PYTHONNODEBUGRANGES')])"
+    )
+    outside = subprocess.check_output([sys.executable, "-c", program], env=image_environment(), text=True)
+    assert outside.startswith("['', '', '', {}]")
+    assert image.run("-c", program, program="python").stdout == outside
 
 
 def test_archiver_has_its_libraries(image: Image) -> None:

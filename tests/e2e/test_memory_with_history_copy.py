@@ -10,7 +10,7 @@ from slimjobs.core.node.history.store.migrations import FIRST_VERSION
 from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading
 from tests.core.node.history.support.month import JOBS, NODE, write_month
 from tests.e2e.support.cgroups import POD_MIB, memory_group
-from tests.e2e.support.limited_pods import AS_IN_THE_IMAGE
+from tests.e2e.support.image_environment import image_environment
 from tests.support.clusters import Cluster
 from tests.support.nodes import configuration
 from tests.support.processes import until
@@ -42,7 +42,7 @@ def test_migration_and_copy_fit_the_pod(tmp_path, record_property):
     settings = {
         "SlimFaas__JobsConfiguration": configuration({JOBS[0]: {"Command": ["/bin/true"]}}),
         "SlimData__SnapshotIntervalEntries": "10",
-        **AS_IN_THE_IMAGE,
+        **image_environment(),
     }
     with Cluster(tmp_path, settings, names=(NODE, "new"), cgroup=partial(memory_group, POD_MIB)) as cluster:
         old, new = cluster

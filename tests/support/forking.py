@@ -23,7 +23,7 @@ from pathlib import Path
 MAIN = "from slimjobs.deploy.entry import main; main()"
 SLIMJOBS = (sys.executable, "-c", MAIN)
 SCRIPT = (os.path.join(sysconfig.get_path("scripts"), "slimjobs"),)
-STARTUP_VARIABLES = ("PYTHON", "LANG", "LC_", "LD_", "MALLOC_", "DATEFUDGE")
+STARTUP_VARIABLES = ("PYTHON", "LANG", "LC_", "LD_", "MALLOC_", "GLIBC_", "DATEFUDGE")
 """Prefixes of the variables that are read when the interpreter starts. Each set of values gets its own server."""
 
 SERVER = Path(__file__).with_name("fork_server.py")

@@ -4,13 +4,13 @@ from contextlib import contextmanager
 from functools import partial
 
 from tests.e2e.support.cgroups import POD_MIB, memory_group
+from tests.e2e.support.image_environment import image_environment
 from tests.e2e.support.limit_filling import INTERNAL_NETWORK, TIMEOUT_SECONDS
 from tests.e2e.support.manifests import NAMESPACE
 from tests.e2e.support.node_pods import PODS, three_pods
 from tests.eventlog.transport.support.certificates import Authority
 from tests.support.nodes import node
 
-AS_IN_THE_IMAGE = {"MALLOC_ARENA_MAX": "2", "PYTHONNODEBUGRANGES": "1"}
 LEADER, FOLLOWER, _ = PODS
 SNAPSHOT_ENTRIES = 400
 SETTLE_SECONDS = 120
@@ -22,7 +22,7 @@ def limited_node(directory, definitions=None, /, **settings):
     """A single node with its own runner, started."""
     with (
         memory_group(POD_MIB) as pod,
-        node(directory, definitions, cgroup=pod, **AS_IN_THE_IMAGE, **settings) as started,
+        node(directory, definitions, cgroup=pod, **image_environment(), **settings) as started,
     ):
         yield started
 
@@ -33,7 +33,7 @@ def limited_pods(plane, directory, settings, limit_mib=POD_MIB):
     with Authority.temporary() as authority:
         tls = authority.files(*PODS)
         settings = {
-            **AS_IN_THE_IMAGE,
+            **image_environment(),
             "SlimFaas__TrustedNetworks": INTERNAL_NETWORK,
             "SlimData__TlsCertificate": tls.certificate,
             "SlimData__TlsKey": tls.key,

@@ -4,7 +4,8 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from tests.e2e.support.cgroups import POD_MIB, memory_group
-from tests.e2e.support.limited_pods import AS_IN_THE_IMAGE, enable_backups, limited_pods
+from tests.e2e.support.image_environment import image_environment
+from tests.e2e.support.limited_pods import enable_backups, limited_pods
 from tests.e2e.support.manifests import NAMESPACE
 from tests.e2e.support.node_pods import PODS
 from tests.support.clusters import Cluster
@@ -15,7 +16,7 @@ JOBS_MIB = 4096
 @contextmanager
 def process_cluster(directory, settings, build, size):
     """A ready `Cluster`: one node with its own runner, or three with a shared one."""
-    settings = {**AS_IN_THE_IMAGE, "SlimFaas__HttpHost": "127.0.0.1", **settings}
+    settings = {**image_environment(), "SlimFaas__HttpHost": "127.0.0.1", **settings}
     with (
         memory_group(JOBS_MIB) as jobs,
         Cluster(directory, settings, names=PODS[:size], build=build, cgroup=partial(memory_group, POD_MIB)) as cluster,

@@ -1,0 +1,47 @@
+"""An idle node has not grown. Nearly all of it is imported code, and each MiB is missing at the limits.
+
+If this fails, first look for a new import that most nodes do not need. If the growth is worth its price, check the
+margin as docs/development/testing.md describes, and record the figure that the failure names.
+"""
+
+import platform
+import sys
+
+import pytest
+
+from tests.e2e.support.limit_filling import CONFIGURATION
+from tests.e2e.support.limited_pods import limited_node, limited_pods
+from tests.support.processes import until
+
+RECORDED_MIB = {
+    ("x86_64", 3, 11): {"processes": 41.5, "kubernetes": 40.0},
+}
+"""The anonymous memory of a leader's pod, by processor and version of Python. With processes, it includes the guard."""
+
+MAX_GROWTH_MIB = 1
+PLATFORM = (platform.machine(), *sys.version_info[:2])
+
+pytestmark = [
+    pytest.mark.real_start,
+    pytest.mark.skipif(PLATFORM not in RECORDED_MIB, reason=f"no figure is recorded for {PLATFORM}"),
+]
+
+
+def check_size(node, orchestrator):
+    node.settle()
+    for path in ("/metrics", "/attention"):  # monitoring reads these from every node, which then keeps their code
+        assert node.request("GET", path).status == 200
+    limit = RECORDED_MIB[PLATFORM][orchestrator] + MAX_GROWTH_MIB
+    size = f"the node has {node.cgroup.anonymous_mib:.1f} MiB"
+    # The node returns its free heap only every few seconds.
+    until(lambda: node.cgroup.anonymous_mib < limit, f"{size}, and shrinks below {limit:.1f} MiB", pause=0.1)
+
+
+def test_node_with_processes_has_not_grown(tmp_path):
+    with limited_node(tmp_path, {"report": {"Command": ["true"]}}) as node:
+        check_size(node.ready(), "processes")
+
+
+def test_node_on_kubernetes_has_not_grown(quiet_plane, tmp_path):
+    with limited_pods(quiet_plane, tmp_path, {"SlimFaas__JobsConfiguration": CONFIGURATION}) as cluster:
+        check_size(cluster.leader(), "kubernetes")

@@ -7,6 +7,7 @@ import pytest
 import trio
 
 from slimjobs.core.machine.stepping import StepBudget
+from slimjobs.core.node import state_reads
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import LOOPBACK, running
@@ -36,6 +37,7 @@ async def test_concurrent_reads_take_their_steps_one_read_after_another(monkeypa
 
     async with live_node(JOBS) as live, running(live.node, ApiSettings(trusted_networks=LOOPBACK)) as client:
         monkeypatch.setattr(StepBudget, "spend", end_step)
+        monkeypatch.setattr(state_reads, "JOINED_STEP_SECONDS", 0)  # as if each step were long
         async with trio.open_nursery() as background:
             background.start_soon(count_passes)
             async with trio.open_nursery() as readers:

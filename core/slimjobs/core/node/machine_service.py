@@ -28,7 +28,7 @@ from slimjobs.core.node.history.api import HistoryService, NoHistory
 from slimjobs.core.node.selection import select_runs
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.core.node.stalls import can_undo
-from slimjobs.core.node.state_reads import read_in_steps
+from slimjobs.core.node.state_reads import RELOADED, join_short_steps, read_in_steps
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.roles import Rights
@@ -95,7 +95,10 @@ class MachineService(ABC):
     async def query(self, query: Query, stale: bool = False) -> Reply:
         """See `NodeService`."""
         if type(query) in READ_IN_STEPS:
-            return await self._query_in_steps(query, stale)
+            reply = await self._query_in_steps(query, stale)
+            if reply.value is RELOADED:  # the machine also repeats its reads after a change of leader
+                reply = await self._query_in_steps(query, stale)
+            return reply
         return await self._request(lambda token: machine_inputs.QueryRequest(token, query, stale))
 
     async def _query_in_steps(self, query: Query, stale: bool) -> Reply:
@@ -103,7 +106,8 @@ class MachineService(ABC):
 
         def read(state: State) -> Steps[Reply]:
             index = max(reached.index, state.index)
-            view = yield from self._machine.read_in_steps(query, self._new_token(), self._clock.now(), StepBudget())
+            steps = self._machine.read_in_steps(query, self._new_token(), self._clock.now(), StepBudget())
+            view = yield from join_short_steps(steps)
             return Reply(index, view)
 
         reached = await self.query(INDEX_QUERY, stale)

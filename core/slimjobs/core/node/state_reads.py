@@ -13,9 +13,28 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.service import Reply
 from slimjobs.projections.state import State
 
-_RELOADED: Final = Unavailable("this node has reloaded its state", kind=UnavailableKind.NOT_READY)
+RELOADED: Final = Unavailable("this node has reloaded its state", kind=UnavailableKind.NOT_READY)
+
+JOINED_STEP_SECONDS: Final = 0.01
 
 _T = TypeVar("_T")
+
+
+def join_short_steps(steps: Generator[None, None, _T]) -> Generator[None, None, _T]:
+    """The same read, but it yields only after `JOINED_STEP_SECONDS`.
+
+    After each yield, a read waits for a pass of the event loop. On a busy node, hundreds of passes take many seconds.
+    """
+    try:
+        while True:
+            until = trio.current_time() + JOINED_STEP_SECONDS
+            next(steps)
+            while trio.current_time() < until:
+                next(steps)
+            yield
+    except StopIteration as end:
+        view: _T = end.value
+        return view
 
 
 async def read_in_steps(
@@ -34,14 +53,14 @@ async def read_in_steps(
     if isinstance(reply.value, Refusal):
         return reply.value
     if reply.index < index:  # a leader that was deposed meanwhile may be rebuilding its state
-        return _RELOADED
+        return RELOADED
     async with lock or nullcontext():
         steps = read(state)
         try:
             while machine.state is state:
                 next(steps)
                 await trio.lowlevel.checkpoint()
-            return _RELOADED
+            return RELOADED
         except StopIteration as end:
             view: _T = end.value
     # A leader's state is ahead of what is committed. Either the commit follows, or the state is rebuilt.
@@ -49,5 +68,5 @@ async def read_in_steps(
     if isinstance(reply.value, Refusal):
         return reply.value
     if machine.state is not state:
-        return _RELOADED
+        return RELOADED
     return view

@@ -24,7 +24,17 @@ from slimjobs.projections.state import State
 from slimjobs.projections.work.refusals import is_notification_deferred
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.subscriptions import ACME, NEEDS_FORMAT, NINE, deploy, events, report, subscribe
+from tests.core.machine.support.subscriptions import (
+    ACME,
+    NEEDS_FORMAT,
+    NINE,
+    deploy,
+    events,
+    pause_and_resume,
+    remove_and_set_again,
+    report,
+    subscribe,
+)
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, Scene
 
 NOTIFY = (Subscription("app", (NotifyOutcome.SCHEDULE_SKIPPED,)),)
@@ -147,16 +157,6 @@ def test_notification_follows_an_edited_deadline(deadline):
     assert skips(scene.state) == []
     scene.wait(1)
     assert skips(scene.state) == [REFUSAL]
-
-
-def pause_and_resume(scene):
-    scene.send(commands.PauseSchedule("dump", ACME, True, internal=True))
-    scene.send(commands.PauseSchedule("dump", ACME, False, internal=True))
-
-
-def remove_and_set_again(scene):
-    scene.send(commands.RemoveSchedule("dump", ACME, internal=True))
-    subscribe(scene, report())
 
 
 def run_schedule(scene, **fields):

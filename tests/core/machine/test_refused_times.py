@@ -24,7 +24,17 @@ from slimjobs.projections.schedules.tables import CHANGES_KEPT, Schedules
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.machine.support.requests import records_of
-from tests.core.machine.support.subscriptions import ACME, NEEDS_FORMAT, NINE, deploy, events, report, subscribe
+from tests.core.machine.support.subscriptions import (
+    ACME,
+    NEEDS_FORMAT,
+    NINE,
+    deploy,
+    events,
+    pause_and_resume,
+    remove_and_set_again,
+    report,
+    subscribe,
+)
 from tests.core.machine.support.work_scene import HOUR, JOB, MINUTE, Scene
 
 
@@ -125,16 +135,6 @@ def test_new_leader_finds_the_waiting_time():
     scene.outage(MINUTE)
     scene.wait(2)
     assert scheduled_runs(scene) == {("acme", NINE): 1}
-
-
-def pause_and_resume(scene):
-    scene.send(commands.PauseSchedule("dump", ACME, True, internal=True))
-    scene.send(commands.PauseSchedule("dump", ACME, False, internal=True))
-
-
-def remove_and_set_again(scene):
-    scene.send(commands.RemoveSchedule("dump", ACME, internal=True))
-    subscribe(scene, report())
 
 
 ENDS_OF_WAITING = {

@@ -22,6 +22,16 @@ def subscribe(scene, wanted, job="dump", **fields):
     return scene.send(commands.SetSchedule(id_of_alias(job, alias), job, wanted, internal=True, alias=alias, **fields))
 
 
+def pause_and_resume(scene):
+    scene.send(commands.PauseSchedule("dump", ACME, True, internal=True))
+    scene.send(commands.PauseSchedule("dump", ACME, False, internal=True))
+
+
+def remove_and_set_again(scene):
+    scene.send(commands.RemoveSchedule("dump", ACME, internal=True))
+    subscribe(scene, report())
+
+
 def deploy(scene, job, name="dump"):
     scene.jobs = scene.jobs | {name: job}
     scene.declare(scene.schedules)

@@ -40,6 +40,8 @@ class Run:
     outcome: str = ""
     end_index: int = 0
     ended_at: int = 0
+    instant: int | None = None
+    has_fired: bool = False
 
     def line(self):
         """This run and those that it repeats."""
@@ -72,11 +74,13 @@ class Log:
     def definition_of(self, job):
         return self._definitions.get(job, self._definitions["default"])
 
-    def trigger(self, job, *, schedule=None, retry_of=None, group=None, owner="", **fields):
+    def trigger(self, job, *, schedule=None, retry_of=None, group=None, owner="", by_hand=False, **fields):
         number, private = self.definition_of(job)
         run = Run(run_id(len(self.runs) + 1), job, private, owner, schedule, retry_of, group, len(self.records) + 1)
         links = {"retry_of": retry_of and retry_of.id, "group": group and group.id}
-        actor = Actor(ActorKind.SCHEDULE, schedule=schedule) if schedule else Actor(ActorKind.INTERNAL)
+        run.instant = fields.get("scheduled_at")
+        run.has_fired = schedule is not None and not by_hand
+        actor = Actor(ActorKind.SCHEDULE if run.has_fired else ActorKind.INTERNAL, schedule=schedule)
         self.add(RunEnqueued(run.id, job, number, owner=owner, **links, **fields), actor)
         self.runs.append(run)
         return run
@@ -111,14 +115,18 @@ def random_log(generator):
         owner = generator.choice(("", "ci"))
         active = [run for run in log.runs if not run.outcome]
         failed = [run for run in log.runs if run.outcome == "failed"]
+        schedule = f"{job[:8]:8}-{generator.randrange(2)}".encode()
         step = generator.random()
         if step < 0.42 and active:
             log.end(generator.choice(active), generator.choice(OUTCOMES))
         elif step < 0.55 and failed:
             original = generator.choice(failed[-8:])
-            log.trigger(original.job, retry_of=original, owner=owner)
+            log.trigger(original.job, retry_of=original, owner=owner, scheduled_at=original.instant)
+        elif step < 0.66:
+            log.trigger(job, schedule=schedule, scheduled_at=AT + len(log.runs))
         elif step < 0.75:
-            log.trigger(job, schedule=f"{job[:8]:8}-{generator.randrange(2)}".encode())
+            times = [run.instant for run in log.runs if run.schedule == schedule]
+            log.trigger(job, schedule=schedule, by_hand=True, scheduled_at=generator.choice([None, AT - 1, *times]))
         elif step < 0.79:
             group = log.trigger(job, owner=owner)
             for _ in range(2):
@@ -162,10 +170,14 @@ def is_unresolved(log, run, sees):
     for other in filter(is_seen, log.runs):
         origin = other.line()[-1]
         succeeded = other.outcome == "succeeded"
-        if origin is first and (other.index > run.index or (succeeded and other.ended_at >= run.ended_at)):
+        takes_over = other.index > run.index or (succeeded and other.ended_at >= run.ended_at)
+        if origin is first and takes_over:
             return False
         is_of_schedule = first.schedule and origin.schedule == first.schedule
-        if succeeded and is_of_schedule and is_seen(origin) and origin.index > run.index:
+        if run.instant is not None and not run.has_fired:
+            if is_of_schedule and other.instant == run.instant and not other.has_fired and takes_over:
+                return False
+        elif succeeded and is_of_schedule and is_seen(origin) and origin.index > run.index:
             return False
     items = [item for item in log.runs if item.group is run and item.outcome != "succeeded"]
     return not items or not all(is_seen(item) and retries(item) for item in items)

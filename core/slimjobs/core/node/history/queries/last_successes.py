@@ -2,6 +2,8 @@
 
 Say Monday's and Tuesday's runs fail. A successful retry of Tuesday's run counts as the success of that run, so it
 settles Monday too. So does a success on Wednesday, even if an edit has given the schedule a new id in between.
+
+But if somebody has asked for Monday, by a make-up or a retry, only another run for Monday settles that run's failure.
 """
 
 from __future__ import annotations
@@ -12,14 +14,20 @@ from slimjobs.core.node.history.queries.conditions import Scope, visible
 from slimjobs.core.node.history.queries.schedule_edits import ScheduleEdits
 from slimjobs.core.node.history.store.schema import STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
+from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.projections.history.views import HistoryStatus
 
 _SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
+_IS_BY_HAND: Final = f"+caller IN (SELECT caller FROM callers WHERE name = '{ActorKind.INTERNAL.casefold()}')"
+_REQUESTED_TIME: Final = f"""CASE WHEN coalesce(schedule, retry_of) IS NOT NULL AND {_IS_BY_HAND}
+    THEN scheduled_at(body) END"""
+"""SQL for the scheduled time of a make-up or a retry that a caller has asked for; NULL for any other run."""
 
 
 def is_settled(schedule: str) -> str:
-    """SQL for whether this schedule is known to have succeeded after the row `runs`."""
-    return f"(SELECT seq FROM last_successes WHERE last_successes.schedule = {schedule}) > runs.seq"
+    """SQL for whether this schedule is known to have a later success that settles the row `runs`."""
+    last_success = f"(SELECT seq FROM last_successes WHERE last_successes.schedule = {schedule})"
+    return f"{last_success} > runs.seq AND {_REQUESTED_TIME} IS NULL"
 
 
 def origin_schedule(row: str) -> str:
@@ -77,3 +85,22 @@ class LastSuccesses:
             ) SELECT origin, max(({of_form})) FROM forms GROUP BY origin""",
             (json_array(runs), self._first, *seen.parameters, *seen.parameters),
         )
+
+    def requested_again(self, runs: list[int]) -> set[int]:
+        """The make-ups and retries among these `seq` whose time another one has taken over. Call `read_for` first."""
+        seen = visible(self._scope)
+        origin = origin_schedule("runs")
+        select = f"""WITH RECURSIVE failures (seq, ended_at, job, form, instant) AS (
+                SELECT seq, ended_at, job, {origin}, {_REQUESTED_TIME} AS instant FROM runs
+                WHERE seq IN {EACH} AND instant IS NOT NULL
+                UNION
+                SELECT failures.seq, ended_at, failures.job, new, instant FROM failures CROSS JOIN edits ON old = form
+            ) SELECT seq FROM (
+                SELECT {origin} AS form, {_REQUESTED_TIME} AS instant, max(seq) AS newest,
+                    max(CASE WHEN status = {_SUCCEEDED} THEN ended_at END) AS succeeded_at
+                FROM runs INDEXED BY runs_by_job WHERE job IN (SELECT job FROM failures) AND seq >= ? AND {seen.sql}
+                AND CASE WHEN form IN (SELECT form FROM failures) THEN instant IN (SELECT instant FROM failures) END
+                GROUP BY form, instant
+            ) JOIN failures USING (form, instant) WHERE newest > seq OR succeeded_at >= ended_at"""
+        parameters = (json_array(runs), self._first, *seen.parameters)
+        return {seq for (seq,) in self._tables.tuples(tuple[int], "seq", select, parameters)}

@@ -5,7 +5,7 @@ still missing. Its run is *unresolved* until one of these happens:
 
 - it is retried, requeued or replaced. A retry that fails is unresolved in its turn
 - its job is dismissed or removed
-- a later run of its schedule succeeds
+- a later run of its schedule succeeds. A failed make-up or retry instead needs another run for the same time
 - a newer trigger of its `ReplaceQueued` key is under way or has succeeded, so that a retry would bring back old input
 
 A cancelled run is never unresolved. A group stands for its items, and is resolved too once all that failed are retried.
@@ -94,7 +94,8 @@ def _unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int |
         if not batch:
             return
         successes.read_for(batch)
-        yield from _unresolved_among(tables, scope, batch, once_per_job=selected.unresolved is Unresolved.LATEST)
+        remaining = sorted(set(batch) - successes.requested_again(batch))
+        yield from _unresolved_among(tables, scope, remaining, once_per_job=selected.unresolved is Unresolved.LATEST)
         last = min(batch) - 1
         batch_rows = 4 * BATCH_ROWS
 

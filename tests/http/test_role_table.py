@@ -21,7 +21,7 @@ ALLOWED = {
     "read trigger operate": """listRuns showRun showOutput showStatus listAttention searchRuns showRunHistory
         showKeptOutput compareRun showWorkStatus listWorkStatuses showOverview""",
     "read operate": """showSlimFaasStatus listSchedules showSchedule listFires searchSchedules
-        showStats listChanges listRecentOutcomes
+        showStats listChanges listSkips listRecentOutcomes
         showLoadsAt readEvents showMetrics listPools""",
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
         cancelRun deliverHook""",

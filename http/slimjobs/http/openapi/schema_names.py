@@ -36,7 +36,7 @@ from slimjobs.eventlog.events.definitions import (
     Visibility,
 )
 from slimjobs.eventlog.events.roles import Role
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, SkipReason
 from slimjobs.projections.history.marks import Mark, MarkKind
 from slimjobs.projections.history.views import ChangeTopic, HistoryCondition, HistoryStatus, HistoryWait, JobLoad
 from slimjobs.projections.views import Fire, FireOutcome, FollowUp, Progress, RunEvent, RunRow, RunStatus, Why, WhyKind
@@ -52,6 +52,8 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     rendering.AmountJson: "ComparedAmount",
     rendering.ComparisonJson: "Comparison",
     rendering.DifferenceJson: "Difference",
+    rendering.SkipJson: "Skip",
+    SkipReason: "SkipReason",
     rendering.FieldChangeJson: "FieldChange",
     Fire: "Fire",
     FireOutcome: "FireOutcome",

@@ -14,7 +14,7 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.record import TYPE_NAMES
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import RunEnqueued
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, SkipReason
 from slimjobs.http import rendering as http_rendering
 from slimjobs.projections.history.views import ChangeTopic, HistoryStatus, HistoryWait
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
@@ -151,6 +151,7 @@ STATS: Final = rendering.StatsJson(
     wait_milliseconds=rendering.PercentilesJson(2, 500, 900, 900),
     run_milliseconds=rendering.PercentilesJson(2500, 3100, 4000, 4000),
 )
+SKIP: Final = rendering.SkipJson("fibonacci", ID, AT, AT, SkipReason.OVERLAP)
 CHANGE: Final = rendering.ChangeJson(
     index=7,
     at=AT,

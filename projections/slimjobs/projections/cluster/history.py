@@ -24,12 +24,17 @@ def _reset_clock(mapper: RowMapper, located: Located, event: cluster.ClockReset)
     mapper.add_change(located, ChangeTopic.CLUSTER, "", action="ClockReset", after=event)
 
 
+def _raise_level(mapper: RowMapper, located: Located, event: cluster.LevelRaised) -> None:
+    mapper.progress.level = event.level
+    mapper.add_change(located, ChangeTopic.CLUSTER, "", action="LevelRaised", after=event)
+
+
 RULES: Final[Rules] = {
     cluster.MemberNamed: _change_member,
     cluster.MemberDropped: _change_member,
     cluster.ClockReset: _reset_clock,
     cluster.ClusterFounded: operation(ChangeTopic.CLUSTER, "Founded", name_field="cluster"),
-    cluster.LevelRaised: operation(ChangeTopic.CLUSTER, "LevelRaised"),
+    cluster.LevelRaised: _raise_level,
     cluster.LeaderTransferRequested: operation(ChangeTopic.CLUSTER, "LeaderTransferred"),
     retention.HistoryDropped: operation(ChangeTopic.CLUSTER, "HistoryDropped", name_field="name"),
     archives.ArchiveForgotten: operation(ChangeTopic.CLUSTER, "ArchiveForgotten", name_field="archive"),

@@ -13,6 +13,7 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import CANCELLED, RunAdmitted, RunEnqueued, RunId
+from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.history import rows
 from slimjobs.projections.history.statistics import HOURLY_STEP_MS, Sums
 from slimjobs.projections.history.views import ChangeTopic, HistoryOutput, HistoryStatus
@@ -49,6 +50,7 @@ class NewRows(msgspec.Struct):
     values: dict[str, rows.CurrentValue | None] = {}
     changes: list[rows.StoredChange] = []
     dependencies: list[rows.StoredDependency] = []
+    skips: list[rows.StoredSkip] = []
 
 
 class RowMapper:
@@ -165,6 +167,7 @@ class RowMapper:
         after: Event | None = None,
         private: bool = True,
         partial: bool = False,
+        successor: ScheduleId | None = None,
     ) -> None:
         """Add a row to the changes. By default, `before` and `after` make it Added, Changed or Removed."""
         _, position, record, _ = located
@@ -181,6 +184,7 @@ class RowMapper:
             after=after,
             private=private,
             partial=partial,
+            successor=successor,
         )
         self.rows.changes.append(change)
 

@@ -15,10 +15,10 @@ from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import AttemptStarted, RunBound, RunFailed, RunId
-from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.events.schedules import ScheduleId, SkipReason
 from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryStart, HistoryStatus
 
 POSITION_BITS: Final = 22
@@ -39,6 +39,7 @@ COMMON_CAUSES: Final = (
 """A stored event with one of these causes has its index in this tuple instead of the text."""
 
 NO_RUN: Final = RunId(b"")
+NO_SUCCESSOR: Final = ScheduleId(b"")
 
 RESULT_ATTEMPT: Final = 0
 """A run's result is stored as the output of this attempt, so it is copied, backed up and trimmed with the outputs."""
@@ -231,6 +232,7 @@ class CurrentValue(msgspec.Struct, array_like=True, gc=False):
     private: bool = False
 
 
+@added(10, "successor", optional=True)
 class StoredChange(msgspec.Struct, array_like=True, gc=False):
     """A change, with its old and its new value as events.
 
@@ -249,6 +251,21 @@ class StoredChange(msgspec.Struct, array_like=True, gc=False):
     after: Event | None
     private: bool
     partial: bool
+    successor: ScheduleId | None = None
+    """For the removal of a schedule: the id that an edit has given it, or `NO_SUCCESSOR`. None if that is unknown."""
+
+
+class StoredSkip(msgspec.Struct, array_like=True, gc=False):
+    """A schedule has skipped all its times from `first` to `last`."""
+
+    seq: int
+    at: int
+    job: str
+    schedule: ScheduleId
+    first: int
+    last: int
+    reason: SkipReason
+    private: bool
 
 
 class QueueLoad(msgspec.Struct, array_like=True):
@@ -261,6 +278,7 @@ class QueueLoad(msgspec.Struct, array_like=True):
 
 
 @added(3, "revision", "lacks_space", "space_lost_at", optional=True)
+@added(10, "level", optional=True)
 class HistoryProgress(msgspec.Struct):
     """The rows reflect the log up to `index`, at the time `at`, and `events_ahead` events of the next record.
 
@@ -272,6 +290,7 @@ class HistoryProgress(msgspec.Struct):
     - `revision`: grows when a copy adds something, so that peers know when to ask again
     - `lacks_space`: rows were dropped or not copied because the disk was full, and their refill has not begun
     - `space_lost_at`: when rows were last dropped for that reason
+    - `level`: the log has at least this event level at `index`
     """
 
     index: int = 0
@@ -287,6 +306,7 @@ class HistoryProgress(msgspec.Struct):
     revision: int = 0
     lacks_space: bool = False
     space_lost_at: int = 0
+    level: int = FIRST_LEVEL
 
 
 def kind_of_cause(cause: str) -> ActorKind | None:

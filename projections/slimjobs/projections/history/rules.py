@@ -11,6 +11,7 @@ from typing import Final
 
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import FollowUpEnqueued, RunEnqueued, RunFailed, RunId, RunsExpired
+from slimjobs.eventlog.events.schedules import ScheduleSkipped
 from slimjobs.projections.cluster import history as cluster
 from slimjobs.projections.definitions import history as definitions
 from slimjobs.projections.history.mapping import Located, NewRows, RowMapper, Rules
@@ -40,7 +41,7 @@ BYTES_PER_WEIGHT: Final = 512
 
 CHANGE_EVENTS: Final = frozenset(
     kind for kind, rule in RULES.items() if rule is not None and kind not in runs.RULES and not hasattr(kind, "run")
-)
+) - {ScheduleSkipped}
 
 
 def locate(records: Iterable[tuple[int, Record]]) -> Iterator[Located]:

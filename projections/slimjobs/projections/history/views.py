@@ -293,6 +293,14 @@ class ChangeFilter(msgspec.Struct, frozen=True):
     caller: str | None = None
 
 
+class SkipFilter(msgspec.Struct, frozen=True):
+    """Selects ranges of skipped times. `from_ms` keeps those whose last time is not before it."""
+
+    job: str | None = None
+    schedule: ScheduleId | None = None
+    from_ms: int | None = None
+
+
 class LastEnd(msgspec.Struct, frozen=True, gc=False):
     """The last run of a definition that succeeded or failed: its row in the history, and when and how it ended."""
 

@@ -1,4 +1,4 @@
-"""Schedules in the history: their changes, and which schedule triggered a run."""
+"""Schedules in the history: their changes, their skipped times, and which schedule triggered a run."""
 
 from __future__ import annotations
 
@@ -7,8 +7,11 @@ from typing import Any, Final
 
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.projections.history.mapping import Located, RowMapper, Rules, operation
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
+from slimjobs.projections.history.mapping import Located, RowMapper, Rules, operation, seq_of
+from slimjobs.projections.history.rows import NO_SUCCESSOR, StoredSkip
 from slimjobs.projections.history.views import ChangeTopic
+from slimjobs.projections.work.outcomes import WORK_LEVEL
 
 
 def has_trusted_author(mapper: RowMapper, schedule: schedules.ScheduleId) -> bool:
@@ -37,7 +40,35 @@ def _change(mapper: RowMapper, located: Located, event: Any, action: str = "") -
         return
     after = event if isinstance(event, schedules.ScheduleAdded) else None
     mapper.set_current(topic, name, index, after, private=is_job_private)
-    mapper.add_change(located, topic, name, job=job, before=before, after=after, private=private, partial=is_unknown)
+    level = mapper.progress.level if index > mapper.progress.snapshot_index else FIRST_LEVEL
+    successor = successor_of(event, level) if after is None else None
+    mapper.add_change(
+        located,
+        topic,
+        name,
+        job=job,
+        before=before,
+        after=after,
+        private=private,
+        partial=is_unknown,
+        successor=successor,
+    )
+
+
+def successor_of(removal: schedules.ScheduleRemoved, level: int) -> schedules.ScheduleId | None:
+    """See `StoredChange.successor`. At a low event level, the leader has not logged it."""
+    return removal.successor or (NO_SUCCESSOR if level >= WORK_LEVEL else None)
+
+
+def _skip(mapper: RowMapper, located: Located, event: schedules.ScheduleSkipped) -> None:
+    index, _, record, _ = located
+    known = mapper.current(ChangeTopic.SCHEDULE, schedules.schedule_id_text(event.schedule))
+    private = known is None or known.index > index or known.private or mapper.is_job_private(event.job, index)
+    mapper.rows.skips.append(
+        StoredSkip(
+            seq_of(located), record.at, event.job, event.schedule, event.first, event.last, event.reason, private
+        )
+    )
 
 
 RULES: Final[Rules] = {
@@ -50,6 +81,6 @@ RULES: Final[Rules] = {
     schedules.JobDismissed: operation(ChangeTopic.QUEUE, "Dismissed", name_field="job"),
     schedules.BackupRestored: operation(ChangeTopic.CLUSTER, "Restored"),
     schedules.ScheduleRetimed: None,
-    schedules.ScheduleSkipped: None,
+    schedules.ScheduleSkipped: _skip,
     schedules.BackupExpected: None,
 }

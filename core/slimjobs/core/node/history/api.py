@@ -15,6 +15,7 @@ from slimjobs.core.node.history.rendering import (
     LastRunJson,
     OutcomeJson,
     RecentJson,
+    SkipJson,
     StatsJson,
 )
 from slimjobs.core.node.history.work_status import FoundWork
@@ -106,6 +107,11 @@ class HistoryQueries(HistoryLookups, Protocol):
         self, extras: views.RunExtras, where: views.RunFilter, limit: int, before: int | None = None
     ) -> views.HistoryResult[list[HistoryRunJson]]:
         """A page of `runs`, with the fields that `extras` asks for. No wait is explained."""
+
+    def skips(
+        self, where: views.SkipFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[SkipJson]]:
+        """A page of skipped times."""
 
     def comparison(self, run: RunId) -> views.HistoryResult[ComparisonJson | None]:
         """Compare a run with the last success before it. Raises `HistoryUnavailable` if the node lacks the memory."""

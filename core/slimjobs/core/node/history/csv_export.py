@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.node.history.rendering import CallerJson, ChangeJson, FieldChangeJson, HistoryRunJson
+from slimjobs.core.node.history.rendering import CallerJson, ChangeJson, FieldChangeJson, HistoryRunJson, SkipJson
 from slimjobs.eventlog.utc import utc_millis
 
 _CALLER_COLUMNS: Final = (
@@ -87,6 +87,12 @@ def change_csv(changes: Iterable[ChangeJson], header: bool) -> bytes:
         for field in change.fields or (_NO_FIELD,)
     )
     return csv_rows(chain([CHANGE_COLUMNS], rows) if header else rows)
+
+
+def skip_csv(skips: Iterable[SkipJson], header: bool) -> bytes:
+    """A row per range of skipped times."""
+    rows = ((skip.job, skip.schedule, utc_millis(skip.instant), utc_millis(skip.until), skip.reason) for skip in skips)
+    return csv_rows(chain([("Job", "Schedule", "Instant", "Until", "Reason")], rows) if header else rows)
 
 
 def csv_rows(rows: Iterable[Sequence[Cell]]) -> bytes:

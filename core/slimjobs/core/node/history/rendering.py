@@ -22,7 +22,7 @@ from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.record import Record, type_name
 from slimjobs.eventlog.events.roles import Rights, Role
-from slimjobs.eventlog.events.schedules import JobDismissed, schedule_id_text
+from slimjobs.eventlog.events.schedules import JobDismissed, SkipReason, schedule_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.utc import utc_millis
 from slimjobs.projections.history import views
@@ -249,7 +249,10 @@ class FieldChangeJson(msgspec.Struct, frozen=True, rename={"field": "Field", "be
 
 
 class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """A change of a definition, a schedule, a member or the cluster. `Partial`: the previous values are unknown."""
+    """A change of a definition, a schedule, a member or the cluster. `Partial`: the previous values are unknown.
+
+    A removed schedule has `Successor`: the id that an edit has given it, or null. It is absent if that is unknown.
+    """
 
     index: int
     at: int
@@ -260,6 +263,17 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
     caller: CallerJson | None
     fields: Sequence[FieldChangeJson]
     partial: bool
+    successor: str | msgspec.UnsetType | None = msgspec.UNSET
+
+
+class SkipJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    """A schedule has skipped all its times from `Instant` to `Until`. `Schedule` is the id that it had then."""
+
+    job: str
+    schedule: str
+    instant: int
+    until: int
+    reason: SkipReason
 
 
 class OutcomeJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -445,6 +459,11 @@ def change_json(row: StoredChange, viewer: Rights) -> ChangeJson:
         caller=_caller_json(row.actor, row.cause) if viewer.is_admin else None,
         fields=[FieldChangeJson(*each) for each in changed_fields(row, viewer=viewer)],
         partial=row.partial,
+        successor=msgspec.UNSET
+        if row.successor is None
+        else schedule_id_text(row.successor)
+        if row.successor
+        else None,
     )
 
 

@@ -1,4 +1,4 @@
-"""The routes of the history: runs after they expired, statistics, and changes.
+"""The routes of the history: runs after they expired, statistics, changes, and skipped times.
 
 The history store decides what a caller sees. `Route.respond` turns its errors into responses.
 """
@@ -16,7 +16,7 @@ from slimjobs.core.decide.errors import Forbidden, UnknownRun
 from slimjobs.core.json.tree import printable
 from slimjobs.core.node.history import filters, rendering
 from slimjobs.core.node.history.api import HistoryQueries
-from slimjobs.core.node.history.csv_export import change_csv, run_csv
+from slimjobs.core.node.history.csv_export import change_csv, run_csv, skip_csv
 from slimjobs.eventlog.events.aliases import ALIAS_PATTERN, ALIAS_RULE, is_alias, parse_schedule
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
@@ -110,6 +110,9 @@ SCHEDULE: Final[parameters.Parameter[str | None]] = parameters.Parameter(
     parse=lambda text: text if is_alias(text) or parse_run_id(text) else None,
     default=None,
     expected=f"the id of a schedule (16 characters of a-z and 2-7) or its alias ({ALIAS_RULE})",
+)
+SKIPPING_SCHEDULE: Final = msgspec.structs.replace(
+    SCHEDULE, description="Only the schedule that had this id or alias. An alias needs `job`."
 )
 GROUP: Final[parameters.Parameter[RunId | None]] = parameters.Parameter(
     name="group",
@@ -370,6 +373,37 @@ async def list_changes(
         lambda history, limit, before: history.changes(where, limit, before),
         change_csv,
         where.from_ms or 0,
+    ).respond(api, context, arguments)
+
+
+@group.add(
+    "GET /skips",
+    "listSkips",
+    "List the times that schedules have skipped",
+    _list_response(
+        "Ranges of skipped times, last recorded first.",
+        Sequence[rendering.SkipJson],
+        examples.SKIP,
+        skip_csv([examples.SKIP], True),
+    ),
+    right=Right.READ,
+    refusals=REFUSALS,
+    parameters=(JOB_FILTER, SKIPPING_SCHEDULE, FROM, *LIST_PARAMETERS),
+    description="`from` keeps the ranges whose `Until` is not before it. A time stays listed after it was made up for. "
+    "External callers see only skips of public jobs.",
+    shared=True,
+    logged_as=LoggedRead.EXPORT,
+)
+async def list_skips(
+    api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments
+) -> HttpResponse | StreamingResponse:
+    job = arguments[JOB_FILTER]
+    where = views.SkipFilter(job, _schedule(arguments[SKIPPING_SCHEDULE], job), arguments[FROM])
+    refusal = None if job is None else await api.forbidden(job, context, arguments[parameters.STALE])
+    if refusal is not None:
+        return refusal
+    return await HistoryList(
+        "skips", lambda history, limit, before: history.skips(where, limit, before), skip_csv, where.from_ms or 0
     ).respond(api, context, arguments)
 
 

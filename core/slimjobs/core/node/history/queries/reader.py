@@ -527,3 +527,13 @@ class HistoryReader:
         rows = sorted(self.tables.at(history_rows.StoredChange, "changes", seqs), key=lambda row: -row.seq)
         changes = [rendering.change_json(row, viewer) for row in rows]
         return self._result(changes, seqs[-1] if has_more else None)
+
+    @_query
+    def skips(
+        self, where: views.SkipFilter, limit: int, before: int | None = None
+    ) -> views.HistoryResult[list[rendering.SkipJson]]:
+        """See `HistoryQueries`."""
+        from slimjobs.core.node.history.queries import skips
+
+        seqs, has_more = self._page(skips.SELECT_SIZES, skips.matching(self._scope, where, before), limit)
+        return self._result(skips.skips_at(self.tables, seqs, where.from_ms or 0), seqs[-1] if has_more else None)

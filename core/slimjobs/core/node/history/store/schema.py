@@ -16,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.node.history.store.migrations import FIRST_VERSION
+from slimjobs.core.node.history.store.migrations import FIRST_VERSION, is_known
 from slimjobs.core.node.history.store.name_index import CREATE_NAME_INDEX
 from slimjobs.eventlog.events.definitions import ParameterType
 from slimjobs.eventlog.events.runs import CANCELLED
@@ -111,6 +111,12 @@ CREATE TABLE dependencies (seq INTEGER PRIMARY KEY, at, name, body);
 CREATE INDEX dependencies_by_name ON dependencies (name);
 """
 
+# Releases up to 0.9.0 ignore these tables, so they need no new schema version, and a node can still roll back.
+_ADDED_TABLES: Final = """
+CREATE TABLE IF NOT EXISTS skips (seq INTEGER PRIMARY KEY, at, job, schedule, last, private, body);
+CREATE INDEX IF NOT EXISTS skips_by_schedule ON skips (schedule);
+"""
+
 _DAMAGE_CODES: Final = frozenset(
     {sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ}
 )
@@ -130,13 +136,15 @@ def open_for_writing(path: Path) -> sqlite3.Connection:
         if not connection.execute("PRAGMA page_count").fetchone()[0]:
             connection.executescript(
                 f"PRAGMA page_size = {PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;"
-                f"BEGIN; {_TABLES} PRAGMA user_version = {FIRST_VERSION}; COMMIT;"
+                f"BEGIN; {_TABLES} {_ADDED_TABLES} PRAGMA user_version = {FIRST_VERSION}; COMMIT;"
             )
         # The write-ahead log needs shared memory, so the file must not be on a network file system.
         connection.executescript(
             "PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0; PRAGMA secure_delete = FAST;"
             "PRAGMA busy_timeout = 50"
         )
+        if is_known(connection.execute("PRAGMA user_version").fetchone()[0]):
+            connection.executescript(f"BEGIN; {_ADDED_TABLES} COMMIT;")
     except BaseException:
         connection.close()
         raise

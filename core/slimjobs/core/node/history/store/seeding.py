@@ -97,6 +97,7 @@ def _begin(tables: Tables, progress: HistoryProgress, state: State, first: int) 
     progress.start = start_after(parts_within(past, union(gaps_of(progress.start), [future])))
     progress.index, progress.at, progress.events_ahead, progress.snapshot_index = first - 1, state.at, 0, state.index
     progress.backfill = b""
+    progress.level = state.level
     execute = tables.connection.execute
     execute("DELETE FROM subjects")
     execute("DELETE FROM dependencies WHERE seq >= ?", (first << POSITION_BITS,))

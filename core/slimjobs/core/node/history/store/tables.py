@@ -174,6 +174,8 @@ class Tables:
         self._save_runs(rows, callers)
         self._save_changes(rows, callers)
         self._insert("INSERT OR IGNORE INTO callers", callers.rows())
+        skips = [(row.seq, row.at, row.job, row.schedule, row.last, row.private, _encode(row)) for row in rows.skips]
+        self._insert("INSERT OR IGNORE INTO skips", skips)
 
     def _save_runs(self, rows: NewRows, callers: _Callers) -> None:
         runs = [

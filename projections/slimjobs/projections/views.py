@@ -257,11 +257,14 @@ class Fire(msgspec.Struct, frozen=True, rename="pascal"):
     id: str
 
 
+@added(10, "owed", optional=True)
 class FireList(msgspec.Struct, frozen=True, tag="FireList"):
     """Fires, the latest first. Those before `kept_from` are only in the log; -1 means that none are missing."""
 
     fires: tuple[Fire, ...]
     kept_from: int
+    owed: tuple[int, ...] = ()
+    """The times that the state lists as lacking a success, and on which no run is working."""
 
 
 @added(2)

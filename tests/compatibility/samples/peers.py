@@ -329,6 +329,10 @@ REQUESTS = {
     "ResetClock": ResetClock(),
     "RunSchedule/for": RunSchedule("fib", SCHEDULE, RUN, internal=True, instant=AT),
     "RunSchedule/instead_of": RunSchedule("fib", SCHEDULE, RUN, internal=True, instant=AT, instead_of=OTHER_RUN),
+    "RunSchedule/former": RunSchedule(
+        "fib", SCHEDULE, RUN, internal=True, instant=AT, leaves_room=True, recurrence=("@daily", "UTC")
+    ),
+    "Trigger/leaves-room": Trigger((RunRequest(RUN, "fib"),), internal=True, leaves_room=True),
     "Trigger/declared": Trigger((RunRequest(RUN, "fib", declared=True),), internal=True),
     "Configure/job-template": Configure(
         {"a_b": DeclaredDefinition(Definition(job_metadata=b"{}", pod_failure_policy=b"{}"), Source.CONFIGURATION)},
@@ -603,6 +607,7 @@ VIEWS = {
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
         kept_from=AT,
     ),
+    "FireList/owed": FireList((), AT, owed=(AT,)),
     "FireList/made-up": FireList((fire(FireOutcome.MADE_UP),), AT),
     "Status": Status(
         definitions=(

@@ -1,5 +1,7 @@
 """Making up for missed instants, and the event level of that and of calendar days, on a single node."""
 
+from datetime import datetime
+
 import msgspec
 import pytest
 
@@ -80,7 +82,7 @@ def test_skipped_instant_gets_one_run(world):
     [
         (FIRST + 2 * HOUR, NotPossible, "2023-11-15T01:00:00Z was not missed: it fired as the run"),
         (FIRST + 3 * HOUR, Invalid, "must be in the past"),
-        (FIRST + 1, Invalid, "'0 * * * *' in UTC; the first after 2023-11-14T23:00:00Z is 2023-11-15T00:00:00Z"),
+        (FIRST + 1, Invalid, "'0 * * * *' in UTC; the nearest on that day is 2023-11-14T23:00+00:00"),
     ],
 )
 def test_other_times_are_refused(world, instant, kind, text):
@@ -88,6 +90,40 @@ def test_other_times_are_refused(world, instant, kind, text):
     assert isinstance(refusal, kind)
     assert text in refusal.detail
     assert world.machine.state.run_state(run_of(1)) is None
+
+
+def milliseconds(text):
+    return int(datetime.fromisoformat(text).timestamp()) * 1000
+
+
+@pytest.mark.parametrize(
+    ("expression", "zone", "given", "hint"),
+    [
+        ("0 8 * * *", "Europe/Paris", "2023-11-02T08:00Z", "that day is 2023-11-02T08:00+01:00"),
+        ("0 8 * * *", "Europe/Paris", "2023-11-02T23:59+01:00", "that day is 2023-11-02T08:00+01:00"),
+        ("0 18 * * *", "Asia/Tokyo", "2023-11-02T18:00Z", "that day is 2023-11-02T18:00+09:00"),
+        ("0 3 * * *", "America/Denver", "2023-11-02T03:00Z", "that day is 2023-11-02T03:00-06:00"),
+        ("0 23 * * *", "America/Denver", "2023-11-02T00:00Z", "that day is 2023-11-02T23:00-06:00"),
+        ("0 6,20 * * *", "America/Denver", "2023-11-02T19:00-06:00", "that day is 2023-11-02T20:00-06:00"),
+        ("0 8 * * FRI", "UTC", "2023-11-02T08:00Z", "none, and the first after 2023-11-02T08:00:00Z is 2023-11-03T08"),
+        ("0 8 * * *", "Asia/Tokyo", "1970-01-01T00:00Z", "that day is 1970-01-01T08:00+09:00"),
+    ],
+)
+def test_refusal_names_the_nearest_time_of_that_day(world, expression, zone, given, hint):
+    world.request(commands.SetSchedule(schedule=ID, job="fib", plan=Plan(expression, zone), internal=True))
+    assert hint in make_up(world, milliseconds(given)).detail
+
+
+def test_former_time_must_fit_the_former_plan_and_gets_its_date(world):
+    def request(text):
+        former = "30 18 * * *", "America/Los_Angeles"
+        command = commands.RunSchedule("fib", ID, run_of(1), True, instant=milliseconds(text), recurrence=former)
+        return world.request(command)
+
+    assert "the nearest on that day is 2023-11-07T18:30-08:00" in request("2023-11-07T18:00-08:00").detail
+    assert request("2023-11-07T18:30-08:00") == commands.RunsAccepted((run_of(1),))
+    run = world.machine.state.active_or_finished(run_of(1))
+    assert run.events[0].event.scheduled_date == "2023-11-07"
 
 
 def test_external_caller_is_refused(world):

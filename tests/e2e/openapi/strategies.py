@@ -146,9 +146,10 @@ def _has_repeated_list(case: schemathesis.Case[Any]) -> bool:
 
 
 def _is_no_past_instant(response: schemathesis.Response) -> bool:
-    """A schema cannot say "a past instant of this schedule"."""
+    """A schema cannot say "a past instant of this schedule", nor that parameters need each other."""
     details = [each["detail"] for each in response.json().get("errors", ())]
-    return len(details) == 1 and details[0].startswith(("'for' must be in the past", "'for' must be an instant of"))
+    rules = "'for' must be in the past", "'for' must be an instant of", "'formerSchedule' and 'formerTimeZone' need"
+    return len(details) == 1 and details[0].startswith(rules)
 
 
 def _is_unusable_filter(response: schemathesis.Response) -> bool:

@@ -111,6 +111,7 @@ class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(3, "selected_at", optional=True)
 @added(3, "grant", name="roles")
 @added(4, "first_runs", optional=True)
+@added(10, "leaves_room", optional=True)
 class Trigger(CarriesRights, Command, frozen=True, tag="Trigger"):
     """Enqueue these runs, all or none. A single trigger over HTTP is a batch of one.
 
@@ -128,6 +129,8 @@ class Trigger(CarriesRights, Command, frozen=True, tag="Trigger"):
     grant: Grant | None = None
     first_runs: bytes = b""
     """The concatenated ids of the first runs of the retried work. Ids that are already a `retry_of` are left out."""
+    leaves_room: bool = False
+    """It is refused with `HALF_FULL` while a limit of the queue is half used."""
 
     def job_names(self) -> Iterable[str]:
         return (each.job for each in self.runs)
@@ -282,6 +285,8 @@ class PauseSchedule(CarriesRights, Command, frozen=True, tag="PauseSchedule"):
 @added(2, "instant", name="making up for an instant")
 @added(3, "grant", name="roles")
 @added(9, "instead_of", optional=True)
+@added(10, "leaves_room", optional=True)
+@added(10, "recurrence", name="formerSchedule with formerTimeZone")
 class RunSchedule(CarriesRights, Command, frozen=True, tag="RunSchedule"):
     """Trigger the run of a schedule now, in addition to its instants, or to make up for the past `instant`."""
 
@@ -295,6 +300,10 @@ class RunSchedule(CarriesRights, Command, frozen=True, tag="RunSchedule"):
     grant: Grant | None = None
     instead_of: RunId | None = None
     """The run with which the instant last fired or was made up for. The caller knows that its work has failed."""
+    leaves_room: bool = False
+    """As for a `Trigger`."""
+    recurrence: tuple[str, str] | None = None
+    """The expression and the time zone that the schedule had at the instant. By default, its present ones."""
 
     def new_runs(self) -> tuple[RunId, ...]:
         return (self.run,)

@@ -139,6 +139,10 @@ class QueueFull(msgspec.Struct, frozen=True, tag="QueueFull"):
         return cls(f"{cause}. {advice}", limit=limit, memory=memory, cause=cause)
 
 
+HALF_FULL: Final = QueueFull("The queue is at half of a limit, and the rest is left to other work.")
+"""The refusal of a make-up that can wait."""
+
+
 @added(2, "definition", optional=True)
 class TooManyKeys(msgspec.Struct, frozen=True, tag="TooManyKeys"):
     """A limit on idempotency keys is reached: that of this definition, or without one that of all keys."""

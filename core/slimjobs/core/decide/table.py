@@ -11,10 +11,10 @@ import msgspec
 
 from slimjobs.core.decide import archives, clock, commands, definitions, dismissal, validation
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import SELECTION_OUTDATED, Refusal
+from slimjobs.core.decide.errors import HALF_FULL, SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, early_runs, restrictions, trigger
 from slimjobs.core.decide.runs.finishing import IsSpared
-from slimjobs.core.decide.schedules import addition, make_up, management, restore
+from slimjobs.core.decide.schedules import addition, make_up, management, restore, waiting
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import State
@@ -75,7 +75,15 @@ def _decide_trigger(command: commands.Trigger, ctx: DecisionContext) -> Decision
     decision = trigger.decide_trigger(ctx.state, command, ctx.limits, ctx.leader.image_required, ctx.wall_ms)
     if isinstance(decision, Decision):
         decision = early_runs.with_early_runs(ctx.state, command, decision)
+    if command.leaves_room:
+        decision = _unless_half_full(decision, command, ctx)
     return _unless_forged(decision, command.runs, command.rights, ctx)
+
+
+def _unless_half_full(decision: Decision | Refusal, run: commands.Trigger, ctx: DecisionContext) -> Decision | Refusal:
+    if not (isinstance(decision, Decision) and decision.events):
+        return decision
+    return HALF_FULL if any(waiting.is_half_full(ctx.state, job, ctx.limits) for job in run.job_names()) else decision
 
 
 def _decide_add_schedule(command: commands.AddSchedule, ctx: DecisionContext) -> Decision | Refusal:
@@ -116,9 +124,10 @@ def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) ->
         # make-up replaces none, since each past instant is work of its own.
         replaces = command.rights.is_admin and command.instant is None
         author = ctx.state.schedules.by_id[command.schedule].overrides_author
-        return trigger.decide_trigger(
+        decision = trigger.decide_trigger(
             ctx.state, run, ctx.limits, ctx.leader.image_required, ctx.wall_ms, author=author, replaces=replaces
         )
+        return _unless_half_full(decision, run, ctx) if command.leaves_room else decision
 
     kept_since = ctx.leader.kept_since(ctx.wall_ms)
     if command.instant is not None:

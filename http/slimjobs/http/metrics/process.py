@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.decide.errors import DiskFull, QueueFull, Refusal, TooManyKeys
+from slimjobs.core.decide.errors import HALF_FULL, DiskFull, QueueFull, Refusal, TooManyKeys
 from slimjobs.core.node.memory.budget import MemoryBudget
 from slimjobs.eventlog.histogram import Histogram, histogram
 from slimjobs.eventlog.storage.files import Volume
@@ -87,7 +87,7 @@ class ProcessMetrics:
         match refusal:
             case QueueFull(memory=True):
                 self.refusals[MEMORY] += 1
-            case QueueFull(limit=limit):
+            case QueueFull(limit=limit) if refusal != HALF_FULL:
                 self.refusals[limit] += 1
             case TooManyKeys(definition=definition):
                 self.refusals[KEYS_OF_DEFINITION if definition else KEYS] += 1

@@ -304,6 +304,7 @@ KEY: Final[Parameter[bytes | None]] = Parameter(
     lambda text: text.encode("latin-1"),  # checked with the body, so that all errors are reported together
     None,
 )
+LEAVE_ROOM: Final = switch("leaveRoom", "Refuse with 429 as soon as a limit of the queue is half used.")
 STALE: Final[Parameter[bool]] = Parameter(
     name="consistency",
     location="query",

@@ -88,6 +88,12 @@ def fires_of(schedule: Schedule, from_ms: int, to_ms: int, limit: int) -> FireLi
     return FireList(tuple(shown[:limit]), next(regular, schedule.next_due) if len(rows) == ROWS_KEPT else NEVER)
 
 
+def owed_times(state: State, schedule: Schedule) -> tuple[int, ...]:
+    """The schedule's unmet times that have no unfinished run."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    return () if owed is None else tuple(each.instant for each in owed.unmet() if not owed.runs_for(each.instant))
+
+
 def _fire(row: LedgerRow) -> Fire:
     if row.run is None:
         return Fire(row.first, row.last, row.count, FireOutcome.SKIPPED, 0, _REASONS[row.outcome], "")

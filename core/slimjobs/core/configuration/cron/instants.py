@@ -168,6 +168,10 @@ class Timetable:
                 found -= self._count_matches(first, min(change + before, last + offset + 1))
         return found + self._count_matches(at + offset, last + offset + 1)
 
+    def has(self, at_ms: int) -> bool:
+        """Whether this time is an instant. It is much faster than a search."""
+        return at_ms % 1000 == 0 and self.count(at_ms, at_ms + 1) > 0
+
     def upto(self, after_ms: int, until_ms: int) -> Iterator[int]:
         """The instants after `after_ms` and up to `until_ms`, in order."""
         due = self.next_after(after_ms)

@@ -18,11 +18,11 @@ from slimjobs.core.configuration.cron.instants import Timetable
 
 
 class _Period(enum.Enum):
-    """A span in which a plan is due at most once."""
+    """A span in which a plan is due at most once, with its most days."""
 
-    DAY = enum.auto()
-    WEEK = enum.auto()
-    MONTH = enum.auto()
+    DAY = 1
+    WEEK = 7
+    MONTH = 31
 
     def first_day(self, day: date) -> date:
         """The start of the period that has this day. A week begins on Monday."""
@@ -61,6 +61,20 @@ def passed_over_time(
         if instant is not None and instant <= at and awaited is not None and (awaited > at or awaited == passed_before):
             return instant
     return None
+
+
+def counterpart(instant: int, own: Timetable, other: Timetable) -> int | None:
+    """The other plan's instant in the day, week or month of this one. None also if the plans' periods differ."""
+    period = _period_of(own.expression)
+    if period is None or period is not _period_of(other.expression):
+        return None
+    return _instant_in(other, period, period.first_day(_day_of(own, instant)))
+
+
+def period_days(expression: CronExpression) -> int | None:
+    """The most days of the period in which the expression is due once; None if it is due several times a day."""
+    period = _period_of(expression)
+    return None if period is None else period.value
 
 
 def _day_of(timetable: Timetable, at: int) -> date:

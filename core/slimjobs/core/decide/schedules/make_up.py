@@ -7,6 +7,9 @@
     owed, and no retry can settle it                    a new run, even if it fired or an edit has removed it
     the caller names its latest run, which has failed   a new run, which has the schedule's present input
 
+The state has only a schedule's present plan. For an instant from before an edit, the caller names the expression and
+the zone of that time. They decide whether it is an instant, and which date its run gets.
+
 A schedule remembers only a limited number of outcomes, and many requests in a row push out the earlier ones. So each
 instant that was made up for is also recorded as an idempotency key, together with the failed run if one was named.
 """
@@ -15,6 +18,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable
+from datetime import datetime, time, timedelta
 
 from msgspec.structs import replace
 
@@ -27,8 +31,8 @@ from slimjobs.core.decide.runs.trigger import previous_outcome
 from slimjobs.core.decide.schedules.management import Calendar, run_id_for_instant, trigger_of
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.eventlog.events.schedules import ScheduleMadeUp
-from slimjobs.eventlog.utc import utc_seconds
+from slimjobs.eventlog.events.schedules import Plan, ScheduleMadeUp
+from slimjobs.eventlog.utc import utc_datetime, utc_seconds
 from slimjobs.projections.runs.listing import status_of
 from slimjobs.projections.schedules.ledger import LedgerOutcome, TimeStatus
 from slimjobs.projections.schedules.tables import NEVER, Schedule
@@ -60,16 +64,19 @@ def decide_make_up(
     schedule = state.schedules.by_id[command.schedule]
     request = command.schedule + instant.to_bytes(8) + (command.instead_of or b"")
     digest = hashlib.blake2b(request, digest_size=DIGEST_BYTES).digest()
-    key, timetable = IdempotencyKey(digest, digest), calendar(schedule.plan)
+    key = IdempotencyKey(digest, digest)
+    expression, zone = command.recurrence or schedule.plan.recurrence
+    plan = replace(schedule.plan, expression=expression, time_zone=zone)
+    timetable = calendar(plan)
     remembered, decision = previous_result(state, key, at), previous_outcome(state, trigger, at)
     unmet = _unmet_without_other_remedy(state, schedule, instant, kept_since)
     if decision is None and isinstance(remembered, bytes):
         decision = _earlier_run(state, schedule, instant, remembered)
     elif decision is None and command.instead_of is not None:
-        invalid = _invalid_instant(schedule, timetable, instant, at)
+        invalid = _invalid_instant(plan, timetable, instant, at)
         decision = invalid or _other_run(state, schedule, instant, command.instead_of)
     elif decision is None and unmet is None:
-        decision = _invalid_instant(schedule, timetable, instant, at) or _earlier_run(state, schedule, instant, None)
+        decision = _invalid_instant(plan, timetable, instant, at) or _earlier_run(state, schedule, instant, None)
     decision = decision or decide_run(_with_date(trigger, timetable.date_of(instant)))
     if not isinstance(decision, Decision) or not decision.events:
         return decision
@@ -124,19 +131,41 @@ def _with_date(trigger: Trigger, date: str) -> Trigger:
     return replace(trigger, runs=tuple(replace(each, scheduled_date=date) for each in trigger.runs))
 
 
-def _invalid_instant(schedule: Schedule, timetable: Timetable, instant: int, at: int) -> Invalid | None:
+def _invalid_instant(plan: Plan, timetable: Timetable, instant: int, at: int) -> Invalid | None:
     if instant > at:
         return Invalid((FieldError("", f"'for' must be in the past; it is now {utc_seconds(at)}"),))
     following = timetable.next_after(instant - 1)
     if following == instant:
         return None
-    plan = schedule.plan
     if not timetable.first_ms <= instant <= timetable.last_ms:
         bound = f"NotBefore {plan.not_before}" if instant < timetable.first_ms else f"NotAfter {plan.not_after}"
         return Invalid((FieldError("", f"{utc_seconds(instant)} was never due: the schedule has {bound}"),))
     detail = f"'for' must be an instant of '{plan.expression}' in {plan.time_zone}"
-    hint = "" if following is None else f"; the first after {utc_seconds(instant)} is {utc_seconds(following)}"
-    return Invalid((FieldError("", detail + hint),))
+    nearest = _nearest_of_day(timetable, instant)
+    if nearest is not None:
+        local = utc_datetime(nearest).astimezone(timetable.zone)
+        detail += f"; the nearest on that day is {local.isoformat(timespec='minutes')}"
+    elif following is not None:
+        detail += f"; that day has none, and the first after {utc_seconds(instant)} is {utc_seconds(following)}"
+    return Invalid((FieldError("", detail),))
+
+
+def _nearest_of_day(timetable: Timetable, wrong: int) -> int | None:
+    """The instant that a caller has probably meant; None if that day has none in the schedule's zone."""
+    # A time without an offset is read as UTC, and so is a bare day. In the schedule's zone, that may be another day.
+    meant = utc_datetime(wrong).replace(tzinfo=timetable.zone)
+    if meant.time() != time() and not timetable.has(_ms(meant)):
+        meant = utc_datetime(wrong).astimezone(timetable.zone)
+    first = timetable.next_after(_ms(meant - timedelta(days=1)))
+    if first is None:
+        return None
+    neighbours = filter(None, (timetable.latest(_ms(meant), first), timetable.next_after(_ms(meant))))
+    of_day = (each for each in neighbours if timetable.date_of(each) == meant.date().isoformat())
+    return min(of_day, key=lambda each: abs(each - _ms(meant)), default=None)
+
+
+def _ms(moment: datetime) -> int:
+    return round(moment.timestamp() * 1000)
 
 
 def _earlier_run(state: State, schedule: Schedule, instant: int, remembered: object) -> Decision | NotPossible | None:

@@ -14,7 +14,7 @@ from typing import Final, Protocol
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.errors import QueueFull, Refusal
+from slimjobs.core.decide.errors import HALF_FULL, QueueFull, Refusal
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.stopping import keeping_owed
 from slimjobs.core.decide.runs.trigger import decide_trigger
@@ -38,8 +38,6 @@ MAX_FIRES_PER_BATCH: Final = 256
 
 BACKUP_WAIT_NS: Final = 30_000_000_000
 """How long a leader holds schedules back for the backup that a new cluster expects. It may never be restored."""
-
-_HALF_FULL: Final = QueueFull("The queue is at half of a limit.")
 
 
 class SchedulerJournal(Protocol):
@@ -180,7 +178,7 @@ class Scheduler:
                 return TryResult.NO_ROOM
             decision = decide_run(request)  # the first decision may have named a deleted run
         if isinstance(decision, QueueFull):
-            return TryResult.HALF_FULL if decision is _HALF_FULL else TryResult.NO_ROOM
+            return TryResult.HALF_FULL if decision is HALF_FULL else TryResult.NO_ROOM
         if not isinstance(decision, Decision) or not decision.events:
             return TryResult.DONE
         made_up = ScheduleMadeUp(schedule.schedule, time.instant, request.run, schedule.job, time.was_refused, replaced)
@@ -196,7 +194,7 @@ class Scheduler:
             if (forbidden := firing.forbid_fallback(state, schedule)) is not None:
                 return forbidden
             if was_refused and waiting.is_half_full(state, schedule.job, limits):
-                return _HALF_FULL
+                return HALF_FULL
             # Schedules from the API may not use the reserved tenth of the limits. For those of external callers,
             # `decide_trigger` deducts it.
             limits = limits.of(may_use_reserve=schedule.source is not Source.API) if trigger.rights.is_admin else limits

@@ -25,7 +25,14 @@ from slimjobs.projections.queues.pools import status_of_pools
 from slimjobs.projections.queues.slots import pool_holders
 from slimjobs.projections.runs import listing
 from slimjobs.projections.runs.visibility import is_private_run
-from slimjobs.projections.schedules.listing import filter_error, fires_of, schedule_row, schedules_of, shown_parameters
+from slimjobs.projections.schedules.listing import (
+    filter_error,
+    fires_of,
+    owed_times,
+    schedule_row,
+    schedules_of,
+    shown_parameters,
+)
 from slimjobs.projections.state import State
 from slimjobs.projections.views import (
     DefinitionStatus,
@@ -109,7 +116,9 @@ def list_fires(query: queries.ListFires, ctx: ReadContext) -> FireList | Refusal
     if schedule is None or schedule.job != query.job:
         return UnknownSchedule(query.job, query.schedule)
     fires = fires_of(schedule, query.from_ms, query.to_ms, query.limit)
-    return fires if query.rights.has_role else _fires_without_private_ids(ctx.state, fires)
+    if not query.rights.has_role:
+        return _fires_without_private_ids(ctx.state, fires)
+    return msgspec.structs.replace(fires, owed=owed_times(ctx.state, schedule))
 
 
 def show_status(query: queries.ShowStatus, ctx: ReadContext) -> Status:

@@ -24,6 +24,8 @@ async def send_retry(
     found: views.HistoryResult[views.RetrySelection],
     skips: views.RetrySkips,
     key: IdempotencyKey | None,
+    *,
+    leaves_room: bool = False,
 ) -> Reply:
     """Retry the runs that were found. After `SELECTION_OUTDATED`, select again. Raises `HistoryError`."""
     sources = found.value.sources
@@ -35,7 +37,8 @@ async def send_retry(
     if isinstance(trigger, errors.NotPossible):
         return await replay_or_refuse(api, context, key, trigger)
     selected_at = found.index if (skips.retried and sources) or (skips.done_items and groups) else None
-    return await api.command(msgspec.structs.replace(trigger, key=key, selected_at=selected_at), context)
+    trigger = msgspec.structs.replace(trigger, key=key, selected_at=selected_at, leaves_room=leaves_room)
+    return await api.command(trigger, context)
 
 
 async def replay_or_refuse(

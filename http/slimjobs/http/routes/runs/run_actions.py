@@ -42,7 +42,7 @@ from slimjobs.http.routes.bodies import problems_of_unexpected_body
 from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
-from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
+from slimjobs.http.routes.parameters import KEY, LEAVE_ROOM, RUN, RouteArguments, bad_request, switch
 from slimjobs.http.routes.runs.history import (
     CALLER,
     RUN_FILTERS,
@@ -111,7 +111,7 @@ bulk_group: Final = RouteGroup(
     "Run an ended run again",
     ResponseSpec(202, "The new run was enqueued.", {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))}, REPLAYABLE),
     refusals=(*ENQUEUE, errors.UnknownRun, errors.WrongState, 503),
-    parameters=(RUN, SKIP_RETRIED, KEY),
+    parameters=(RUN, SKIP_RETRIED, LEAVE_ROOM, KEY),
     description="The new run has the same overrides and path, without `NotBefore`, and today's definition. An external "
     "caller may retry only runs that were triggered externally. It is refused while an automatic try waits or runs. "
     "A group is repeated with its items that have not succeeded, in it or in a retry. It is refused while a "
@@ -135,8 +135,9 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     if isinstance(chosen, errors.Refusal):
         return _retried(api, context, source, await replay_or_refuse(api, context, key, chosen))
     if skips == views.RetrySkips():
-        return _retried(api, context, source, await send_retry(api, context, found, skips, key))
-    retry = partial(_retry_undone_work, api, context, chosen, skips, key)
+        reply = await send_retry(api, context, found, skips, key, leaves_room=arguments[LEAVE_ROOM])
+        return _retried(api, context, source, reply)
+    retry = partial(_retry_undone_work, api, context, chosen, skips, key, leaves_room=arguments[LEAVE_ROOM])
     return await (one_at_a_time(api, context, retry) if source.is_group else retry())
 
 
@@ -163,7 +164,13 @@ async def _run_to_retry(
 
 
 async def _retry_undone_work(
-    api: ApiContext, context: RequestContext, run: RunId, skips: views.RetrySkips, key: IdempotencyKey | None
+    api: ApiContext,
+    context: RequestContext,
+    run: RunId,
+    skips: views.RetrySkips,
+    key: IdempotencyKey | None,
+    *,
+    leaves_room: bool,
 ) -> HttpResponse:
     """Retry a run unless `skips` leaves it out. If another request retries its work meanwhile, decide again."""
     selections = 0
@@ -178,7 +185,7 @@ async def _retry_undone_work(
         if refusal is not None:
             reply = await replay_or_refuse(api, context, key, refusal)
         else:
-            reply = await send_retry(api, context, found, skips, key)
+            reply = await send_retry(api, context, found, skips, key, leaves_room=leaves_room)
         if not errors.is_selection_outdated(reply.value) or selections == MAX_SELECTIONS:
             return _retried(api, context, source, reply)
 

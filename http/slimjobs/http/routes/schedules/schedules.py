@@ -9,11 +9,12 @@ import msgspec
 
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, UnknownSchedule
+from slimjobs.core.decide.validation import validate_plan
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules, ShowBackup
 from slimjobs.eventlog.events.aliases import parse_schedule
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
-from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.events.schedules import Plan, schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.long_json import json_array_response
@@ -30,6 +31,7 @@ from slimjobs.http.routes.parameters import (
     ID,
     JOB,
     KEY,
+    LEAVE_ROOM,
     STALE,
     Id,
     Parameter,
@@ -62,6 +64,24 @@ INSTEAD_OF: Final[Parameter[RunId | None]] = Parameter(
     default=None,
     expected="the id of a run",
 )
+FORMER_EXPRESSION: Final[Parameter[str | None]] = Parameter(
+    name="formerSchedule",
+    location="query",
+    schema={"type": "string", "format": "cron"},
+    example="0 3 * * 1-5",
+    description="With `for` and `formerTimeZone`: the expression that the schedule had at that time.",
+    parse=str,
+    default=None,
+)
+FORMER_ZONE: Final[Parameter[str | None]] = Parameter(
+    name="formerTimeZone",
+    location="query",
+    schema={"type": "string", "format": "time-zone"},
+    example="Europe/Paris",
+    description="The zone of `formerSchedule`. The run gets the date that its time has in this zone.",
+    parse=str,
+    default=None,
+)
 OWNER: Final[Parameter[str]] = Parameter(
     "owner", "query", {"type": "string", "minLength": 1}, "ci", "The `Owner` of the schedules.", str, "", required=True
 )
@@ -83,11 +103,16 @@ class PausedJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 @schema_name("Fires")
-class FiresJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """Outcomes, latest first. Those before `KeptFrom` are only in the log; -1 if none are missing."""
+class FiresJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """Outcomes, latest first. Those before `KeptFrom` are only in the log; -1 if none are missing.
+
+    Roles also get `Owed`, if times lack a success and no run is working on them. Of a series of such times, it has
+    only the first and the last.
+    """
 
     fires: Sequence[Fire]
     kept_from: int
+    owed: Sequence[int] = ()
 
 
 @group.add(
@@ -177,7 +202,7 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
     reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, FireList):
         return schedule_refusal(api, context, reply, text)
-    return json_response(200, FiresJson(reply.value.fires, reply.value.kept_from), reply.index)
+    return json_response(200, FiresJson(reply.value.fires, reply.value.kept_from, reply.value.owed), reply.index)
 
 
 @group.add(
@@ -246,7 +271,7 @@ async def _set_paused(
     "Trigger a run of a schedule now, in addition to its regular ones or for a missed one",
     ENQUEUED,
     refusals=(*ENQUEUE, UnknownSchedule),
-    parameters=(JOB, SCHEDULE, FOR, INSTEAD_OF, KEY),
+    parameters=(JOB, SCHEDULE, FOR, INSTEAD_OF, FORMER_EXPRESSION, FORMER_ZONE, LEAVE_ROOM, KEY),
 )
 async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text, key = arguments[JOB], arguments[SCHEDULE], arguments[KEY]
@@ -261,9 +286,19 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
     if failed is not None and missed is None:
         raise bad_request("'insteadOf' needs 'for', the time of that run.")
     path = f"/job-schedules/{job}/{schedule_id_text(schedule)}/run"
-    digests = idempotency_key(key, path, context, tuple(each for each in (missed, failed) if each is not None))
-    rights = context.rights.as_fields()
-    command = commands.RunSchedule(job, schedule, run, key=digests, instant=missed, instead_of=failed, **rights)
+    recurrence = _former_recurrence(arguments)
+    given = tuple(each for each in (missed, failed, recurrence) if each is not None)
+    command = commands.RunSchedule(
+        job,
+        schedule,
+        run,
+        key=idempotency_key(key, path, context, given),
+        instant=missed,
+        instead_of=failed,
+        leaves_room=arguments[LEAVE_ROOM],
+        recurrence=recurrence,
+        **context.rights.as_fields(),
+    )
     reply = await api.command(command, context)
     if isinstance(reply.value, commands.RunsAccepted):
         warnings = _owed_warnings(job, text, reply.value)
@@ -271,6 +306,18 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
     if isinstance(reply.value, UnknownSchedule):
         return schedule_refusal(api, context, reply, text)
     return not_created(api, context, reply, f"/job/{job}", run)
+
+
+def _former_recurrence(arguments: RouteArguments) -> tuple[str, str] | None:
+    """Raises BadRequest."""
+    expression, zone = arguments[FORMER_EXPRESSION], arguments[FORMER_ZONE]
+    if expression is None and zone is None:
+        return None
+    if expression is None or zone is None or arguments[FOR] is None:
+        raise bad_request("'formerSchedule' and 'formerTimeZone' need each other, and 'for'.")
+    if error := validate_plan(Plan(expression, zone)):
+        raise bad_request(f"'formerSchedule' and 'formerTimeZone' describe {error}")
+    return expression, zone
 
 
 def _owed_warnings(job: str, schedule: str, accepted: commands.RunsAccepted) -> tuple[str, ...]:

@@ -34,6 +34,7 @@ class AttentionKind(StrEnum):
     WORK_LATE = "WorkLate"
     RUN_WARNED = "RunWarned"
     RUN_STUCK = "RunStuck"
+    RUN_BLOCKED = "RunBlocked"
     MEMBER_UNREACHABLE = "MemberUnreachable"
     SEPARATE_RUNNERS = "SeparateRunners"
     JOB_REMOVED = "JobRemoved"
@@ -45,6 +46,7 @@ class AttentionKind(StrEnum):
 
 @added(5)
 @added(9, "alias", "similar_count", "failing_schedules", "newest_failing", "make_up_command", optional=True)
+@added(10, "orchestrator_message", optional=True)
 class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Something that needs attention. It must end by itself, with its cause or after a fixed time."""
 
@@ -79,6 +81,8 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The alias, or else the id, of the failing schedule that began to fail last."""
     make_up_command: str = ""
     """Makes up for all that the job's schedules owe. Empty unless several of them need a run."""
+    orchestrator_message: str = ""
+    """Continues `text` for the callers who may read it. It travels apart, so an older node shows it to nobody."""
 
     @property
     def is_fault(self) -> bool:

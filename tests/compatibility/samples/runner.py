@@ -46,6 +46,8 @@ from slimjobs.core.ports import (
     ObservedPod,
     ObservedResult,
     ObservedService,
+    Obstacle,
+    ObstacleKind,
     Phase,
     PodState,
     Rejected,
@@ -236,6 +238,12 @@ REPLIES = {
     "Changed/gates": Changed(
         replace(SUSPENDED, gates=ObservedGates(tuple(ObservedPod("a", each, "b") for each in PodState), 2), warning="c")
     ),
+    **{
+        f"Changed/obstacle-{kind}": Changed(
+            ObservedJob(**IDENTITY, phase=Phase.PENDING, obstacle=Obstacle(kind, AT, AT + 1, AT + 2))
+        )
+        for kind in ObstacleKind
+    },
     "Changed/finished": Changed(ObservedJob(**IDENTITY, phase=Phase.RUNNING, has_finished=True)),
     "Changed/digest": Changed(replace(FAILED, attempts=(ObservedAttempt(1, AT, image_digest="sha256:ab"),))),
     "Changed/result": Changed(replace(FAILED, result=ObservedResult(b"42", truncated=True))),

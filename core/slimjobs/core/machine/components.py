@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from slimjobs.core.machine.alerts.reporter import FaultReporter
+from slimjobs.core.machine.attention.blocked_runs import BlockedRuns
 from slimjobs.core.machine.attention.findings import Findings
 from slimjobs.core.machine.attention.holdups import HoldupTracker
 from slimjobs.core.machine.attention.hooks import HookRefusals
@@ -89,6 +90,7 @@ class Components:
             reports=reports,
             problems=problems,
             stuck_runs=StuckRuns(supervisor, settings),
+            blocked_runs=BlockedRuns(supervisor),
             hooks=HookRefusals(outbox),
         )
         self.holdups = HoldupTracker(raft, journal, supervisor)

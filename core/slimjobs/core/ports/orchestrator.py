@@ -227,11 +227,37 @@ class ObservedGates(msgspec.Struct, frozen=True, gc=False):
         return next((pod for pod in self.pods if pod.uid == uid and pod.state is PodState.GATED), None)
 
 
+class ObstacleKind(enum.StrEnum):
+    """What keeps a pod from starting until somebody removes it."""
+
+    SECRET = "Secret"
+    CONFIG_MAP = "ConfigMap"
+    SERVICE_ACCOUNT = "ServiceAccount"
+    POD_SECURITY = "PodSecurity"
+    POLICY = "Policy"
+    LIMIT_RANGE = "LimitRange"
+    MISSING_RESOURCES = "MissingResources"
+    SIDECAR = "Sidecar"
+
+
+class Obstacle(msgspec.Struct, frozen=True, gc=False):
+    """An obstacle of a pending object, whose `detail` describes it. Times are Unix ms, by the orchestrator's clocks."""
+
+    kind: ObstacleKind
+    since_ms: int
+    """The earliest time at which it may have begun."""
+    confirmed_at_ms: int | None = None
+    """When it was last known to exist. None if the orchestrator will report its end, so that it exists until then."""
+    expires_at_ms: int | None = None
+    """With `confirmed_at_ms`: it is gone unless it is confirmed again by this time."""
+
+
 @added(2, "installation", "ended_at_ms")
 @added(3, "result")
 @added(4, "next_attempt_at_ms", optional=True)
 @added(5, "kill_at_ms", "gates", "warning", optional=True)
 @added(8, "has_finished", optional=True)
+@added(10, "obstacle", optional=True)
 class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     """An object as the orchestrator has it now. `ending`: its deletion was accepted, but it still exists.
 
@@ -270,6 +296,7 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
 
     None if the orchestrator cannot tell, for example because the pod is gone.
     """
+    obstacle: Obstacle | None = None
 
 
 class Listed(msgspec.Struct, frozen=True):

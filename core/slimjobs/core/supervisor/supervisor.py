@@ -19,6 +19,7 @@ from slimjobs.core.supervisor.creation import PackedCreate, PlannedEffect
 from slimjobs.core.supervisor.expiries import ExpiryQueue
 from slimjobs.core.supervisor.foreign_jobs import ForeignJobs
 from slimjobs.core.supervisor.job_cache import JobCache
+from slimjobs.core.supervisor.obstacle_times import ObstacleTimes
 from slimjobs.core.supervisor.output_reads import OutputReads
 from slimjobs.core.supervisor.plan import Step, is_other_object, plan, pod_to_start
 from slimjobs.eventlog.events.record import Record
@@ -98,6 +99,7 @@ class Supervisor:
         self.desired = desired
         self._stores_output = stores_output
         self.cache = JobCache()
+        self.obstacles = ObstacleTimes()
         self.foreign = ForeignJobs(installation)
         self.output_reads = OutputReads()
         self.held_back: Mapping[RunId, Why] = {}
@@ -231,6 +233,7 @@ class Supervisor:
     def on_step_down(self) -> None:
         """Stop leading: drop the caches. Effects in flight still end here."""
         self.cache = JobCache()
+        self.obstacles = ObstacleTimes()
         self._expiries = ExpiryQueue()
         self.foreign = ForeignJobs(self.foreign.installation)
         self.held_back = {}

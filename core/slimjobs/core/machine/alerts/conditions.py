@@ -52,6 +52,11 @@ def is_condition(row: ReportedFault) -> bool:
     return row.kind not in _FROM_THE_LOG
 
 
+def _delay_ms(condition: Sighting) -> int:
+    """`attention.blocked_runs` has timed its faults already, and across the gaps between a job's runs."""
+    return 0 if condition.kind == AttentionKind.RUN_BLOCKED else CONDITION_DELAY_MS
+
+
 def monotonic_ms(now: Now) -> int:
     return now.monotonic_ns // 1_000_000
 
@@ -79,7 +84,7 @@ class ConditionTimer:
         self._gone_since = {row.key: self._gone_since.get(row.key, now_ms) for row in gone}
 
         to_wall_ms = now.wall_ms - now_ms
-        due_at = {key: since + CONDITION_DELAY_MS + to_wall_ms for key, since in self._present_since.items()}
+        due_at = {key: since + _delay_ms(present[key]) + to_wall_ms for key, since in self._present_since.items()}
         return [each._replace(due_at=due_at.get(key)) for key, each in present.items()]
 
     def is_gone_long_enough(self, row: ReportedFault, now: Now) -> bool:

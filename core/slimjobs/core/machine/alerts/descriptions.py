@@ -28,7 +28,12 @@ from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.parameters import aliases_to_send
 from slimjobs.projections.state import State
 
-_KINDS_WITH_RUN_PAGE: Final = AttentionKind.RUN_FAILED, AttentionKind.RUN_STUCK, AttentionKind.IMAGE_NOT_PULLED
+_KINDS_WITH_RUN_PAGE: Final = (
+    AttentionKind.RUN_FAILED,
+    AttentionKind.RUN_STUCK,
+    AttentionKind.RUN_BLOCKED,
+    AttentionKind.IMAGE_NOT_PULLED,
+)
 _KINDS_WITH_SCHEDULE_PAGE: Final = AttentionKind.SCHEDULE_SKIPPED, AttentionKind.SCHEDULE_PAUSED
 
 

@@ -12,7 +12,7 @@ Entries have four sources:
     source                  examples                                     how every node learns it
     the state               failures, skips, pauses, late work           from the log
     one node or its runner  refused hooks, an invalid configuration      member report -> leader -> `ClusterView`
-    the leader              stuck runs, nodes on different runners       `ClusterView`
+    the leader              stuck or blocked runs, separate runners      `ClusterView`
     the history             a failure from before event level 6          from its own store
 
 Entries of the second and third source are *findings*. They are not in the log, so they need no disk space, and a node
@@ -23,6 +23,7 @@ Begin with `listing`, which builds the response for one caller from two parts:
 - `state_entries` has the entries that follow from the state. It collects them from `failures`, `schedules`, `queues`
   and `late_work`, each as an `item`, whose text is written only if it is shown. `remedies` has their commands.
 - `service` has the problems and the `findings`, including those of `stuck_runs`, `hooks` and `unreachable_members`.
+  `blocked_runs` has those of runs that cannot start, and `outdated_runs` their remedy.
 
 `extent` then adds how many of a job's schedules are affected, and `shortening` applies the caller's limit. `lasting`
 selects the entries that may be intended, which the alerts send only after a day.

@@ -20,6 +20,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
+from slimjobs.core.machine.attention.blocked_runs import BlockedRuns
 from slimjobs.core.machine.attention.hooks import HookRefusals
 from slimjobs.core.machine.attention.stuck_runs import StuckRuns
 from slimjobs.core.machine.attention.unreachable_members import UnreachableMembers
@@ -36,7 +37,7 @@ MAX_TEXT_LENGTH: Final = 1000
 """`MAX_PER_KIND` and this limit the size of a member's report."""
 
 MAX_STUCK_JOBS: Final = 200
-"""The most jobs whose stuck runs the leader names. One lost machine can affect many jobs."""
+"""The most jobs whose stuck or blocked runs the leader names. One lost machine or one policy can affect many jobs."""
 
 PROBLEMS_INTERVAL_NS: Final = 5_000_000_000
 """How long a node reuses its list of problems for the alerts, since making that list reads every schedule."""
@@ -55,11 +56,13 @@ class Findings:
         reports: MemberReports,
         problems: KnownProblems,
         stuck_runs: StuckRuns,
+        blocked_runs: BlockedRuns,
         hooks: HookRefusals,
     ) -> None:
         self.stuck_runs = stuck_runs
         self.hooks = hooks
         self.unreachable_members = UnreachableMembers(members)
+        self._blocked_runs = blocked_runs
         self._name = name
         self._raft = raft
         self._journal = journal
@@ -116,7 +119,8 @@ class Findings:
             *(notice(AttentionKind.PROBLEM, subject=subject) for subject in awaited),
             *(notice(AttentionKind.MEMBER_UNREACHABLE, subject=name) for name in unreachable),
             *merged_problems(by_node),
-            *self.faults(now),
+            *(each for each in self.faults(now) if each.kind != AttentionKind.RUN_BLOCKED),
+            *_bounded(self._blocked_runs.for_alerts(self._journal.state, now.wall_ms), MAX_STUCK_JOBS),
         ]
 
     def has_heard_from(self, nodes: Collection[str], now: Now) -> bool:
@@ -147,7 +151,8 @@ class Findings:
             by_node[name] = received.findings
             runners[name] = received.report.runner
         stuck = _bounded(self.stuck_runs.entries(self._journal.state, now.wall_ms), MAX_STUCK_JOBS)
-        return *_separate_runners(runners), *self.unreachable_members.entries(now), *stuck, *_merged(by_node)
+        blocked = _bounded(self._blocked_runs.entries(self._journal.state, now.wall_ms), MAX_STUCK_JOBS)
+        return *_separate_runners(runners), *self.unreachable_members.entries(now), *stuck, *blocked, *_merged(by_node)
 
     def faults(self, now: Now) -> list[AttentionEntry]:
         """The faults among `of_cluster`, except `Problems`, which have their own metric and log messages."""

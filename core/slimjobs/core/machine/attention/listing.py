@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import DismissJob
+from slimjobs.core.machine.attention.blocked_runs import for_viewer
 from slimjobs.core.machine.attention.extent import Extent
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
@@ -84,6 +85,8 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
     state = ctx.state
     budget = ctx.budget
     of_service = service_entries(ctx, query.findings, query.rights, node)
+    for position, entry in enumerate(of_service):
+        of_service[position] = yield from for_viewer(state, entry, query.rights, budget)
     yield from budget.spend(len(state.schedules.by_id))  # for the search for problems
     of_state = StateEntries(state, query.rights, ctx.now_ms, kept_since, budget)
     schedules = (each for job in list(state.schedules.by_job) for each in remaining_schedules(state, job))

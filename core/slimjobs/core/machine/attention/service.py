@@ -78,6 +78,6 @@ def _may_see(state: State, entry: AttentionEntry, viewer: Rights) -> bool:
     """
     if not entry.job:
         return viewer.has_role and entry.is_fault
-    if entry.kind == AttentionKind.RUN_STUCK:
+    if entry.kind in (AttentionKind.RUN_STUCK, AttentionKind.RUN_BLOCKED):
         return may_see_run(state, viewer, entry.subject)
     return viewer.has_role and access.may_use_job(state, viewer, Right.READ, entry.job)

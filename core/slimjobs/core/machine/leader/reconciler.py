@@ -79,6 +79,7 @@ class RunReconciler:
         for run in self._supervisor.due(now.monotonic_ns):
             self._record(run, now)
             self._finishing.track(run, now)
+            self._supervisor.obstacles.track(self._journal.state, run, self._supervisor.cache.get(run).job, now.wall_ms)
             self._output_recorder.reconcile(run, now)
             step = self._supervisor.step(run, now.monotonic_ns)
             if step is Step.CHECK_ORPHAN:

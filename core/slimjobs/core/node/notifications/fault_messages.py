@@ -55,6 +55,7 @@ _SUBJECTS: Final[Mapping[str, str]] = {
     AttentionKind.QUEUE_PAUSED: "is paused",
     AttentionKind.QUEUE_LIMITED: "is limited",
     AttentionKind.RUN_STUCK: "has a stuck run",
+    AttentionKind.RUN_BLOCKED: "cannot start",
     AttentionKind.IMAGE_NOT_PULLED: "cannot pull its image",
 }
 
@@ -257,6 +258,8 @@ def _count(number: int, noun: str) -> str:
 
 def _cause(run: FailedRun) -> str:
     cause = _RUN_REASONS.get(run.reason) or _ATTEMPT_REASONS.get(run.attempt_reason) or _exit(run)
+    if run.reason == "DeadlineExceeded" and not run.attempts:
+        cause = "it was not seen to start within its ActiveDeadlineSeconds"
     if run.requeues:
         return f"{cause}, in the last of {run.requeues + 1} tries"
     return f"{cause}, in the last of {run.attempts} attempts" if run.attempts > 1 else cause

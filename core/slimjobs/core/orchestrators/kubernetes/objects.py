@@ -292,6 +292,7 @@ class ContainerStatus(msgspec.Struct, frozen=True, rename="camel"):
     state: ContainerState = ContainerState()
     last_state: ContainerState = ContainerState()
     image_id: str = msgspec.field(default="", name="imageID")
+    started: bool = False  # it runs, and has passed its startup probe
 
 
 class PodStatus(WithMessage, frozen=True, rename="camel"):
@@ -360,6 +361,7 @@ class WarningEvent(WithMessage, frozen=True, rename="camel"):
     involved_object: InvolvedObject
     reason: str = ""
     last_timestamp: datetime | None = None
+    first_timestamp: datetime | None = None
 
 
 FAILED_CREATE_EVENTS: Final = "involvedObject.kind=Job,reason=FailedCreate"

@@ -7,6 +7,7 @@ from typing import Final
 
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import Update as News
+from slimjobs.core.orchestrators.kubernetes.status.obstacles import failed_mount
 from slimjobs.core.orchestrators.kubernetes.status.summaries import JobSummary, PodSummary
 from slimjobs.core.ports import Changed, ObservedAttempt, ObservedJob, Phase, Unobserved, Vanished
 from tests.core.orchestrators.kubernetes.support.objects import UID, condition, container, ended, job, ms, pod, running
@@ -89,13 +90,14 @@ def test_attempts_continue_until_the_job_fails() -> None:
 def test_blocked_reason_lasts_until_the_pod_changes() -> None:
     cache = cache_of([job(active=1)], [PENDING])
     mounts = 'secret "s" not found'
-    reported = cache.on_pod_blocked("pod-1", mounts)
+    event = failed_mount(mounts, NOW, NOW)
+    reported = cache.on_pod_blocked("pod-1", event)
     assert isinstance(reported, Changed)
     assert (reported.job.phase, reported.job.detail) == (Phase.PENDING, mounts)
-    assert cache.on_pod_blocked("another", mounts) is None
+    assert cache.on_pod_blocked("another", event) is None
     assert cache.put_pod(PENDING) is None
     assert changed(cache.put_pod(RUNS))[0] is Phase.RUNNING
-    assert cache.on_pod_blocked("pod-1", mounts) is None, "it has started"
+    assert cache.on_pod_blocked("pod-1", event) is None, "it has started"
     failed = cache.put_pod(FAILED)
     assert isinstance(failed, Changed)
     assert failed.job.reason == "BackOff"
@@ -164,15 +166,15 @@ def test_deleted_job_reports_its_last_state() -> None:
 
 def test_create_failure_lasts_until_a_pod_exists() -> None:
     cache = cache_of([job()])
-    refused, again = (cache.on_pod_rejected(UID, "exceeded quota", NOW) for _ in range(2))
+    refused, again = (cache.on_pod_rejected(UID, "exceeded quota", NOW, NOW) for _ in range(2))
     assert isinstance(refused, Changed)
     assert (refused.job.phase, refused.job.detail, again) == (Phase.PENDING, "exceeded quota", None)
     accepted = cache.put_pod(PENDING)
     assert isinstance(accepted, Changed)
     assert (accepted.job.phase, accepted.job.detail) == (Phase.PENDING, "")
     cache.put_pod(FAILED)
-    assert cache.on_pod_rejected(UID, "exceeded quota", ms(0)) is None, "that was before there was a pod"
-    assert cache.on_pod_rejected("another", "exceeded quota", NOW) is None
+    assert cache.on_pod_rejected(UID, "exceeded quota", ms(0), ms(0)) is None, "that was before there was a pod"
+    assert cache.on_pod_rejected("another", "exceeded quota", NOW, NOW) is None
 
 
 def test_reused_name_is_another_object() -> None:

@@ -20,7 +20,7 @@ from slimjobs.core.orchestrators.kubernetes.api_server import watch
 from slimjobs.core.orchestrators.kubernetes.api_server.api import Api, NoResponse
 from slimjobs.core.orchestrators.kubernetes.api_server.pump import Send
 from slimjobs.core.orchestrators.kubernetes.objects import WarningEvent
-from slimjobs.core.orchestrators.kubernetes.status import stop_warnings
+from slimjobs.core.orchestrators.kubernetes.status import obstacles, stop_warnings
 from slimjobs.core.orchestrators.kubernetes.status.attempts import ms
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
 from slimjobs.core.ports import Changed
@@ -29,6 +29,8 @@ RETRY_SECONDS: Final = 60.0
 """The pause after events could not be read."""
 
 POD_RETRY_SECONDS: Final = 5.0
+
+EXPIRY_CHECK_SECONDS: Final = 5.0
 
 _OF_A_RUN: Final = "-slimfaas-job-"
 """Part of the name of every run's Job and pod."""
@@ -44,12 +46,25 @@ class EventWatches:
         self._namespace = namespace
         self._cache = cache
         self._send = send
+        self._mount_failed = trio.Event()
 
     async def run(self) -> None:
         """Watch until cancelled."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._watch, objects.FAILED_CREATE_EVENTS, lambda event: event)
             nursery.start_soon(self._watch, objects.POD_EVENTS, _relevant_to_a_pod)
+            nursery.start_soon(self._expire)
+
+    async def _expire(self) -> None:
+        while True:
+            uids = self._cache.with_expiring_events()
+            if not uids:
+                self._mount_failed = trio.Event()
+                await self._mount_failed.wait()
+            for uid in uids:
+                if (changed := self._cache.expire_event(uid, _now_ms())) is not None:
+                    await self._send(changed)
+            await trio.sleep(EXPIRY_CHECK_SECONDS)
 
     async def _watch(self, fields: str, select: Callable[[WarningEvent], WarningEvent | None]) -> None:
         kind, logged = watch.ResourceKind(objects.events_path(self._namespace), WarningEvent, fields=fields), ""
@@ -62,20 +77,24 @@ class EventWatches:
                         logged = detail
                         await trio.sleep(RETRY_SECONDS)
                     case watch.FullList():
-                        await self._apply(*change.items)
+                        await self._apply(*sorted(change.items, key=_last_ms))
                     case watch.Put(event):
                         await self._apply(event)
                 del change  # may be a whole list: freed before waiting
 
     async def _apply(self, *events: WarningEvent) -> None:
         for event in events:
-            uid, at_ms = event.involved_object.uid, ms(event.last_timestamp) or time.time_ns() // 1_000_000
+            uid = event.involved_object.uid
+            at_ms = _last_ms(event)
+            first_ms = ms(event.first_timestamp) or at_ms
             if event.reason == objects.FAILED_MOUNT:
-                changed = self._cache.on_pod_blocked(uid, event.message)
+                failure = obstacles.failed_mount(event.message, first_ms, at_ms)
+                changed = None if failure.has_expired(_now_ms()) else self._cache.on_pod_blocked(uid, failure)
+                self._mount_failed.set()
             elif stop_warnings.reports_stop(event):
                 changed = await self._apply_stop(event, at_ms)
             else:
-                changed = self._cache.on_pod_rejected(uid, event.message, at_ms)
+                changed = self._cache.on_pod_rejected(uid, event.message, first_ms, at_ms)
             if changed is not None:
                 await self._send(changed)
 
@@ -97,6 +116,14 @@ class EventWatches:
                 pods = msgspec.json.decode(response.body, type=objects.PodList).items
                 return next((pod for pod in pods if pod.metadata.uid == wanted.uid), None)
             await trio.sleep(POD_RETRY_SECONDS)
+
+
+def _last_ms(event: WarningEvent) -> int:
+    return ms(event.last_timestamp) or _now_ms()
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000
 
 
 def _relevant_to_a_pod(event: WarningEvent) -> WarningEvent | None:

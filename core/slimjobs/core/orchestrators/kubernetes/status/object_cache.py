@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.status import interruptions
+from slimjobs.core.orchestrators.kubernetes.status import interruptions, obstacles
 from slimjobs.core.orchestrators.kubernetes.status.duplicates import NO_DUPLICATES, Duplicates
 from slimjobs.core.orchestrators.kubernetes.status.numbering import AttemptLookup, AttemptStarts, without_log
 from slimjobs.core.orchestrators.kubernetes.status.phases import FINAL, observed, removed
@@ -41,11 +41,13 @@ class _LiveObject(msgspec.Struct):
     pods: dict[str, PodSummary] = {}
     lost: int | None = None
     starts: AttemptStarts = {}
-    blocked_reason: str = ""
+    blocked_reason: obstacles.WaitEvent | None = None
     reported: ObservedJob | None = None
     unlisted: int = 0
     duplicates: Duplicates = NO_DUPLICATES
     stops: dict[str, int] = {}
+    why_unstarted: str = ""
+    """Why it was last waiting for its first attempt. Empty if one has started, or may have started unobserved."""
 
     @property
     def ungated(self) -> int:
@@ -85,6 +87,22 @@ class _LiveObject(msgspec.Struct):
         if self.job is None or not self.awaits_pod:
             return self.job
         return msgspec.structs.replace(self.job, end=None, has_succeeded=False)
+
+    def with_cause_of_timeout(self, state: ObservedJob) -> ObservedJob:
+        """Note why the object does not start, and add that to its timeout. By then the pod and its reason are gone."""
+        is_stopping = self.job is None or self.job.stops_its_pods or self._are_all_pods_leaving
+        if state.attempts or self.lost or self.starts:
+            self.why_unstarted = ""
+        elif state.phase not in FINAL and not is_stopping:
+            cause = ": ".join(filter(None, (state.reason, state.detail)))
+            self.why_unstarted = cause or "the orchestrator reported no reason"
+        if state.reason != "DeadlineExceeded" or not self.why_unstarted or not self.knows_all_pods:
+            return state
+        return msgspec.structs.replace(state, detail=f"{state.detail}; it never started: {self.why_unstarted}")
+
+    @property
+    def _are_all_pods_leaving(self) -> bool:
+        return bool(self.pods) and all(pod.terminated or pod.kill_at_ms is not None for pod in self.pods.values())
 
     def mark_gone(self) -> None:
         """The Job no longer exists."""
@@ -160,6 +178,7 @@ class ObjectCache:
             for missing in [pod for pod in live.pods.values() if pod.uid not in listed_uids]:
                 if not missing.terminated:
                     live.pods[missing.uid] = removed(missing, now_ms)
+                    live.why_unstarted = ""
                 elif missing.state is PodState.ACTIVE:
                     live.pods[missing.uid] = msgspec.structs.replace(missing, state=None)
 
@@ -218,7 +237,7 @@ class ObjectCache:
         live = self._live.setdefault(uid, _LiveObject())
         before = live.pods.get(pod.uid)
         if before is None or (before.terminated, before.status) != (pod.terminated, pod.status):
-            live.blocked_reason = ""
+            live.blocked_reason = None
         if before is not None:
             ending, others = map(interruptions.combined, (before.ending, before.others), (pod.ending, pod.others))
             has_exited_first = pod.has_exited_first
@@ -228,14 +247,14 @@ class ObjectCache:
         live.pods[pod.uid] = pod
         return self._report_or_vanish(uid, live)
 
-    def on_pod_rejected(self, uid: str, reason: str, at_ms: int) -> Changed | None:
+    def on_pod_rejected(self, uid: str, reason: str, first_ms: int, at_ms: int) -> Changed | None:
         """No pod is created for a Job, for this reason. Ignored if that was reported before the latest pod."""
         live = self._live.get(uid)
         if live is None or live.job is None or live.has_running_pod:
             return None
         if any(pod.attempts.created_at_ms > at_ms for pod in live.pods.values()):
             return None
-        live.blocked_reason = reason
+        live.blocked_reason = obstacles.refused_pod(reason, first_ms, live.blocked_reason)
         return self._report(uid, live)
 
     def on_pod_stopped(self, uid: str, warning: str, at_ms: int) -> Changed | None:
@@ -248,13 +267,28 @@ class ObjectCache:
         live.stops[warning] = max(at_ms, live.stops.get(warning, at_ms))
         return self._report(uid, live)
 
-    def on_pod_blocked(self, pod: str, reason: str) -> Changed | None:
-        """A pod of this uid exists but does not start, for this reason."""
+    def on_pod_blocked(self, pod: str, event: obstacles.WaitEvent) -> Changed | None:
+        """A volume of the pod with this uid is not mounted. Another volume that is only busy hides no obstacle."""
         for uid, live in self._live.items():
             if pod in live.pods and not live.pods[pod].terminated and live.pods[pod].status is PENDING:
-                live.blocked_reason = reason
+                before = live.blocked_reason
+                if before is None or before.status.obstacle is None or event.status.obstacle is not None:
+                    live.blocked_reason = event
                 return self._report(uid, live)
         return None
+
+    def with_expiring_events(self) -> list[str]:
+        """The uids of the objects whose event holds only while it is repeated."""
+        events = ((uid, live.blocked_reason) for uid, live in self._live.items())
+        return [uid for uid, event in events if event is not None and event.expires_at_ms is not None]
+
+    def expire_event(self, uid: str, now_ms: int) -> Changed | None:
+        """Forget the object's event if it has not been repeated in time."""
+        live = self._live.get(uid)
+        if live is None or live.blocked_reason is None or not live.blocked_reason.has_expired(now_ms):
+            return None
+        live.blocked_reason = None
+        return self._report(uid, live)
 
     def remove_pod(self, pod: PodSummary, now_ms: int) -> Update:
         """A pod was deleted. `pod` is its last state."""
@@ -285,7 +319,9 @@ class ObjectCache:
             return None
         pods = list(live.pods.values())
         live.duplicates = live.duplicates.updated(pods)
-        state = observed(live.reportable_job, pods, live.lost or 0, live.blocked_reason, live.starts, live.duplicates)
+        blocked = None if live.blocked_reason is None else live.blocked_reason.status
+        state = observed(live.reportable_job, pods, live.lost or 0, blocked, live.starts, live.duplicates)
+        state = live.with_cause_of_timeout(state)
         if before is not None and before.phase in FINAL:
             state = msgspec.structs.replace(state, phase=before.phase, reason=before.reason, detail=before.detail)
         for warning, at_ms in live.stops.items():

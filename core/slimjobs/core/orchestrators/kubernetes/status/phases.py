@@ -19,7 +19,7 @@ import msgspec
 
 from slimjobs.core.orchestrators.kubernetes import objects
 from slimjobs.core.orchestrators.kubernetes.status import attempts as kubernetes_attempts
-from slimjobs.core.orchestrators.kubernetes.status import counted_stops, interruptions, stop_warnings
+from slimjobs.core.orchestrators.kubernetes.status import counted_stops, interruptions, obstacles, stop_warnings
 from slimjobs.core.orchestrators.kubernetes.status.duplicates import NO_DUPLICATES, RAN_TWICE, Duplicates, survivor
 from slimjobs.core.orchestrators.kubernetes.status.interruptions import NO_ENDING, Ending, Verdict, judged_attempts
 from slimjobs.core.orchestrators.kubernetes.status.numbering import NO_STARTS, AttemptStarts, number_attempts
@@ -190,14 +190,14 @@ def observed(
     job: JobSummary | None,
     pods: Sequence[PodSummary],
     lost: int,
-    blocked_reason: str = "",
+    blocked_reason: PhaseStatus | None = None,
     starts: AttemptStarts = NO_STARTS,
     duplicates: Duplicates = NO_DUPLICATES,
 ) -> ObservedJob:
     """The object as the port shows it. Needs the Job or a pod: if the Job is gone, its pods are enough.
 
-    `lost` is the number of its pods before the first of these, `blocked_reason` the reason why the next one is not
-    created. `starts` are its attempts in the log.
+    `lost` is the number of its pods before the first of these, `blocked_reason` says why the next one is not created
+    or mounted. `starts` are its attempts in the log.
     """
     owner = job.owner if job is not None else pods[0].owner
     if job is not None and job.counts_stops:
@@ -211,8 +211,8 @@ def observed(
         status = job.blocked_reason
     elif status is PENDING and gates is not None:
         status = _GATED
-    elif status is PENDING and blocked_reason:
-        status = PhaseStatus(Phase.PENDING, "FailedCreate", blocked_reason)
+    elif status is PENDING and blocked_reason is not None:
+        status = blocked_reason
     elif status is PENDING and job is not None and attempts and all(pod.terminated for pod in pods):
         status = _backoff_status(attempts[-1], lost + len(numbered), job)
     elif status.reason == BACKOFF_LIMIT_EXCEEDED and attempts:
@@ -246,6 +246,7 @@ def observed(
         gates=gates,
         warning="\n".join(warnings),
         has_finished=has_finished,
+        obstacle=status.obstacle,
     )
 
 
@@ -368,16 +369,17 @@ def _pod_status(pod: objects.PodObject) -> PhaseStatus:
     if pod.status.phase in kubernetes_attempts.TERMINAL_PHASES:
         return PhaseStatus(Phase.SUCCEEDED) if pod.status.phase == "Succeeded" and _ended_by_itself(pod) else PENDING
     container = kubernetes_attempts.main_container(pod)
-    waiting = list(_waiting_reasons(pod))
+    waiting = sorted(_waiting_reasons(pod), key=lambda each: each.obstacle is None)
+    first = next(iter(waiting), PENDING)
     # While the job's main container runs, others may start later. If it does not run, a missing image holds up the pod.
     if container is not None and container.state.running is not None:
-        return PhaseStatus(Phase.RUNNING, *next(iter(waiting), ()))
-    for reason, message in waiting:
-        if reason in IMAGE_REASONS:
-            return PhaseStatus(Phase.WAITING_FOR_IMAGE, reason, message or reason)
+        return PhaseStatus(Phase.RUNNING, first.reason, first.detail)
+    for status in waiting:
+        if status.reason in IMAGE_REASONS:
+            return PhaseStatus(Phase.WAITING_FOR_IMAGE, status.reason, status.detail or status.reason)
     if pod.status.phase == "Running" and not (container is not None and container.state.waiting is not None):
         return _running_status(pod, container)
-    return next((PhaseStatus(Phase.PENDING, reason, message) for reason, message in waiting), PENDING)
+    return first
 
 
 def has_sidecars_left(pod: objects.PodObject) -> bool:
@@ -408,8 +410,8 @@ def _ended_by_itself(pod: objects.PodObject) -> bool:
     return ended is not None and ended.timestamp() + MAX_CLOCK_SKEW_SECONDS < deleted_at
 
 
-def _waiting_reasons(pod: objects.PodObject) -> Iterator[tuple[str, str]]:
-    """Why a pod does not proceed, each reason with a message: those of its containers, or why it is not scheduled."""
+def _waiting_reasons(pod: objects.PodObject) -> Iterator[PhaseStatus]:
+    """Why a pod does not proceed: the reasons of its containers, or why it is not scheduled."""
     status, main = pod.status, kubernetes_attempts.main_container_name(pod)
     for container in (*status.container_statuses, *status.init_container_statuses):
         waiting = container.state.waiting
@@ -417,13 +419,15 @@ def _waiting_reasons(pod: objects.PodObject) -> Iterator[tuple[str, str]]:
             detail, ended = waiting.message, container.last_state.terminated
             if waiting.reason == "CrashLoopBackOff" and ended is not None:
                 detail = f"{describe_attempt(ended.reason or 'Error', ended.exit_code)}; {detail or waiting.reason}"
-            yield (
-                waiting.reason,
-                detail if container.name == main else f"container '{container.name}': {detail or waiting.reason}",
-            )
+            if container.name != main:
+                detail = f"container '{container.name}': {detail or waiting.reason}"
+            obstacle = obstacles.container_obstacle(pod, waiting)
+            yield PhaseStatus(Phase.PENDING, waiting.reason, detail, obstacle=obstacle)
+    yield from obstacles.crashed_sidecars(pod)
     for container in status.init_container_statuses:
         if container.state.running is not None and container.name not in pod.spec.sidecars:
-            yield "PodInitializing", f"its init container '{container.name}' has not ended yet"
+            detail = f"its init container '{container.name}' has not ended yet"
+            yield PhaseStatus(Phase.PENDING, "PodInitializing", detail)
     for condition in status.conditions:
         if condition.type == "PodScheduled" and condition.status == "False":
-            yield condition.reason, condition.message
+            yield PhaseStatus(Phase.PENDING, condition.reason, condition.message)

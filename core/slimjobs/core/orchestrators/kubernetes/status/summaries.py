@@ -11,6 +11,7 @@ from slimjobs.core.orchestrators.kubernetes.status.interruptions import NO_ENDIN
 from slimjobs.core.ports import (
     SIDECARS_TO_STOP,
     ObservedResult,
+    Obstacle,
     Phase,
     PodState,
 )
@@ -24,6 +25,7 @@ class PhaseStatus(msgspec.Struct, frozen=True, gc=False):
     reason: str = ""
     detail: str = ""
     next_attempt_at_ms: int | None = None
+    obstacle: Obstacle | None = None
 
 
 class Owner(msgspec.Struct, frozen=True, gc=False):

@@ -6,15 +6,28 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 import pytest
+from msgspec.structs import replace
 
-from slimjobs.core.audit.schedules import AuditLine, InstantOutcome, ScheduleAudit
+from slimjobs.core.audit.schedules import AuditLine, InstantOutcome, ScheduleAudit, partial_lines
 from slimjobs.core.decide.errors import UnknownSchedule
+from slimjobs.core.decide.schedules.management import decide_declared
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.eventlog.events.cluster import LevelRaised
+from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import ScheduleFired, ScheduleRemoved, ScheduleSkipped, SkipReason
+from slimjobs.eventlog.events.schedules import (
+    Plan,
+    ScheduleAdded,
+    ScheduleFired,
+    ScheduleId,
+    ScheduleMadeUp,
+    ScheduleRemoved,
+    ScheduleSkipped,
+    SkipReason,
+)
 from slimjobs.projections.schedules.tables import Schedules
-from tests.core.decide.support.schedule_clock import HOUR, ID, MINUTE, NOON, Clock
+from tests.core.decide.support.schedule_clock import HOUR, HOURLY, ID, MINUTE, NOON, WITH_ARGUMENTS, Clock
 
 END = int(datetime(2030, 1, 1, tzinfo=UTC).timestamp() * 1000)
 RUN = RunId(b"0123456789")
@@ -135,3 +148,59 @@ def test_adjacent_skips_stay_separate(clock: Clock) -> None:
     second = ScheduleSkipped(ID, NOON + 3 * HOUR, NOON + 3 * HOUR, 1, SkipReason.REFUSED, NOON + 4 * HOUR)
     found = audited(clock, Record(NOON + 3 * HOUR, "", (first, second)))
     assert list(summarize(found)) == [(HOUR, 2, "NoLeader"), (3 * HOUR, 1, "Refused")]
+
+
+def declare(clock: Clock, *plans: Plan, names_successor: bool = True) -> None:
+    """Releases before event level 6 name no successor."""
+    events = decide_declared(clock.log.state, Source.CONFIGURATION, {"fib": plans}, clock.calendar, clock.log.now)
+    if not names_successor:
+        events = tuple(replace(each, successor=None) if type(each) is ScheduleRemoved else each for each in events)
+    clock.log.append(events)
+
+
+def after_outage(*plans: Plan) -> Clock:
+    """The service was down for three hours, and has not checked its schedules yet."""
+    clock = Clock()
+    clock.log.append((LevelRaised(9),))
+    declare(clock, *plans)
+    clock.leader_since = NOON + 3 * HOUR + MINUTE
+    return clock.at(3 * HOUR + MINUTE)
+
+
+@pytest.mark.parametrize("names_successor", [True, False])
+@pytest.mark.parametrize("edits", [[WITH_ARGUMENTS], [WITH_ARGUMENTS, HOURLY]])
+def test_edit_during_an_outage_lists_each_time_once(edits: list[Plan], names_successor: bool) -> None:
+    clock = after_outage(HOURLY)
+    for plan in edits:
+        declare(clock, plan, names_successor=names_successor)
+    clock.fire()
+    assert list(summarize(audited(clock))) == [(HOUR, 2, "NoLeader"), (3 * HOUR, 1, "Late")]
+    partial = [line for written in clock.log.log for line in partial_lines(written.record)]
+    assert list(summarize(partial)) == [(HOUR, 2, "NoLeader"), (3 * HOUR, 1, "Late")]
+
+
+@pytest.mark.parametrize("names_successor", [True, False])
+def test_schedule_that_is_removed_beside_an_edited_one_keeps_its_skips(names_successor: bool) -> None:
+    clock = after_outage(HOURLY, Plan("0 13 * * *", "UTC", Overrides(args=("other",))))
+    declare(clock, WITH_ARGUMENTS, names_successor=names_successor)
+    clock.fire()
+    assert list(summarize(audited(clock))) == [(HOUR, 1, "NoLeader"), (HOUR, 2, "NoLeader"), (3 * HOUR, 1, "Late")]
+
+
+def test_times_outside_the_new_bounds_stay_with_the_former_schedule() -> None:
+    clock = after_outage(HOURLY)
+    declare(clock, replace(HOURLY, not_before="2026-03-01T13:30:00Z", not_after="2026-03-01T14:30:00Z"))
+    clock.fire()
+    assert sorted(summarize(audited(clock))) == [(each * HOUR, 1, "NoLeader") for each in (1, 2, 3)]
+
+
+@pytest.mark.parametrize("has_new_id", [True, False])
+def test_former_time_can_be_made_up_after_a_move(clock: Clock, has_new_id: bool) -> None:
+    new_id = ScheduleId(b"schedule-2") if has_new_id else ID
+    skipped = ScheduleSkipped(ID, NOON + HOUR, NOON + HOUR, 1, SkipReason.NO_LEADER, NOON + 2 * HOUR)
+    removed = (ScheduleRemoved(ID, "fib", new_id),) if has_new_id else ()
+    plan = Plan("30 * * * *", "UTC")
+    moved = ScheduleAdded(new_id, "fib", Source.API, plan, NOON + 90 * MINUTE, replaces=not has_new_id)
+    edit = Record(NOON + 70 * MINUTE, "", (skipped, *removed, moved))
+    make_up = Record(NOON + 80 * MINUTE, "", (ScheduleMadeUp(new_id, NOON + HOUR, RUN, "fib"),))
+    assert list(summarize(audited(clock, edit, make_up))) == [(HOUR, 1, "NoLeader"), (HOUR, 1, "MadeUp")]

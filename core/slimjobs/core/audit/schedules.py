@@ -12,7 +12,7 @@ from __future__ import annotations
 import enum
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import groupby
 from typing import Final
 
@@ -139,6 +139,8 @@ class _Lifetime(msgspec.Struct):
     fired: FireTable | None = None
     skipped: list[_Span] = []
     made_up: FireTable | None = None
+    continued_by: _Lifetime | None = None
+    """The edited schedule, if that has taken over overdue instants."""
 
     def rebase(self, at: int) -> None:
         """Follow a clock reset to this time. Later instants are to be accounted for again."""
@@ -212,6 +214,7 @@ class ScheduleAudit:
     def read(self, record: Record) -> None:
         """Process the next record."""
         self.at = record.at
+        predecessors = {new: self._current[old] for new, old in _handovers(record, self._current).items()}
         for event in record.events:
             match event:
                 case schedules.ScheduleAdded(schedule, job, _, plan, next_due):
@@ -219,6 +222,8 @@ class ScheduleAudit:
                     # A schedule from a backup may have past instants that are still to be accounted for.
                     begin = record.at if next_due == NEVER else min(record.at, next_due - 1)
                     self._begin(schedule, job, plan, begin, event.paused_since)
+                    if schedule in predecessors:
+                        predecessors[schedule].continued_by = self._current[schedule]
                 case schedules.ScheduleRemoved(schedule):
                     self._end(schedule, record.at)
                 case schedules.SchedulePaused(schedule):
@@ -262,7 +267,13 @@ class ScheduleAudit:
         for lifetime in (*self._ended, *self._current.values()):
             if lifetime.fired is not None:
                 first, last = max(from_ms, lifetime.begin + 1), min(to_ms, self.at)
-                yield from _lines(lifetime, lifetime.fired, last, self._expected(lifetime, first, last, calendar))
+                periods = [(first, last)]
+                if (successor := lifetime.continued_by) is not None:
+                    after_its_end = calendar(successor.plan).last_ms + 1
+                    periods = [(first, min(last, successor.begin)), (max(first, after_its_end), last)]
+                for start, end in periods:
+                    if start <= end:
+                        yield from _lines(lifetime, lifetime.fired, end, self._expected(lifetime, start, end, calendar))
                 yield from _made_up_lines(lifetime, lifetime.fired, self._after_failure, from_ms, to_ms)
 
     def has(self, selects: Selection) -> bool:
@@ -299,9 +310,39 @@ class ScheduleAudit:
         return (each for each in instants if each >= until or old.next_after(each - 1) == each or fired.of(each))
 
 
+def _handovers(
+    record: Record, known: Mapping[schedules.ScheduleId, _Lifetime]
+) -> dict[schedules.ScheduleId, schedules.ScheduleId]:
+    """Maps the new id of each schedule that takes over overdue instants to its former id.
+
+    If a declared schedule is edited during an outage, the log skips those instants under the former id, and then
+    decides them again under the new one. Only that second outcome counts.
+    """
+    added = (each for each in record.events if type(each) is schedules.ScheduleAdded)
+    overdue = {each.schedule: each for each in added if NEVER != each.next_due <= record.at}
+    if not overdue:
+        return {}
+    removals = {each.schedule: each.successor for each in record.events if type(each) is schedules.ScheduleRemoved}
+    pairs = {new: old for old, new in removals.items() if new is not None and new in overdue}
+    if pairs:
+        return pairs
+    # Before event level 6, a removal names no successor. Look for a new schedule with the same job and times.
+    for skip in record.events:
+        if type(skip) is schedules.ScheduleSkipped and skip.schedule in removals:
+            old = known.get(skip.schedule)
+            job = skip.job if old is None else old.job
+            for new in overdue.values():
+                is_alike = job in ("", new.job) and (old is None or old.plan.timing == new.plan.timing)
+                if is_alike and new.next_due == skip.first and skip.reason is schedules.SkipReason.NO_LEADER:
+                    pairs[overdue.pop(new.schedule).schedule] = skip.schedule
+                    break
+    return pairs
+
+
 def partial_lines(record: Record) -> Iterator[AuditLine]:
     """The fires and skips in a record for which the schedules in force are unknown."""
     jobs = {event.run: event.job for event in record.events if isinstance(event, RunEnqueued)}
+    handed_over = set(_handovers(record, {}).values())
     for event in record.events:
         if isinstance(event, schedules.ScheduleFired):
             late_ms = max(record.at - event.instant, 0)
@@ -313,7 +354,7 @@ def partial_lines(record: Record) -> Iterator[AuditLine]:
             yield AuditLine(
                 event.schedule, event.job, *span, InstantOutcome.MADE_UP, late_ms, run=event.run, partial=True
             )
-        elif isinstance(event, schedules.ScheduleSkipped):
+        elif isinstance(event, schedules.ScheduleSkipped) and event.schedule not in handed_over:
             span = event.first, event.last, event.count
             yield AuditLine(
                 event.schedule,

@@ -79,6 +79,7 @@ class Version(msgspec.Struct):
 @added(5, "scheduled_date", optional=True)
 @added(7, "first_try", "tried_ms")
 @added(8, "previous_failure")
+@added(10, "is_requested")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -107,6 +108,8 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """See `Run`. It does not include this try's delay yet."""
     previous_failure: FailedRun | None = None
     """How the try before has failed. Only a try that may be replaced has it."""
+    is_requested: bool = False
+    """See `Run`."""
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -191,6 +194,7 @@ def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
     return since if queued.place_due_at is None else min(since, queued.place_due_at)
 
 
+@added(10, "is_requested")
 @added(9, "has_result", "has_newer_success")
 @added(7, "first_try", "tried_ms")
 @added(5, "chosen_pod")
@@ -244,6 +248,8 @@ class Run(msgspec.Struct, array_like=True):
     """
     has_newer_success: bool = False
     """A newer run with the same `ReplaceQueued` key has succeeded while this one is active. Its end clears this."""
+    is_requested: bool = False
+    """A caller has asked for its scheduled time, by a make-up or a retry. Its further tries inherit this."""
 
     def set_input(self, overrides: Overrides, path: str) -> None:
         """Replace the overrides and the path, which its first event has too."""

@@ -536,6 +536,12 @@ SMALL_LOGS = {
         [ScheduleSkipped(schedule(n), AT, AT, 1, SkipReason.REFUSED, AT + 86_400_000) for n in (1, 2)],
         [MakeUpGivenUp(schedule(1), AT, "fib")],
     ],
+    "requested-times": [
+        *FOUNDING,
+        [LevelRaised(10), FaultsChanged(("ops",))],
+        [RunEnqueued(run(n), "fib", 2, retry_of=run(0), scheduled_at=AT, scheduled_date="2023-11-14") for n in (1, 2)],
+        [RunAdmitted(run(1)), RunFailed(run(1), "Error")],
+    ],
     "foreign-jobs": FOREIGN_JOBS,
     "archive": [*FOUNDING, [ArchiveAdvanced("9f86d081884c7d65", 3, 1, 2)]],
     "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],

@@ -115,7 +115,8 @@ def test_times_that_a_cancelled_run_has_blocked_stay_owed():
     assert entry.remedy == "if it hangs: slimjobs cancel {0} && slimjobs retry {0}".format(f"dump/{run_id_text(run)}")
     scene.send(commands.CancelRun(run, True))
     (entry,) = late(scene)
-    make_up = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-18T03:00:00Z"
+    make_up = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-16T03:00:00Z"
+    assert entry.text.startswith("its work for 2023-11-16T03:00:00+00:00 is not done")
     assert (entry.is_fault, entry.remedy) == (True, make_up)
 
 

@@ -137,7 +137,7 @@ class Inspector:
         is_killed = not run.succeeded and any(each.start >= before.now for each in world.facts.outages)
         if is_killed or run.status == "Deleted":  # by an outage, or by `Replace`
             return None
-        if problem := self._wrong_work(before, run, label):
+        if problem := self._wrong_work(before, run, label, entry):
             return problem
         return self._count_if_gone(job, entry, label)
 
@@ -202,7 +202,7 @@ class Inspector:
             pause *= 1.5
         return False
 
-    def _wrong_work(self, before, run, label):
+    def _wrong_work(self, before, run, label, entry):
         """`before` is the judge of the instant at which the remedy was printed."""
         job = before.job
         ids = {run.id, *(each.id for each in self.world.clients["admin"].runs(group=run.id) if run.progress)}
@@ -213,11 +213,15 @@ class Inspector:
             wanted |= {(each.work, each.time) for each in before.runs if (each.job, each.work, each.time) not in good}
         for schedule in before.schedules:
             if owed := before.perhaps_owed(schedule):
-                # `show` names a failure, and no remedy can start a time whose run is unfinished.
-                is_open = label == "show" or before.running or before.has_queue
+                # An overdue job needs its latest time, but no remedy can start a time whose run is unfinished.
+                is_open = entry.kind != "JobOverdue" or label == "show" or before.running or before.has_queue
                 wanted |= {(schedule.name, time) for time in (owed if is_open else owed[-1:])}
             elif label == "schedule run":
                 wanted.add((schedule.name, None))
+        if entry.kind in ("ScheduleSkipped", "WorkLate") and label != "show":  # a remedy is for the time that is named
+            wanted = {(work, time) for work, time in wanted if time == entry.at.timestamp()}
+        elif entry.kind == "RunFailed" and label != "show":
+            wanted &= {(each.work, each.time) for each in before.runs if not each.succeeded}
         if run.succeeded and done <= wanted and (done or job.members):
             return None
         return f"its run is {run.status} and has done {done}, but missing was one of {wanted}"

@@ -89,6 +89,9 @@ class Ledger:
         """Whether a success has done this work of the job, or of its member with this name."""
         if piece.time is None:
             return any(run.work == piece.work for run in self.successes)
+        runs = [run for run in self.runs if run.piece == piece]
+        if any(run.id in self.facts.made_up_runs for run in runs) and runs[-1] in self.final_failures(name)[0]:
+            return False  # an operator has asked for this very time
         schedule = self.schedule_of(piece)
         programs = (each for each in self.job.programs if name in (each.name, self.job.name))
         return all(self._done_until(schedule, each, schedule.policy == "Forbid") >= piece.time for each in programs)

@@ -24,6 +24,9 @@ MAX_ROWS: Final = 600
 DETAILS_LEVEL: Final = 8
 """From this event level on, an entry keeps the details of its failure (`Undone.packed_failure`)."""
 
+REQUESTED_LEVEL: Final = 10
+"""From this event level on, a later time does not do the work of a failed make-up or retry."""
+
 
 class UndoneFailure(msgspec.Struct, frozen=True):
     run: FailedRun
@@ -33,6 +36,7 @@ class UndoneFailure(msgspec.Struct, frozen=True):
 
 @added(OUTCOMES_LEVEL)
 @added(DETAILS_LEVEL, "packed_failure")
+@added(REQUESTED_LEVEL, "requested_date")
 class Undone(msgspec.Struct, array_like=True, gc=False):
     """The work of one run, or of one scheduled time. With neither, any success of the job does it."""
 
@@ -49,6 +53,8 @@ class Undone(msgspec.Struct, array_like=True, gc=False):
     """The schedule's input has been edited, so a retry would repeat the old input."""
     packed_failure: bytes = b""
     """The encoded `FailedRun` and shown values of `run`; empty if they are unknown."""
+    requested_date: str = ""
+    """The day of `scheduled_at`, if a caller has asked for that time in vain. Only a run for it then does the work."""
 
 
 @added(OUTCOMES_LEVEL)

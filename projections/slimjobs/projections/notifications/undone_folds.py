@@ -20,9 +20,9 @@ from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.deferred_failures import RunFailure
-from slimjobs.projections.notifications.undone import DETAILS_LEVEL, MAX_PER_FAULT, Undone, UndoneList
+from slimjobs.projections.notifications.undone import DETAILS_LEVEL, MAX_PER_FAULT, REQUESTED_LEVEL, Undone, UndoneList
 from slimjobs.projections.schedules.inputs import effective_input
-from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.state import Run, State, pack_queued, queued_numbers, unpack_queued
 from slimjobs.projections.work.outcomes import STOPPED_TRY_LEVEL
 from slimjobs.projections.work.queries import failed_schedules
 
@@ -45,6 +45,7 @@ class ComparableRun:
         else:
             work_digest = self._input_digest
         self.work = Undone(event.job, event.run, schedule, event.scheduled_at, work_digest)
+        self.scheduled_date = event.scheduled_date
         self._state = state
         self._self_and_original = {event.run, event.retry_of or event.run}
         self._covers_until = enqueued_at if event.scheduled_at is None else event.scheduled_at
@@ -60,6 +61,8 @@ class ComparableRun:
             return False
         if self._covers_until < (undone.scheduled_at or 0):
             return False  # the run is for an earlier time, or was triggered before the work was due
+        if undone.requested_date and self.work.scheduled_at != undone.scheduled_at:
+            return False
         schedule = None if undone.schedule is None else self._state.schedules.by_id.get(undone.schedule)
         if schedule is None:
             return bool(undone.input) and undone.input == self.work.input
@@ -120,6 +123,16 @@ def note_enqueued(state: State, event: RunEnqueued) -> None:
                 entry.next_run = event.run
 
 
+def note_requested(state: State, run: RunId) -> None:
+    """Marks the make-up that a caller has just enqueued. A state that is folded without runs does not have it."""
+    packed = state.queued.get(run)
+    if packed is not None and state.level >= REQUESTED_LEVEL:
+        numbers = queued_numbers(packed)
+        queued = unpack_queued(packed)
+        queued.is_requested = True
+        state.queued[run] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
+
+
 def note_replacement(state: State, run: Run, newer: RunId) -> None:
     """Where a replaced run was the `next_run` of an entry, the newer run takes its place."""
     if state.level < STOPPED_TRY_LEVEL:
@@ -151,11 +164,14 @@ def note_failure(state: State, job: str, run: Run, failure: RunFailure) -> None:
     if state.level < OUTCOMES_LEVEL or not state.faults.webhooks:
         return
     fault = _find_or_add_fault(state, job, failure_key(job), is_new=not _was_failing_before(state, job))
-    if fault is None or not _leaves_work_undone(state, failure):
+    if fault is None or not (run.is_requested or _leaves_work_undone(state, failure)):
         return
     last_run = _to_comparable(state, run, failure.schedule)
     entry = last_run.work
     entry.scheduled_at = failure.scheduled_at
+    if run.is_requested and failure.scheduled_at == run.scheduled_at:
+        entry.requested_date = last_run.scheduled_date
+        _pass_request_on(state, run, last_run)
     _add_entry_of_run(state, fault, last_run)
     failures = state.faults.failures[job]
     if state.level >= DETAILS_LEVEL:
@@ -166,6 +182,15 @@ def note_failure(state: State, job: str, run: Run, failure: RunFailure) -> None:
         entry.next_run = run.run
         if fault.first_at:
             fault.first_at = min(fault.first_at, failures.last.ended_at)
+
+
+def _pass_request_on(state: State, run: Run, failed: ComparableRun) -> None:
+    """Other faults about a requested time, such as its skip, need a success for that very time too."""
+    for fault in _unresolved_faults(state, run.job, run.definition):
+        for entry in fault.undone:
+            if entry.scheduled_at == failed.work.scheduled_at and failed.does(entry):
+                entry.requested_date = failed.work.requested_date
+                entry.next_run = run.run
 
 
 def _was_failing_before(state: State, job: str) -> bool:
@@ -262,9 +287,10 @@ def _add_entry_of_run(state: State, fault: UndoneList, run: ComparableRun) -> No
         scheduled = next((entry for entry in same_work if entry.schedule), None)
         if scheduled is not None:
             new.schedule = scheduled.schedule
-            new.scheduled_at = scheduled.scheduled_at
-    other_next_runs = (entry.next_run for entry in same_work if entry.next_run != new.run)
-    new.next_run = next((each for each in other_next_runs if is_unfinished(state, each)), None)
+            new.scheduled_at = new.scheduled_at if new.requested_date else scheduled.scheduled_at
+    if not new.requested_date:  # otherwise these runs may be for later times
+        other_next_runs = (entry.next_run for entry in same_work if entry.next_run != new.run)
+        new.next_run = next((each for each in other_next_runs if is_unfinished(state, each)), None)
     _add_entry(state, fault, new, replaced=same_work)
 
 

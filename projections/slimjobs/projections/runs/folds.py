@@ -17,6 +17,7 @@ from slimjobs.projections import topic
 from slimjobs.projections.metrics.counters import DELETED, INTERRUPTED_LEVEL, OTHER, REASONS, SUCCEEDED
 from slimjobs.projections.notifications import undone_folds
 from slimjobs.projections.notifications.run_folds import notify_of_deletion, notify_of_end
+from slimjobs.projections.notifications.undone import REQUESTED_LEVEL
 from slimjobs.projections.queues.holds import HOLDS_LEVEL, start_time
 from slimjobs.projections.queues.order import band_of
 from slimjobs.projections.queues.slots import release_slot
@@ -67,6 +68,9 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         queued.first_try = previous.first_try if previous.requeues else previous.run
         queued.tried_ms = previous.tried_ms + state.at - previous.admitted_at
         queued.previous_failure = tries.failure_to_keep(state, event, previous)
+        queued.is_requested = previous.is_requested
+    elif event.retry_of is not None and state.level >= REQUESTED_LEVEL:
+        queued.is_requested = event.scheduled_at is not None
     version = state.versions[event.definition]
     queue = state.queues[version.name]
     queue.counters.accepted += 1
@@ -134,6 +138,7 @@ def _unadmitted_run(
         events=projection_state.queued_events(run, numbers, queued),
         first_try=queued.first_try,
         tried_ms=queued.tried_ms,
+        is_requested=queued.is_requested,
     )
 
 

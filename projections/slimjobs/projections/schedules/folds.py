@@ -7,6 +7,7 @@ from typing import Final
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.projections.notifications.skip_folds import notify_of_skip
+from slimjobs.projections.notifications.undone_folds import note_requested
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import (
     LATE_MS,
@@ -115,6 +116,8 @@ def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
     claim = Claim.REFUSED if event.was_refused else Claim.REPEAT
     work.mark_pending(state, event.schedule, Pending(event.instant, claim, event.run))
+    if event.after_failure or not (event.was_refused or schedule.plan.catches_up):  # it is not the leader's
+        note_requested(state, event.run)
     tracks_runs = schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
     if schedule.plan.catches_up or (event.was_refused and tracks_runs):
         state.schedules.add_unfinished(schedule, event.run)

@@ -29,6 +29,9 @@ WORK_LEVEL: Final = 6
 STOPPED_TRY_LEVEL: Final = 8
 """From this event level on, a failed try no longer counts if a role cancels the next try (see `runs.tries`)."""
 
+INCIDENTS_LEVEL: Final = 10
+"""The event level that added `JobOutcomes.incidents`."""
+
 DURATIONS_KEPT: Final = 5
 EARLIER_PAUSES_KEPT: Final = 3
 TRIES_KEPT: Final = 8
@@ -44,7 +47,7 @@ Until then the usual time is uncertain: five old durations may lack the slowest 
 """
 
 Interval = tuple[int, int]
-"""When a pause or an outage began and ended (Unix ms)."""
+"""When a pause, an outage or an incident began and ended (Unix ms)."""
 
 
 def clamped(interval: Interval | None, at: int) -> Interval | None:
@@ -77,6 +80,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(WORK_LEVEL)
 @added(usual_time.USUAL_TIME_LEVEL, "successes", "measured_since", "earlier_pauses")
 @added(STOPPED_TRY_LEVEL, "recent")
+@added(INCIDENTS_LEVEL, "incidents")
 class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     """What is kept of one definition, for as long as its queue exists. Times are Unix ms."""
 
@@ -109,6 +113,8 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     withdrawn, and A is the last outcome again. So this keeps A and B. It is cleared once none of the three last
     outcomes has an unfinished next try.
     """
+    incidents: dict[str, tuple[Interval, ...]] | None = None
+    """For each time zone, the first and last scheduled time of the latest `incidents`."""
 
     @property
     def is_measured(self) -> bool:
@@ -211,6 +217,9 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         self.private_until = self.private_until and min(self.private_until, at)
         self.dismissed_at = self.dismissed_at and min(self.dismissed_at, at)
         self.pause_lost_at = self.pause_lost_at and min(self.pause_lost_at, at)
+        by_zone = self.incidents or {}
+        for zone, incidents in by_zone.items():
+            by_zone[zone] = tuple((began, min(ended, at)) for began, ended in incidents if began <= at)
 
     def _change(self, change: Callable[[Outcome], Outcome]) -> None:
         """Replace every kept outcome with what the function makes of it."""

@@ -26,6 +26,7 @@ from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work import intended, last_outcomes
+from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcome_folds import add_outcome
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 from slimjobs.projections.work.owed import Cause, Claim, Owed, Pending, Unmet
@@ -201,6 +202,7 @@ def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) ->
     if taken is None:
         return
     schedule_id, pending = taken
+    note_incident(state, state.schedules.by_id[schedule_id], pending.instant, pending.instant)
     if pending.claim != Claim.SETTLED:
         unmet = _to_unmet(state, schedule_id, pending, Cause.FAILED, run)
         mark_unmet(state, schedule_id, unmet._replace(run=failed, ended_at=failed_at))
@@ -220,6 +222,7 @@ def note_failed_time(state: State, schedule_id: ScheduleId, instant: int, failed
     # success settles all earlier times too. So if an entry up to this time remains, this time was not settled.
     owed = state.owed.by_id.get(schedule_id, Owed())
     up_to_instant = [each for each in owed.unmet() if each.instant <= instant]
+    note_incident(state, state.schedules.by_id[schedule_id], instant, instant)
     if up_to_instant:
         is_outdated = up_to_instant[-1].is_outdated
         mark_unmet(state, schedule_id, Unmet(instant, Cause.FAILED, failed.run, failed.ended_at, is_outdated))

@@ -17,6 +17,7 @@ from slimjobs.projections.schedules.inputs import input_of
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work import intended, last_outcomes
+from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 from slimjobs.projections.work.owed import Cause, Claim, Pending, Unmet
 
@@ -55,6 +56,8 @@ def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
         return  # the schedule was restored from a backup, and may have fired at these times after that was written
     for instant in sorted({event.first, event.last}):  # `put_unmet` would not keep the times between them
         mark_unmet(state, event.schedule, Unmet(instant, Cause[event.reason.name]))
+    if event.reason is not schedules.SkipReason.OVERLAP:
+        note_incident(state, state.schedules.by_id[event.schedule], event.first, event.last)
 
 
 def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
@@ -97,7 +100,11 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
         state.owed.settle(event.schedule, through=event.owed_from - 1)
     if event.owed_until is not None:
         state.owed.settle_after(event.schedule, event.owed_until)
-    if event.schedule in state.owed.by_id and input_of(former.plan.overrides) != input_of(event.plan.overrides):
+    owed = state.owed.by_id.get(event.schedule)
+    if owed is not None and former.plan.time_zone != event.plan.time_zone:  # the times keep their former dates
+        instants = [each.instant for each in owed.pending()] + [each.instant for each in owed.unmet()]
+        note_incident(state, former, min(instants), max(instants))
+    if owed is not None and input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
         state.undone.mark_outdated(event.job, event.schedule)
 

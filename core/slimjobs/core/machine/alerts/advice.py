@@ -39,10 +39,13 @@ def _command(state: State, undone: Undone, is_kept: bool) -> str:
         return f"slimjobs retry {undone.job}/{run_id_text(run)}"
     if undone.schedule is None or (schedule := state.schedules.by_id.get(undone.schedule)) is None:
         return f"slimjobs run {undone.job}"
+    target = f"{schedule.job}/{schedule_id_text(undone.schedule)}"
+    if undone.requested_date:
+        return f"slimjobs schedule run --from {undone.requested_date} --to {undone.requested_date} {target}"
     # A time that has fired can be made up for only while it is owed.
     if undone.scheduled_at is not None and (undone.run is None or state.owed.latest_unmet(undone.schedule)):
         return make_up(schedule, undone.scheduled_at)
-    return f"slimjobs schedule run {schedule.job}/{schedule_id_text(undone.schedule)}"
+    return f"slimjobs schedule run {target}"
 
 
 def for_removed_job(undone: Undone) -> str:

@@ -92,8 +92,10 @@ class Outcomes:
         state = self._state
         owed = None if undone.schedule is None else state.owed.by_id.get(undone.schedule)
         latest = None if owed is None else owed.latest_pending()
-        if latest is not None and latest.instant >= (undone.scheduled_at or 0):
-            return True  # a success for the same or a later time of the schedule counts
+        if owed is not None and owed.runs_for(undone.scheduled_at or 0):
+            return True
+        if latest is not None and not undone.requested_date and latest.instant > (undone.scheduled_at or 0):
+            return True  # a success for a later time of the schedule counts too
         if is_unfinished(state, undone.run) or is_unfinished(state, undone.next_run):
             return True
         return any(each.does(undone) for each in self._unfinished_runs(undone.job))

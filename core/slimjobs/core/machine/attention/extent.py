@@ -6,7 +6,7 @@ here adds the 37, and a command for the days that they owe.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from datetime import date, datetime
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -28,7 +28,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.work.owed import Cause
 
 SETTLED_MISS_MS: Final = DAY_MS
-"""A settled skip that ended so shortly before the oldest owed time is taken to be from the same incident."""
+"""A settled skip or failure that is so close to the owed times is taken to be from the same incident."""
 
 MAX_ZONE_OFFSET_MS: Final = DAY_MS
 """No time zone is this far from UTC."""
@@ -59,6 +59,7 @@ def make_up_command(state: State, job: str, budget: StepBudget) -> Steps[str]:
     if without_run < 2:
         return ""
     oldest_owed = min(first for first, _ in periods.values())
+    newest_owed = max(last for _, last in periods.values())
     for schedule in remaining_schedules(state, job):
         instant = _settled_miss(schedule, oldest_owed)
         if instant is not None:
@@ -66,7 +67,22 @@ def make_up_command(state: State, job: str, budget: StepBudget) -> Steps[str]:
             periods[schedule.plan.time_zone] = min(earliest, instant), latest
         yield from budget.spend()
     days = [day for zone, period in periods.items() for instant in period for day in _possible_days(instant, zone)]
+    days += _days_of_incidents(state, job, oldest_owed - SETTLED_MISS_MS, newest_owed + SETTLED_MISS_MS)
     return f"slimjobs schedule run --from {min(days)} --to {max(days)} {job}"
+
+
+def _days_of_incidents(state: State, job: str, since: int, until: int) -> Iterator[date]:
+    """The first and last day of each incident that touches this period.
+
+    Among many customers, one fails every day, so an incident may never end. Its part before `since` is left out.
+    """
+    version = state.definition_for(job)
+    by_zone = state.work.of(job if version is None else version.name).incidents or {}
+    for zone, incidents in by_zone.items():
+        for first, last in incidents:
+            if since < last and first <= until:
+                yield from _possible_days(max(first, since), zone)
+                yield from _possible_days(last, zone)
 
 
 # A schedule's next success settles what it owed, although the missed day still has no run. Without these times, the

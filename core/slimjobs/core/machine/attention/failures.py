@@ -137,7 +137,7 @@ class Failures:
             AttentionKind.RUN_FAILED,
             AttentionSeverity.FAULT,
             f"its schedule '{schedule.plan.expression}' failed at {utc_offset_seconds(failure.ended_at)}",
-            self._remedies.for_time(schedule, self._state.owed.latest_unmet(schedule.schedule) or failure),
+            self._remedies.for_time(schedule, failure),
             job=schedule.job,
             subject="" if failure.run is None else run_id_text(failure.run),
             at=failure.ended_at,

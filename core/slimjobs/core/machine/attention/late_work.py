@@ -130,7 +130,8 @@ class LateEntries:
         text = f"{lead}: {_joined(sentences)}"
         if late.schedule is not None and not chain:
             subject = schedule_id_text(late.schedule.schedule)
-            remedy = self._remedies.for_time(late.schedule, unmet[-1])
+            named = next((each for each in unmet if each.instant == late.since), unmet[-1])
+            remedy = self._remedies.for_time(late.schedule, named)
         else:
             subject = run_id_text(chain[0])
             remedy = self._remedy(late, chain[-1])

@@ -30,7 +30,7 @@ from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import MISSED
+from slimjobs.projections.work.owed import MISSED, Owed
 
 LOST_PAUSE_LISTED_MS: Final = DAY_MS
 """Long enough for a daily look. The new schedules may be meant to run, so the notice must end by itself."""
@@ -165,9 +165,9 @@ def _paused_entry(schedule: Schedule) -> AttentionEntry:
 def _skipped_entry(state: State, schedule: Schedule, skip: Skip, remedies: Remedies) -> AttentionEntry:
     cause = _CAUSES.get(skip.outcome, "")
     remedy = make_up(schedule, skip.instant)
-    latest = state.owed.latest_unmet(schedule.schedule) if skip.is_fault else None
-    if latest is not None:
-        remedy = remedies.for_time(schedule, latest)  # a success for the latest time settles the earlier ones too
+    missed = state.owed.by_id.get(schedule.schedule, Owed()).latest(MISSED)
+    if missed is not None and missed.instant == skip.instant:
+        remedy = remedies.for_time(schedule, missed)
     elif skip.outcome is LedgerOutcome.NO_LEADER and schedule.missed_at == NEVER:
         # A restore also records the times since the backup as skipped, though not as missed: they may have run.
         cause = f"{cause} or was restored from a backup"

@@ -97,7 +97,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "JobFailures": "last unreported parameters unreported_since schedule triggered",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobOutcomes": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
-    "failures_in_a_row successes measured_since earlier_pauses recent",
+    "failures_in_a_row successes measured_since earlier_pauses recent incidents",
     "Lag": "longest_ms shortest_ms shrank_at",
     "LoggedEvent": "index at event",
     "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters "
@@ -107,13 +107,13 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
-    "place_index place_due_at scheduled_date first_try tried_ms previous_failure",
+    "place_index place_due_at scheduled_date first_try tried_ms previous_failure is_requested",
     "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at noticed",
     "Restriction": "slots since until note",
     "Restrictions": "pauses limits changed_at",
     "Run": "run job definition overrides path enqueued_at ordinal admission admitted_at status uid attempt "
     "attempt_ended ended_at reason detail events without_image_since given_up stop awaits_start_since retried "
-    "newer_run chosen_pod first_try tried_ms has_result has_newer_success",
+    "newer_run chosen_pod first_try tried_ms has_result has_newer_success is_requested",
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "RunFailure": "run parameters schedule scheduled_at",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "

@@ -25,9 +25,8 @@ from slimjobs.core.audit.archive.seeds import SeededView
 from slimjobs.core.audit.archive.selection import BATCH_RUNS, RunSelection, without_other_runs
 from slimjobs.core.node.history.queries.after_failure import AfterFailure, after_failures
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS
-from slimjobs.core.node.history.queries.make_ups import origins_of
+from slimjobs.core.node.history.queries.make_ups import scheduled_times
 from slimjobs.core.node.history.queries.open_faults import has_fired
-from slimjobs.core.node.history.queries.schedule_edits import ScheduleEdits
 from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_writing, remove_store
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
@@ -119,11 +118,8 @@ class FailureStore:
     def _runs_for_times_of(self, rows: Iterable[StoredRun]) -> set[str]:
         """The runs that were fired or made up for the schedules and times of these runs."""
         with self._reading():
-            origins = origins_of(self._tables, rows).values()
-            edits = ScheduleEdits(self._tables, ALL_ROWS, 0)
-            edits.read({origin.job for origin in origins})
-            forms = edits.forms_of({origin.schedule for origin in origins})
-        times = {(form, origin.instant) for origin in origins for form in forms[origin.schedule]}
+            scheduled = scheduled_times(self._tables, ALL_ROWS, rows).values()
+        times = {(form, time.instant) for time in scheduled for form in time.forms}
         instants = {instant for _, instant in times}
         parts = self._view.tree.find(EntryType.HOUR, sorted(set(map(hour_key, instants))))
         records = self._view.records(parts, lambda line: line.instant in instants)

@@ -163,7 +163,7 @@ def _open_own(path: Path, log: LogSource, reader: LogReader, stack: ExitStack) -
         if isinstance(error, sqlite3.Error | StoreUnusable | HistoryError) or is_damage(error):
             return None, -1
         raise
-    return connection, meta.progress.index if meta.seeding is None else -1
+    return connection, meta.progress.index if meta.seeding is None and meta.is_upgraded else -1
 
 
 def _meta_of(connection: sqlite3.Connection) -> Meta:
@@ -192,6 +192,8 @@ def _build(
                     writer.advance(log.last_index)
                     if progress is not None and writer.index >= 0:
                         progress(writer.index - start, log.last_index - start)
+                while writer.continue_upgrade():
+                    pass
             return open_for_reading(path, immutable=True)
         except Exception as error:
             if isinstance(error, StoreUnusable) or is_damage(error):

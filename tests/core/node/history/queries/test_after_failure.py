@@ -4,6 +4,7 @@ import random
 import re
 import sqlite3
 from contextlib import closing, contextmanager
+from itertools import takewhile
 
 import pytest
 from msgspec.structs import replace
@@ -14,7 +15,7 @@ from slimjobs.core.audit.archive.queries import ArchiveQueries
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import is_selection_outdated
 from slimjobs.core.node.history.api import HistoryTooLarge
-from slimjobs.core.node.history.queries import make_up_skips, make_ups, superseded
+from slimjobs.core.node.history.queries import superseded
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS, Scope
 from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.eventlog.events import cluster, runs, schedules
@@ -256,9 +257,7 @@ def test_removed_schedule_owes_nothing(tmp_path):
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is False
 
 
-@pytest.mark.parametrize("shared_runs", [1, make_ups.MAX_SHARED_RUNS])
-def test_only_the_newest_failure_of_a_time_is_retried_until_it_is_made_up(tmp_path, monkeypatch, shared_runs):
-    monkeypatch.setattr(make_ups, "MAX_SHARED_RUNS", shared_runs)
+def test_only_the_newest_failure_of_a_time_is_retried_until_it_is_made_up(tmp_path):
     scene, first, instant = failed_time()
     scene.declare([plan(HOURLY, "corrected")])
     second = make_up(scene, instant, first)
@@ -328,21 +327,56 @@ def test_make_up_after_the_selection_makes_a_bulk_retry_select_again():
     assert is_selection_outdated(scene.world.request(selected))
 
 
-def test_bulk_retry_reads_the_trees_only_of_times_that_were_made_up_for(tmp_path, monkeypatch):
-    scene, first, instant = failed_time()
+def test_schedule_that_returns_beside_its_successor_is_another_schedule(tmp_path):
+    scene = Scene([plan(HOURLY, "a")], {"dump": replace(JOB, number_parallel_job=1)})
+    scene.declare([plan(HOURLY, "b")])
+    scene.declare([plan(HOURLY, "a"), plan(HOURLY, "b")])
     scene.wait(HOUR)
-    second = scene.fail()
-    scene.succeed(make_up(scene, instant, first))
-    read = set()
-    with_forms = make_ups.with_forms
+    failed = scene.fail()
+    scene.succeed()
+    assert failures_of(scene, tmp_path)[failed].made_up_by is None
+    assert taken_in_bulk(scene, tmp_path) == [failed]
 
-    def recording(edits, origins):
-        read.update(origin.instant for origin in origins.values())
-        return with_forms(edits, origins)
 
-    monkeypatch.setattr(make_ups, "with_forms", recording)
-    assert taken_in_bulk(scene, tmp_path) == [second]
-    assert read == {instant}
+def made_up_after_edit(count):
+    """So many schedules fail and are corrected at once. Returns the scene, and the one failure that is made up for."""
+    scene = Scene([plan(HOURLY, f"{n}") for n in range(count)], {"dump": replace(JOB, number_parallel_job=1)})
+    scene.wait(HOUR)
+    instant = scene.world.now.wall_ms
+    failed, *_ = [scene.fail() for _ in range(count)]
+    scene.wait(60)
+    scene.declare([plan(HOURLY, f"corrected {n}") for n in range(count)])
+    events = [event for _, record in records_of(scene) for event in record.events]
+    fired_by = {event.run: event.schedule for event in events if type(event) is schedules.ScheduleFired}
+    successors = {event.schedule: event.successor for event in events if type(event) is schedules.ScheduleRemoved}
+    command = commands.RunSchedule("dump", successors[fired_by[failed]], scene.new_id(), True, instant=instant)
+    scene.succeed(scene.send(replace(command, instead_of=failed)).runs[0])
+    return scene, failed
+
+
+@pytest.mark.parametrize("count", [2, 101])
+def test_make_up_is_found_however_many_schedules_were_edited(tmp_path, count):
+    scene, made_up = made_up_after_edit(count)
+    taken = taken_in_bulk(scene, tmp_path)
+    assert made_up not in taken
+    assert len(taken) == count - 1
+
+
+@pytest.mark.parametrize(("count", "is_certain"), [(1, True), (2, False)])
+def test_edit_without_a_logged_successor_doubles_no_work(tmp_path, count, is_certain):
+    def at_level_5(event):
+        if type(event) is cluster.LevelRaised:
+            return cluster.LevelRaised(5)
+        return replace(event, successor=None) if type(event) is schedules.ScheduleRemoved else event
+
+    scene, made_up = made_up_after_edit(count)
+    records = [(at, replace(each, events=tuple(map(at_level_5, each.events)))) for at, each in records_of(scene)]
+    with history_of(records, tmp_path) as history:
+        assert history.retry_counts(FAILED, IN_BULK).value.taken == 0
+        assert (history.run(made_up).value.made_up_by is not None) == is_certain
+    before_make_up = takewhile(lambda each: schedules.ScheduleMadeUp not in map(type, each[1].events), records)
+    with history_of(list(before_make_up), tmp_path) as history:
+        assert history.retry_counts(FAILED, IN_BULK).value.taken == count
 
 
 def test_bulk_retry_refuses_more_scheduled_failures_than_it_may_hold_in_memory(tmp_path, monkeypatch):
@@ -355,11 +389,8 @@ def test_bulk_retry_refuses_more_scheduled_failures_than_it_may_hold_in_memory(t
         taken_in_bulk(scene, tmp_path)
 
 
-@pytest.mark.parametrize("remembered_runs", [0, 1, make_up_skips.MAX_REMEMBERED_RUNS])
-def test_make_ups_are_found_in_every_pass(tmp_path, monkeypatch, remembered_runs):
+def test_make_ups_are_found_on_every_page(tmp_path, monkeypatch):
     monkeypatch.setattr(superseded, "PAGE_ROWS", 1)
-    monkeypatch.setattr(make_up_skips, "PAGES_PER_PASS", 1)
-    monkeypatch.setattr(make_up_skips, "MAX_REMEMBERED_RUNS", remembered_runs)
     scene = Scene([plan(HOURLY, "a")])
     undone = []
     for is_made_up in (True, False, True, False):

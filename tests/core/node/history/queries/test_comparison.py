@@ -136,6 +136,7 @@ def test_scheduled_run_and_its_retries_are_compared_within_their_schedule(log):
 
 
 def test_edited_schedule_is_compared_with_its_earlier_forms(log):
+    log.builder.append((LevelRaised(6),))  # from this level on, the log has the successors
     orders, users = declare(log, orders=2, users=3)
     success = ended(log, **orders)
     ended(log, **users)

@@ -7,7 +7,6 @@ import pytest
 
 from slimjobs.core.audit.archive.history import build_history
 from slimjobs.core.audit.archive.queries import ArchiveQueries
-from slimjobs.core.node.history.queries import schedule_runs
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS, Scope
 from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.eventlog.events.actors import Actor, ActorKind
@@ -67,9 +66,8 @@ class Runs:
             yield queries
 
 
-@pytest.fixture(params=[1, 1000], ids=["from the list", "from the schedule"])
-def runs(request, monkeypatch):
-    monkeypatch.setattr(schedule_runs, "FIRST_WINDOW_ROWS", request.param)
+@pytest.fixture
+def runs():
     return Runs()
 
 

@@ -42,6 +42,9 @@ NO_LIMIT: Final = 1 << 62
 
 _TABLES: Final = ("definitions", "runs", "changes", "dependencies")
 
+_DEPENDENCIES_AND_SKIPS: Final = "(SELECT seq AS rowid, body FROM dependencies UNION ALL SELECT seq, body FROM skips)"
+"""Skips are sent with the dependencies. Releases up to 0.9.0 ignore a further field, but fail on a further table."""
+
 
 @added(REVISION_LEVEL, "revision", optional=True)
 class ChunkCursor(msgspec.Struct, frozen=True):
@@ -65,6 +68,7 @@ class ChunkCursor(msgspec.Struct, frozen=True):
 
 
 @added(REVISION_LEVEL, "revision", optional=True)
+@added(10, "skips", optional=True)
 class _Chunk(msgspec.Struct):
     """A peer's response: some rows, the `request` that it answers, and the `next` request if more follow.
 
@@ -81,6 +85,7 @@ class _Chunk(msgspec.Struct):
     changes: list[rows.StoredChange] = []
     dependencies: list[rows.StoredDependency] = []
     revision: int = NO_REVISION
+    skips: tuple[rows.StoredSkip, ...] = ()
 
     @property
     def is_empty(self) -> bool:
@@ -193,7 +198,8 @@ def _import(writer: HistoryWriter, chunk: _Chunk) -> None:
             if each.seq >> rows.POSITION_BITS >= progress.dropped.index
             and (each.seq not in known or known[each.seq].partial > each.partial)
         ]
-        tables.save(NewRows(changes=changes, dependencies=chunk.dependencies))
+        skips = [skip for skip in chunk.skips if skip.seq >> rows.POSITION_BITS >= progress.dropped.index]
+        tables.save(NewRows(changes=changes, dependencies=chunk.dependencies, skips=skips))
         following, before = _within_gap(chunk.next, gap), progress.start
         progress.backfill = b"" if following is None else encode(following)
         if following is None:
@@ -261,9 +267,10 @@ def _add_rows(tables: Tables, chunk: _Chunk, since: int) -> None:
     size, condition = (
         (RUN_BYTES, f"(listed OR coalesce(ended_at >= {since}, 1))") if table == "runs" else ("length(body)", "1")
     )
-    select = f"SELECT rowid FROM {table} WHERE rowid < {before} ORDER BY rowid DESC LIMIT 1 OFFSET {SCAN_ROWS}"
+    source = _DEPENDENCIES_AND_SKIPS if table == "dependencies" else table
+    select = f"SELECT rowid FROM {source} WHERE rowid < {before} ORDER BY rowid DESC LIMIT 1 OFFSET {SCAN_ROWS}"
     low = tables.number(f"SELECT coalesce(({select}), 0)") if since else 0  # without `since`, no row is passed over
-    select = f"""SELECT rowid AS key, {size} AS size FROM {table}
+    select = f"""SELECT rowid AS key, {size} AS size FROM {source}
         WHERE rowid >= ? AND rowid < ? AND {condition} ORDER BY rowid DESC LIMIT 500"""
     seqs = within(sorted(tables.tuples(tuple[int, int], "key, size", select, (low, before)), reverse=True), CHUNK_BYTES)
     if seqs or low:
@@ -285,3 +292,4 @@ def _add_rows(tables: Tables, chunk: _Chunk, since: int) -> None:
         chunk.changes = tables.at(rows.StoredChange, table, seqs)
     else:
         chunk.dependencies = tables.at(rows.StoredDependency, table, seqs)
+        chunk.skips = tuple(tables.at(rows.StoredSkip, "skips", seqs))

@@ -8,6 +8,7 @@ Read `reader` first. It answers the simple queries itself, and passes the others
 - `after_failure` finds what followed a failed run. `open_faults` tells it whether a dismissal came in time.
 - `make_ups` finds the other runs for a scheduled time, and `schedule_edits` the other ids of an edited schedule.
 - `unresolved` lists the failures that nobody has dealt with. `last_successes` tells it which schedules have recovered.
+- `skips` lists the times that schedules have skipped.
 - `overview` reports on all jobs at once, and `groups` on the items of a group.
 - `last_runs` and `lanes` give the dashboard's overview each job's last run, and its runs on a time axis.
 - `retries` selects the runs to repeat, and `superseded` finds those that would write old input over newer.

@@ -94,15 +94,7 @@ class ComparisonQuery:
         return latest_seqs(self._tables, "runs INDEXED BY runs_by_job", where, USUAL_RUNS)
 
     def _successes_of_schedule(self, run: StoredRun, schedule: ScheduleId) -> list[int]:
-        used = self._used
-
-        def read_changes(seqs: Sequence[int]) -> Iterator[StoredChange]:
-            self._used = used  # the changes of the previous edit are no longer held
-            return filter(None, (self._read(StoredChange, "changes", seq) for seq in seqs))
-
-        found = ScheduleSuccesses(self._tables, self._scope, run, read_changes).latest(schedule, USUAL_RUNS)
-        self._used = used
-        return found
+        return ScheduleSuccesses(self._tables, self._scope, run).latest(schedule, USUAL_RUNS)
 
     def _differences(self, success: StoredRun, run: StoredRun) -> tuple[list[DifferenceJson], list[str]]:
         """The fields that differ, and sentences about what could not be compared."""

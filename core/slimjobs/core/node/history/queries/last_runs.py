@@ -142,8 +142,8 @@ def with_usual_duration(
     return last_run, _usual_ms(tables, scope, run, take_memory)
 
 
-# A comparison also follows a declared schedule through its edits, and counts retries by hand. That takes a search of
-# all changes, which is too slow for a page of jobs.
+# A comparison also follows a declared schedule through its edits, and counts retries by hand. Its search has no
+# bound, which is too slow for a page of jobs.
 def _usual_ms(tables: Tables, scope: Scope, run: StoredRun, take_memory: Callable[[int], bool]) -> int | None:
     """The median duration of the successes before a run: those of its schedule, or else its key, or else its job."""
 

@@ -22,7 +22,7 @@ from hashlib import blake2b
 from typing import Final, NamedTuple, TypeVar
 
 from slimjobs.core.node.history.queries.conditions import Scope, first_ended_since, last_clock_reset, visible
-from slimjobs.core.node.history.queries.make_ups import HAS_NO_OWN_TIME, ScheduledTime, origins_of
+from slimjobs.core.node.history.queries.make_ups import ScheduledTime, origins_of
 from slimjobs.core.node.history.queries.schedule_edits import Forms
 from slimjobs.core.node.history.queries.superseded import pages_of
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED
@@ -46,6 +46,9 @@ from slimjobs.projections.state import DEFAULT_DEFINITION
 _Key = TypeVar("_Key", bound=Hashable)
 
 _SCHEDULE_ID_LENGTH: Final = 16
+
+_HAS_OWN_TIME: Final = "EXISTS (SELECT 1 FROM origins WHERE seq = runs.seq AND source = seq AND instant >= 0)"
+"""SQL for whether a run was fired or made up for."""
 
 
 class DismissedFailure(NamedTuple):
@@ -151,7 +154,7 @@ class _Search:
         inputs = _ScheduleInputs(self._tables, {fault.forms for fault in without_own_success}, self._first)
         existing = (fault for fault in without_own_success if inputs.exists(fault.forms, fault.dismissal.seq))
         for job, group in _by_dismissal(existing, lambda each: each.row.job):
-            condition = f"job = ? AND {HAS_NO_OWN_TIME}"
+            condition = f"job = ? AND NOT {_HAS_OWN_TIME}"
             yield from self._not_ended(group, inputs.ended_by_hand, "INDEXED BY runs_by_job", condition, job)
 
     def _not_ended(

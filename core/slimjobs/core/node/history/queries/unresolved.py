@@ -35,7 +35,7 @@ from slimjobs.core.node.history.queries.conditions import (
     visible,
 )
 from slimjobs.core.node.history.queries.groups import ITEMS
-from slimjobs.core.node.history.queries.last_successes import LastSuccesses, is_settled, origin_schedule
+from slimjobs.core.node.history.queries.last_successes import IS_SETTLED, LastSuccesses
 from slimjobs.core.node.history.queries.retries import first_run_of, has_retry
 from slimjobs.core.node.history.queries.schedule_runs import add_schedule_with_retries
 from slimjobs.core.node.history.queries.superseded import superseded_among
@@ -111,7 +111,7 @@ def _candidates(scope: Scope, matching: Conditions) -> Conditions:
     has_visible_group = f"""EXISTS (
         SELECT 1 FROM runs AS parent INDEXED BY runs_by_id WHERE id = from_hex(runs.schedule) AND {seen.sql})"""
     where.add(
-        f"""CASE WHEN {is_settled("runs.schedule")} THEN 0
+        f"""CASE WHEN {IS_SETTLED} THEN 0
         WHEN {has_retry("runs")} THEN 0
         WHEN typeof(schedule) = 'text' AND {has_visible_group} THEN 0
         WHEN {_IS_DISMISSED.format(job="runs.job")} THEN 0
@@ -139,7 +139,7 @@ def _unresolved_among(tables: Tables, scope: Scope, batch: list[int], *, once_pe
     items_are_retried = f"""EXISTS ({_FAILED_ITEMS})
         AND NOT EXISTS ({_FAILED_ITEMS} AND ({seen.sql} AND {has_retry("item")}) IS NOT TRUE)"""
     select = f"""SELECT seq, job FROM runs WHERE seq IN {EACH} AND CASE
-        WHEN {is_settled(origin_schedule("runs"))} THEN 0
+        WHEN {IS_SETTLED} THEN 0
         WHEN retry_of IS NOT NULL AND {has_later_retry} THEN 0
         WHEN {items_are_retried} THEN 0
         ELSE NOT is_replaced(body) END"""

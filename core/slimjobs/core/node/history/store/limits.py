@@ -31,7 +31,7 @@ from slimjobs.projections.history.views import HistoryStart
 MIN_STORE_BYTES: Final = 384 * 1024
 """The lowest size limit."""
 
-EMPTY_STORE_BYTES: Final = 160 * 1024
+EMPTY_STORE_BYTES: Final = 192 * 1024
 """What the files take without any rows."""
 
 VOLUME_SHARE: Final = 4
@@ -132,7 +132,7 @@ class BoundedWriter(HistoryWriter):
         if not node.demanded_bytes:
             self._keep_ballast(volume)
         if not node.is_tight and _spare_bytes(volume) > 0:
-            if self._add_missing_index() or self._migrator.step(node.level):
+            if self._add_missing_index() or self._migrator.step(node.level) or self.continue_upgrade():
                 return True
             if self.progress.lacks_space and _spare_bytes(volume, 1.5) > 0:
                 self._begin_refill()

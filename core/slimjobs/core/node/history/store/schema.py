@@ -112,9 +112,18 @@ CREATE INDEX dependencies_by_name ON dependencies (name);
 """
 
 # Releases up to 0.9.0 ignore these tables, so they need no new schema version, and a node can still roll back.
+# They do not fill them either; `upgrade` does that afterwards. `links` explains `origins` and `edits`.
 _ADDED_TABLES: Final = """
 CREATE TABLE IF NOT EXISTS skips (seq INTEGER PRIMARY KEY, at, job, schedule, last, private, body);
 CREATE INDEX IF NOT EXISTS skips_by_schedule ON skips (schedule);
+CREATE TABLE IF NOT EXISTS origins (seq INTEGER PRIMARY KEY, schedule, instant, root, source);
+CREATE INDEX IF NOT EXISTS origins_by_time ON origins (instant, schedule);
+CREATE INDEX IF NOT EXISTS retries_by_schedule ON origins (schedule) WHERE source != seq;
+CREATE TRIGGER IF NOT EXISTS drop_origin AFTER DELETE ON runs BEGIN DELETE FROM origins WHERE seq = old.seq; END;
+CREATE TABLE IF NOT EXISTS edits (seq INTEGER PRIMARY KEY, job, old, new, is_known);
+CREATE INDEX IF NOT EXISTS edits_by_old ON edits (old);
+CREATE INDEX IF NOT EXISTS edits_by_new ON edits (new);
+CREATE TRIGGER IF NOT EXISTS drop_edit AFTER DELETE ON changes BEGIN DELETE FROM edits WHERE seq = old.seq; END;
 """
 
 _DAMAGE_CODES: Final = frozenset(

@@ -17,6 +17,7 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
+from slimjobs.core.node.history.store.links import link_changes, link_runs
 from slimjobs.core.node.history.store.migrations import is_known
 from slimjobs.core.node.history.store.schema import PERIOD_MS, STATUS_CODES
 from slimjobs.eventlog.events.actors import Actor
@@ -77,6 +78,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 @added(3, "seeding", optional=True)
+@added(10, "is_upgraded", optional=True)
 class Meta(msgspec.Struct):
     """`incarnation` is that of the data directory. `entry` is the digest of the log's entry at `progress.index`.
 
@@ -88,6 +90,8 @@ class Meta(msgspec.Struct):
     entry: bytes
     progress: HistoryProgress
     seeding: int | None = None
+    is_upgraded: bool = False
+    """Nothing is left for `upgrade`. A release up to 0.9.0 drops this field whenever it writes to the store."""
 
 
 class Tables:
@@ -200,6 +204,7 @@ class Tables:
             for row in rows.runs.values()
         ]
         self._insert("INSERT INTO runs", runs, _RUN_UPDATE, _RUN_VALUES)
+        link_runs(self.connection, rows.runs.values())
         self._insert("INSERT INTO periods", _periods(rows.runs.values()), _PERIOD_UPDATE)
         triggers = [(each.seq, _searchable_input(each.overrides), bytearray(_encode(each))) for each in rows.triggers]
         self._insert("REPLACE INTO triggers", triggers, values="(?, CAST(? AS TEXT), ?)")
@@ -236,6 +241,7 @@ class Tables:
             for each in rows.changes
         ]
         self._insert("REPLACE INTO changes", changes)
+        link_changes(self.connection, rows.changes)
         dependencies = [(each.seq, each.at, each.event.name, _encode(each)) for each in rows.dependencies]
         self._insert("REPLACE INTO dependencies", dependencies)
 

@@ -16,6 +16,9 @@ from slimjobs.projections.history.views import HistoryStart
 
 ROWS_PER_ROUND: Final = 500
 
+SKIPS_PER_ROUND: Final = 20
+"""Each may change another page of their index, and the transaction must fit a volume that is almost full."""
+
 INDEX_BYTES: Final = 250
 """Roughly what a run takes in columns and indexes."""
 
@@ -28,7 +31,7 @@ def trim_by_age(writer: HistoryWriter, before_ms: int, log_first_index: int) -> 
     runs = [row for row in runs if row.end_index < log_first_index]
     changes = _oldest(tables, "changes", before_ms, before_seq)
     if not runs and not changes:
-        return False
+        return _drop_skips(writer, before_ms, before_seq)
     with writer.transaction() as mapper:
         _drop_runs(writer, mapper, runs)
         if changes and not runs:
@@ -40,12 +43,14 @@ def trim_by_age(writer: HistoryWriter, before_ms: int, log_first_index: int) -> 
 def trim_by_size(writer: HistoryWriter, excess_bytes: int) -> bool:
     """Drop some of the oldest rows, up to about `excess_bytes`. Returns whether there were any.
 
-    Expired and deleted runs go first, then changes, and only then the other runs.
+    Expired and deleted runs go first, then changes, and only then the other runs. Skips go before any later run.
     """
     tables = writer.tables
     sizes = f"SELECT seq, ended_at, {RUN_BYTES} + {INDEX_BYTES} AS size FROM runs"
     expired = f"{sizes} INDEXED BY runs_by_end WHERE ended_at >= 0 AND NOT listed ORDER BY ended_at LIMIT ?"
     found = tables.tuples(tuple[int, int, int], "ended_at, seq, size", expired, (ROWS_PER_ROUND,))
+    if _drop_skips(writer, min(found)[0] if found else LAST_SEQ):
+        return True
     changes = [] if found else _oldest(tables, "changes") or _oldest(tables, "dependencies")
     if not found and not changes:
         found = tables.tuples(tuple[int, int, int], "0, seq, size", f"{sizes} ORDER BY seq LIMIT ?", (ROWS_PER_ROUND,))
@@ -71,6 +76,15 @@ def _oldest(
     select = f"SELECT seq, at, length(body) AS size FROM {table} WHERE seq < ? ORDER BY seq LIMIT ?"
     rows = sorted(tables.tuples(tuple[int, int, int], "seq, at, size", select, (before_seq, ROWS_PER_ROUND)))
     return rows[: next((count for count, (_, at, _) in enumerate(rows) if at >= before_ms), len(rows))]
+
+
+def _drop_skips(writer: HistoryWriter, before_ms: int, before_seq: int = LAST_SEQ) -> bool:
+    """Drop some of the `_oldest` skips. The history's start stays, since no list of runs or changes gets shorter."""
+    skips = _oldest(writer.tables, "skips", before_ms, before_seq)[:SKIPS_PER_ROUND]
+    if skips:
+        with writer.transaction():
+            writer.tables.connection.execute("DELETE FROM skips WHERE seq <= ?", (skips[-1][0],))
+    return bool(skips)
 
 
 def _drop_runs(writer: HistoryWriter, mapper: RowMapper, runs: list[StoredRun]) -> None:

@@ -65,7 +65,9 @@ class HistoryWriter:
         try:
             if not is_known(version := self.tables.number("PRAGMA user_version")):
                 raise StoreUnusable(f"it has schema version {version}, which this release does not know")
-            self._meta = self.tables.meta() or Meta(log.incarnation, b"", HistoryProgress(), seeding=0)
+            self._meta = self.tables.meta() or Meta(
+                log.incarnation, b"", HistoryProgress(), seeding=0, is_upgraded=True
+            )
             check_belongs(self._meta, log)
         except BaseException:
             self.close()
@@ -75,11 +77,17 @@ class HistoryWriter:
         if self._meta.seeding is not None:
             self.progress.index, self._meta.seeding = self._meta.seeding, None
             self._seeding = self._seed(self.progress.index + 1)
+        self._linking: Iterator[bool] | None = None
+        if not self._meta.is_upgraded:
+            from slimjobs.core.node.history.store import upgrade  # most starts save the memory of this module
+
+            self._linking = upgrade.link_stored_rows(self.tables, self.transaction)
+            self._rereading = upgrade.read_log_again(self.tables, self.transaction, self.progress, log.files, log.pages)
 
     @property
     def index(self) -> int:
-        """The store reflects the log up to this index. -1 while a snapshot is being stored."""
-        return -1 if self._seeding is not None else self.progress.index
+        """The store reflects the log up to this index. -1 while a snapshot is being stored, or old rows are linked."""
+        return -1 if self._seeding or self._linking else self.progress.index
 
     def close(self) -> None:
         """Close the file. Without other connections, this also removes the write-ahead log."""
@@ -111,7 +119,8 @@ class HistoryWriter:
         yield mapper
         self.tables.add_sums(mapper.sums.values())
         if self._is_half_seeded:
-            meta = Meta(meta.incarnation, b"", msgspec.structs.replace(self.progress, index=0), self.progress.index)
+            progress = msgspec.structs.replace(self.progress, index=0)
+            meta = msgspec.structs.replace(meta, entry=b"", progress=progress, seeding=self.progress.index)
         self.tables.save_meta(meta)
         self.tables.connection.execute("COMMIT")
 
@@ -125,6 +134,10 @@ class HistoryWriter:
 
         If the log no longer has the next record, the store continues at a snapshot, after a gap.
         """
+        if self._linking is not None:
+            if not next(self._linking, False):
+                self._linking = None
+            return
         if self._seeding is not None:
             for size in self._seeding:
                 if (max_bytes := max_bytes - size) <= 0:
@@ -159,6 +172,15 @@ class HistoryWriter:
             self.progress.index, self._meta.entry = page.entries[-1].index, _digest(page.entries[-1])
             self.progress.events_ahead = 0
         self._near = page.near
+
+    def continue_upgrade(self) -> bool:
+        """Take a step of `read_log_again`, once the store has caught up. Returns False if none was left."""
+        if self._meta.is_upgraded:
+            return False
+        if not next(self._rereading, False):
+            with self.transaction():
+                self._meta.is_upgraded = True
+        return True
 
     def log_first_index(self) -> int:
         """The index of the log's oldest entry."""

@@ -79,16 +79,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "times-of-a-pause-are-made-up",
-        "core/work/job_plan.py",
-        "if span.is_paused and instant >= complete_from:",
+        "core/work/due_times.py",
+        "if span.is_paused and time.instant >= self._complete_from:",
         "if False:",
         INCIDENTS,
     ),
     Mutant(
         "plan-ignores-the-present-bounds",
-        "core/work/job_plan.py",
-        "if not present.first_ms <= instant <= present.last_ms:",
-        "if not present.first_ms <= instant:",
+        "core/work/due_times.py",
+        "if not timetable.first_ms <= time.instant <= timetable.last_ms:",
+        "if not timetable.first_ms <= time.instant:",
         INCIDENTS,
     ),
     Mutant(

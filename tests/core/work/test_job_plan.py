@@ -1,50 +1,11 @@
 """The plan for all schedules of a job in the cases that a real service rarely produces."""
 
-from datetime import date
-from types import SimpleNamespace
-
 import pytest
 
-from slimjobs.core.work.job_plan import LeftOut, plan_job
+from slimjobs.core.work.due_times import LeftOut
+from slimjobs.core.work.job_plan import plan_job, plan_schedule
 from slimjobs.core.work.schedule_past import Doubt
-
-HOUR = 3_600_000
-START = 1_893_456_000_000  # 2030-01-01
-DUE = START + 6 * HOUR
-LATER = START + 30 * HOUR
-SETTINGS = {"Source": "Configuration", "Expression": "0 6 * * *", "TimeZone": "UTC", "Concurrency": "Allow"}
-
-
-def schedule(name="own", **keys):
-    row = {"Id": name, "Name": "report", "Schedule": "0 6 * * *", "TimeZone": "UTC", "Paused": False}
-    return row | {"ConcurrencyPolicy": "Allow"} | keys
-
-
-def change(action, at=LATER, name="own", index=5, partial=False, **settings):
-    side = "From" if action == "Removed" else "To"
-    values = SETTINGS | settings if action in ("Added", "Removed") else {}
-    fields = [{"Field": field, "From": None, "To": None, side: value} for field, value in values.items()]
-    row = {"Index": index, "At": at, "Name": name, "Action": action, "Caller": None}
-    return row | {"Fields": fields, "Partial": partial}
-
-
-def run(of="own", status="Succeeded", **keys):
-    times = dict.fromkeys(("ScheduledTimestamp", "InQueueTimestamp", "FinishTimestamp"), DUE)
-    return {"Id": f"of {of}", "Schedule": of, "Status": status, "Reason": "", "RetryOf": "", **times, **keys}
-
-
-def plan(changes=(), runs=(), schedules=None, complete_from=0, restores=(), now=LATER):
-    service = SimpleNamespace(
-        now=lambda: now,
-        schedules=lambda: schedules or [schedule()],
-        listed_at=lambda: 10,
-        changes=lambda *_: changes,
-        runs=lambda *_: runs,
-        complete_from=lambda: complete_from,
-        restores=lambda: restores,
-        fires=lambda _: (),
-    )
-    return plan_job(service, date(2030, 1, 1), date(2030, 1, 1))
+from tests.core.work.support.facts import DUE, HOUR, LATER, START, change, plan, run, schedule
 
 
 def outcomes(planned):
@@ -66,7 +27,10 @@ def outcomes(planned):
         ({"changes": [change("Resumed", index=11)]}, ["Missed"]),
         ({"changes": [change("Added", partial=True)]}, [Doubt.NO_PAST]),
         ({"changes": [change("Added", partial=True), change("Removed", name="x") | {"Fields": []}]}, [Doubt.NO_PAST]),
-        ({"changes": [change("Added")], "restores": [LATER + 1000]}, [Doubt.NO_PAST]),
+        ({"changes": [change("Added")], "restores": [LATER + 1000]}, [Doubt.RESTORED]),
+        ({"complete_from": LATER, "owed": [DUE]}, ["Missed"]),
+        ({"complete_from": LATER, "owed": [DUE], "restores": [LATER]}, [Doubt.HISTORY]),
+        ({"schedules": [schedule(ConcurrencyPolicy="Forbid")]}, [Doubt.FORBID]),
         ({"changes": [change("Added")], "restores": [LATER - 1000]}, [LeftOut.BEFORE_ADDITION]),
         ({"changes": [change("Removed", DUE, "gone")]}, ["Missed", LeftOut.REMOVED_SCHEDULE]),
         ({"changes": [change("Removed", DUE - 1, "gone")]}, ["Missed"]),
@@ -81,23 +45,40 @@ def test_outcome_of_a_time(facts, expected):
 
 
 def test_declared_schedule_that_was_moved_is_asked_for_its_former_times():
-    edit = [change("Added", Expression="0 7 * * *"), change("Removed", name="former")]
+    edit = [change("Added", Expression="0 7 * * *"), change("Removed", name="former", successor="own")]
     moved = [schedule(Schedule="0 7 * * *")]
-    assert outcomes(plan(edit, schedules=moved)) == [Doubt.FORMER_TIMES]
+    assert outcomes(plan(edit, schedules=moved)) == ["Missed"]
     assert outcomes(plan(edit, [run("former")], moved)) == []
 
 
-def test_edits_that_cannot_be_told_apart_make_earlier_times_unknown():
-    edits = [*(change("Added", name=each) for each in "AB"), *(change("Removed", name=each) for each in "ab")]
+def test_declared_schedules_that_are_edited_together_keep_their_own_runs():
+    edits = [change("Added", name=each) for each in "AB"]
+    edits += [change("Removed", name=each, successor=each.upper()) for each in "ba"]
     planned = plan(edits, [run("a")], [schedule("A"), schedule("B")])
-    assert [each.doubt for each in planned.open_times] == [Doubt.NO_PAST] * 2
+    assert [(each.schedule.id, each.planned.state) for each in planned.open_times] == [("B", "Missed")]
+
+
+@pytest.mark.parametrize("make", [plan_job, plan_schedule])
+@pytest.mark.parametrize("runs", [[], [run("former", "Failed")], [run(status="Failed")]])
+def test_time_before_an_edit_without_a_stored_successor_is_unknown(make, runs):
+    removal = change("Removed", name="former")
+    del removal["Successor"]
+    [time] = plan([change("Added"), removal], runs, make=make).open_times
+    assert time.doubt is Doubt.NO_PAST
+
+
+def test_schedule_does_not_get_the_runs_of_another_that_had_its_id_before():
+    changes = [change("Added", name="a", index=6), change("Removed", name="c", index=6, successor="a")]
+    changes += [change("Added", name="b"), change("Removed", name="a", successor="b")]
+    planned = plan(changes, [run("a")], [schedule("a"), schedule("b")])
+    assert [each.schedule.id for each in planned.open_times] == ["a"]
 
 
 def test_former_id_that_another_schedule_has_now_counts_only_until_the_edit():
     changes = [
         change("Added", START + 2, "first", index=6),
         change("Added", START + 1, Args=["edited"]),
-        change("Removed", START + 1, "first"),
+        change("Removed", START + 1, "first", successor="own"),
     ]
     planned = plan(changes, [run("first")], [schedule(), schedule("first")])
     assert [each.schedule.id for each in planned.open_times] == ["own"]
@@ -127,34 +108,13 @@ def edit(at=LATER, index=5, **former):
         ({"NotBefore": "2030-01-02"}, {"changes": [edit(NotBefore=None)]}, [LeftOut.OUT_OF_BOUNDS]),
         ({}, {"changes": [edit(NotAfter="2029-12-31")]}, []),
         ({}, {"changes": [edit(DUE - 1, NotAfter="2029-12-31")]}, ["Missed"]),
-        ({"NotAfter": "2030-06-30"}, {"changes": [edit(NotAfter=None)]}, [Doubt.FORMER_TIMES]),
+        ({"NotAfter": "2030-06-30"}, {"changes": [edit(NotAfter=None)]}, ["Missed"]),
         ({"NotAfter": "2030-06-30"}, {"changes": [edit(NotAfter=None)], "runs": [run()]}, []),
         ({}, {"changes": [change("Removed", name="gone", NotAfter="2029-12-31")]}, ["Missed"]),
     ],
 )
 def test_only_times_within_the_former_and_the_present_bounds_were_due(bounds, facts, expected):
     assert outcomes(plan(schedules=[schedule(**bounds)], **facts)) == expected
-
-
-@pytest.mark.parametrize(
-    ("former", "edited"),
-    [
-        ({}, {"NotAfter": "2030-06-30"}),
-        ({}, {"NotAfter": "2030-06-30", "Args": ["edited"]}),
-        ({"Expression": "0 6 * * *", "Args": ["a"]}, {"Args": ["a"], "MissedAt": DUE, "TimeZone": "Etc/UTC"}),
-    ],
-)
-def test_declared_schedules_that_are_edited_together_keep_their_own_runs(former, edited):
-    other = {"Expression": "0 7 * * *", "Args": ["b"]}
-    changes = [
-        change("Added", name="A", **edited),
-        change("Added", name="B", **edited | other),
-        change("Removed", name="a", **former),
-        change("Removed", name="b", **other),
-    ]
-    keys = {key: value for key, value in edited.items() if key in ("NotAfter", "TimeZone")}
-    planned = plan(changes, [run("a")], [schedule("A", **keys), schedule("B", Schedule="0 7 * * *", **keys)])
-    assert [(each.schedule.id, each.doubt) for each in planned.open_times] == [("B", Doubt.FORMER_TIMES)]
 
 
 def test_run_that_an_edit_has_fired_in_its_own_millisecond_has_the_former_input():

@@ -2,9 +2,24 @@
 
 import pytest
 
-from slimjobs.core.work.make_up import MakeUpPeriod, PeriodRuns
+from slimjobs.core.work.job_plan import plan_schedule
+from tests.core.work.support.facts import DUE, HOUR, change, plan, schedule
 
 INSTANT = 100
+
+
+def at(time):
+    """The tests count in hundredths of a day, so the schedule is due at 100 and 200."""
+    return DUE + (time - INSTANT) * 24 * HOUR // 100
+
+
+def states_of(rows, complete_from=0, **keys):
+    """The states of both times. The schedule was added after them, when another had been removed."""
+    rows = [{key: at(value) if "Timestamp" in key else value for key, value in each.items()} for each in reversed(rows)]
+    changes = [change("Added", at(999), index=6), change("Removed", at(999), "removed")]
+    facts = {"complete_from": at(complete_from), "now": at(999)}
+    planned = plan(changes, rows, [schedule(**keys)], make=plan_schedule, last=2, **facts)
+    return [each.planned.state for each in planned.open_times]
 
 
 def row(run, status="Failed", **fields):
@@ -38,8 +53,7 @@ def retry(run, original, status="Failed", **fields):
     ],
 )
 def test_state_of_an_instant(rows, complete_from, state):
-    runs = PeriodRuns(MakeUpPeriod([INSTANT], None, None), reversed(rows), "own", {"other"})
-    assert runs.plan(INSTANT, complete_from).state == state
+    assert states_of(rows, complete_from)[0] == state
 
 
 def removed(time, status="Succeeded", **fields):
@@ -64,18 +78,13 @@ def removed(time, status="Succeeded", **fields):
     ],
 )
 def test_run_of_a_removed_schedule_counts_for_the_nearest_instant(rows, states):
-    runs = PeriodRuns(MakeUpPeriod([100, 200], 0, 300), reversed(rows), "own", {"other"})
-    assert [runs.plan(instant, 0).state for instant in (100, 200)] == states.split()
+    assert states_of(rows) == states.split()
 
 
-@pytest.mark.parametrize("others", [{"other"}, None])
 @pytest.mark.parametrize(("time", "states"), [(0, "Missed Missed"), (90, "Unknown Missed"), (300, "Missed Missed")])
-def test_run_from_before_a_replacement_counts_for_the_nearest_instant(time, states, others):
-    rows = [row("a", "Succeeded", ScheduledTimestamp=time)]
-    runs = PeriodRuns(MakeUpPeriod([100, 200], 0, 300), rows, "own", others)
-    assert [runs.plan(instant, 0).state for instant in (100, 200)] == states.split()
+def test_run_from_an_earlier_use_of_the_alias_counts_for_the_nearest_instant(time, states):
+    assert states_of([row("a", "Succeeded", ScheduledTimestamp=time)], Alias="acme") == states.split()
 
 
 def test_runs_of_a_removed_customer_do_not_count_for_a_schedule_with_an_alias():
-    runs = PeriodRuns(MakeUpPeriod([100, 200], 0, 300), [removed(190), removed(100)], "own", None)
-    assert [runs.plan(instant, 0).state for instant in (100, 200)] == ["Missed", "Missed"]
+    assert states_of([removed(190), removed(100)], Alias="acme") == ["Missed", "Missed"]

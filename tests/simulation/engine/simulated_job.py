@@ -13,8 +13,8 @@ from slimjobs.core.work.job_service import OrderResult
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.http.rendering import schedule_json
-from slimjobs.projections.history.views import ChangeFilter, ChangeTopic, RetrySkips, RunFilter
-from slimjobs.projections.schedules.listing import fires_of, schedules_of
+from slimjobs.projections.history.views import ChangeFilter, ChangeTopic, RetrySkips, RunFilter, SkipFilter
+from slimjobs.projections.schedules.listing import fires_of, owed_times, schedules_of
 from tests.core.decide.support.log_builder import run_of
 
 UNLIMITED = 10**9
@@ -65,28 +65,45 @@ class SimulatedJob:
         return []
 
     def fires(self, schedule):
-        found = self._world.consistency.state.schedules.by_id[parse_run_id(schedule)]
-        return as_json(fires_of(found, 0, self.now(), UNLIMITED).fires)
+        state = self._world.consistency.state
+        found = state.schedules.by_id[parse_run_id(schedule)]
+        return {"Fires": as_json(fires_of(found, 0, self.now(), UNLIMITED).fires), "Owed": owed_times(state, found)}
 
-    def send(self, orders):
+    def skips(self, since, page_rows):
+        return _pages(self._history.reader().skips, SkipFilter(job=self._job, from_ms=since), page_rows)
+
+    def is_any_queued(self, runs):
+        return any(parse_run_id(run) in self._world.consistency.state.queued for run in runs)
+
+    def send(self, orders, *, leaves_room):
         """After a full queue, the remaining orders are not sent."""
         self.before_send()
         result = OrderResult()
         for order in self._chaos.random.sample(orders, len(orders)):
             if result.no_room is None:
-                result = self._retry(order.failed_run) if order.failed_run else self._make_up(order)
+                result = (
+                    self._retry(order.failed_run, leaves_room)
+                    if order.failed_run
+                    else self._make_up(order, leaves_room)
+                )
             yield order, result
 
     def wait_for_room(self, reason):
         self.waits += 1
         self._world.run_for(3)
 
-    def _make_up(self, order):
+    def _make_up(self, order, leaves_room):
         command = RunSchedule(self._job, parse_run_id(order.schedule), self.new_run(), True, instant=order.instant)
         instead_of = order.instead_of and parse_run_id(order.instead_of)
-        return _result(self._request(msgspec.structs.replace(command, instead_of=instead_of)))
+        return _result(
+            self._request(
+                msgspec.structs.replace(
+                    command, instead_of=instead_of, recurrence=tuple(order.recurrence), leaves_room=leaves_room
+                )
+            )
+        )
 
-    def _retry(self, run):
+    def _retry(self, run, leaves_room):
         """As the route does it with `skipRetried`."""
         while True:
             where = RunFilter(ids=(parse_run_id(run),))
@@ -94,7 +111,7 @@ class SimulatedJob:
             if not found.value.sources:
                 return OrderResult()
             trigger = retry_trigger(found.value.sources, {}, [self.new_run()], ADMINISTRATOR, in_bulk=False)
-            value = self._request(msgspec.structs.replace(trigger, selected_at=found.index))
+            value = self._request(msgspec.structs.replace(trigger, selected_at=found.index, leaves_room=leaves_room))
             if not errors.is_selection_outdated(value):
                 return _result(value)
 

@@ -1,7 +1,7 @@
-"""Carries out the plan of a job: requests a run for each time that needs one, oldest first, in batches.
+"""Carries out a plan: requests a run for each time that needs one, oldest first, in batches.
 
 A confirmation or a full queue may take hours. Meanwhile customers leave, and a colleague may run the same command. So
-the job's new changes and new runs are read before each batch.
+the job's new changes and new runs are read before each batch. The times of changed schedules are planned again.
 
 A batch has at most one time of each schedule. Its requests can therefore be sent side by side, and the schedule's
 short ledger still has any run that was made since the last read. The service then returns that run.
@@ -10,16 +10,20 @@ short ledger still has any run that was made since the last read. The service th
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from itertools import takewhile
 from typing import Final, NamedTuple
 
 from slimjobs.core.work.job_plan import JobPlan, OpenTime
 from slimjobs.core.work.job_service import JobService, OrderResult, RunOrder
-from slimjobs.core.work.schedule_past import Row
+from slimjobs.core.work.period import has_moved
+from slimjobs.core.work.schedule_past import Doubt, Row
 
 BATCH_SIZE: Final = 80
-NEW_RUNS_PAGE: Final = 100
+FEW_RUNS: Final = 4
+"""The size of a batch while other work has taken half of the queue."""
+MIN_NEW_RUNS_PAGE: Final = 10
+MAX_NEW_RUNS_PAGE: Final = 100
 NEW_CHANGES_PAGE: Final = 20
 
 
@@ -29,37 +33,73 @@ class TimeOutcome(NamedTuple):
     new_run: str | None = None
     error: str | None = None
     left_out: str | None = None
-    """What has happened to its schedule since the plan was made: "paused" or "removed"."""
+    """What has happened to its schedule since the plan was made: "paused", "removed" or "changed"."""
 
 
 def make_up_job(service: JobService, plan: JobPlan) -> Iterator[tuple[OpenTime, TimeOutcome]]:
-    """Yield the outcome of each time that needs a run. At a full queue, this waits until all have one."""
+    """Yield each time that needs a run with its outcome. At a full queue, this waits until all have one.
+
+    A time comes with its latest state, in which it may no longer need a run.
+    """
     waiting = deque(time for time in plan.open_times if time.planned.needs_run)
-    news = _News(service, plan)
+    while waiting:
+        news = _News(service, plan)
+        outdated = yield from _send(service, news, waiting)
+        if not outdated:
+            return
+        plan = plan.renew()
+        renewed = {(each, time.planned.instant): time for time in plan.open_times for each in time.schedule.ids()}
+        for old in outdated:
+            time = renewed.get((old.schedule.id, old.planned.instant))
+            if time is None:
+                yield old, _outcome_after(news.changes[old.schedule.id])
+            elif time.planned.needs_run:
+                waiting.append(time)
+            else:
+                yield time, TimeOutcome()
+
+
+def _send(
+    service: JobService, news: _News, waiting: deque[OpenTime]
+) -> Generator[tuple[OpenTime, TimeOutcome], None, list[OpenTime]]:
+    """Empties `waiting`. Returns the times whose schedule has changed since the plan was made."""
+    outdated = []
+    last_runs: deque[str] = deque(maxlen=FEW_RUNS)
+    leaves_room = True
     while waiting:
         news.read()
         batch: dict[str, OpenTime] = {}
-        while waiting and len(batch) < BATCH_SIZE and waiting[0].schedule.id not in batch:
+        size = BATCH_SIZE if leaves_room else FEW_RUNS
+        while waiting and len(batch) < size and waiting[0].schedule.id not in batch:
             time = waiting.popleft()
-            outcome = news.outcome_of(time)
-            if outcome is None:
-                batch[time.schedule.id] = time
+            if news.has_started(time):
+                yield time, TimeOutcome()
+            elif time.schedule.id in news.changes:
+                outdated.append(time)
             else:
-                yield time, outcome
+                batch[time.schedule.id] = time
         no_room = None
-        for order, result in service.send([_order(time) for time in batch.values()]):
+        for order, result in service.send([_order(time) for time in batch.values()], leaves_room=leaves_room):
+            if result.new_run is not None:
+                last_runs.append(result.new_run)
             if result.no_room is None:
                 time = batch.pop(order.schedule)
-                yield time, _outcome(time, result)
+                yield time.as_unknown(Doubt.FORMER_TIMES) if result.is_too_old else time, _outcome(time, result)
             no_room = no_room or result.no_room
-        if no_room is not None:
-            waiting.extendleft(reversed(batch.values()))
+        waiting.extendleft(reversed(batch.values()))
+        is_half_taken_by_others = no_room is not None and leaves_room and not service.is_any_queued(last_runs)
+        leaves_room = not is_half_taken_by_others
+        if no_room is not None and leaves_room:
             service.wait_for_room(no_room)
+    return outdated
 
 
 def _order(time: OpenTime) -> RunOrder:
-    run = time.planned.run
-    return RunOrder(time.schedule.id, time.planned.instant, None if run is None else run.id, time.instead_of)
+    instant, _, run = time.planned
+    is_moved = has_moved(instant, time.recurrence, time.schedule.present)
+    return RunOrder(
+        time.schedule.id, instant, time.recurrence, is_moved, None if run is None else run.id, time.instead_of
+    )
 
 
 def _outcome(time: OpenTime, result: OrderResult) -> TimeOutcome:
@@ -71,12 +111,13 @@ def _outcome(time: OpenTime, result: OrderResult) -> TimeOutcome:
 
 
 def _outcome_after(change: Row) -> TimeOutcome:
-    """The outcome of the times of a schedule that has changed since the plan was made."""
+    """The outcome of a time that is no longer in the plan after this change of its schedule."""
+    if change["Action"] != "Removed" or change.get("Successor"):
+        return TimeOutcome(left_out="paused" if change["Action"] == "Paused" else "changed")
     is_declared = any(each["Field"] == "Source" and each["From"] != "Api" for each in change["Fields"])
-    is_gone = change["Action"] == "Removed" and not is_declared  # a declared one may live on under another id
-    if is_gone or change["Action"] == "Paused":
-        return TimeOutcome(left_out=change["Action"].lower())
-    return TimeOutcome(error="the schedule was changed meanwhile; repeat the command")
+    if is_declared and "Successor" not in change:  # an older node does not say whether it lives on under another id
+        return TimeOutcome(error="the schedule was changed meanwhile; repeat the command")
+    return TimeOutcome(left_out="removed")
 
 
 class _News:
@@ -87,7 +128,9 @@ class _News:
         self._since = plan.since
         self._newest_index = plan.listed_at
         self._newest_run = plan.newest_run
-        self._changed: dict[str, TimeOutcome] = {}
+        self._page_rows = min(MIN_NEW_RUNS_PAGE * plan.selected, MAX_NEW_RUNS_PAGE)
+        self.changes: dict[str, Row] = {}
+        """The last change of each schedule."""
         self._started: set[tuple[str, int | None]] = set()
         self._retried: set[str] = set()
 
@@ -96,17 +139,17 @@ class _News:
         changes = self._service.changes(self._since, NEW_CHANGES_PAGE)
         for change in reversed(list(takewhile(lambda row: row["Index"] > known_index, changes))):
             self._newest_index = change["Index"]
-            self._changed[change["Name"]] = _outcome_after(change)
+            self.changes[change["Name"]] = change
         known_run = self._newest_run
-        runs = self._service.runs(self._since, NEW_RUNS_PAGE)
+        runs = self._service.runs(self._since, self._page_rows)
         for position, run in enumerate(takewhile(lambda row: row["Id"] != known_run, runs)):
             if position == 0:
                 self._newest_run = run["Id"]
             self._started.add((run["Schedule"], run.get("ScheduledTimestamp")))
             self._retried.add(run["RetryOf"])
 
-    def outcome_of(self, time: OpenTime) -> TimeOutcome | None:
-        """None if the time still needs its run."""
-        if (time.schedule.id, time.planned.instant) in self._started or not self._retried.isdisjoint(time.ended_runs):
-            return TimeOutcome()
-        return self._changed.get(time.schedule.id)
+    def has_started(self, time: OpenTime) -> bool:
+        """Whether another request has given this time a run."""
+        return (time.schedule.id, time.planned.instant) in self._started or not self._retried.isdisjoint(
+            time.ended_runs
+        )

@@ -1,88 +1,71 @@
-"""Decides which times were due for the schedules of a job, and what each needs. The first row that fits applies:
+"""Plans the make-up of some days: `due_times` selects the times, and `make_up` decides what each one needs.
 
-    the schedule is paused or removed now                   left out
-    the time is before its addition, or during a pause      left out
-    the time is outside the schedule's present bounds       left out
-    a run of the time has succeeded                         nothing
-    it has no run, and Forbid skipped it                    left out
-    the schedule's times were changed since, or its past    unknown
-      is not in the history
-    it has no run, and Forbid may have skipped it           unknown
-    otherwise                                               as for one schedule, see `make_up`
-
-The times are those that the schedule had then. So a customer who has moved a report from 08:00 to 09:00 is asked for
-yesterday's 08:00, which may have a success. Today's 08:00 may have been passed over by the reverse move. It was never
-due, but it counts once somebody has given it a run. A time before a gap in the history may have been in any state, and
-no pause is assumed for it.
-
-There may be 10,000 schedules and a month of runs. Of a success, only its instant is kept.
+`plan_job` covers the times that were due, of all schedules that are not paused. `plan_schedule` covers one schedule,
+and also its times that were not due, such as those of a pause. Both give a time the same state.
 """
 
 from __future__ import annotations
 
-import enum
-from array import array
 from bisect import bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, date, datetime, time, timedelta, tzinfo
-from functools import cache, partial
-from itertools import chain
+from datetime import date, timedelta
+from functools import cached_property, lru_cache, partial
+from itertools import chain, islice
 from typing import Final, NamedTuple
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from zoneinfo import ZoneInfoNotFoundError
 
-from slimjobs.core.configuration.cron import CronError, Timetable, parse_cron
+from slimjobs.core.configuration.cron import CronError
+from slimjobs.core.configuration.cron.passed_over import period_days
+from slimjobs.core.work.due_times import DueTime, DueTimes, LeftOut, nearest
 from slimjobs.core.work.job_service import JobService
-from slimjobs.core.work.make_up import InstantRun, PlannedInstant, plan_instant, scheduled_runs
+from slimjobs.core.work.make_up import (
+    MAY_BE_DONE,
+    InstantRun,
+    PlannedInstant,
+    ScheduleRuns,
+    plan_instant,
+    runs_of_schedules,
+)
+from slimjobs.core.work.period import MAX_TIMES, Period, check_size, timetable_of
 from slimjobs.core.work.pieces import PieceOutcome
-from slimjobs.core.work.schedule_past import Doubt, Row, SchedulePast, Span, Times, undo_changes
+from slimjobs.core.work.schedule_past import Doubt, Recurrence, SchedulePast, Span, undo_changes
 
-MAX_TIMES: Final = 1_000_000
 MAX_OPEN_TIMES: Final = 100_000
+MAX_TIMES_OF_ONE_SCHEDULE: Final = 10_000
 PAGE_ROWS: Final = 500
-_LARGEST_OFFSET_MS: Final = 15 * 3_600_000
-_BEFORE_ALL: Final = -1
-
-
-class PeriodTooLong(Exception):
-    """The plan would take too much time or memory. The message names the limit."""
-
-
-class LeftOut(enum.Enum):
-    """What the plan leaves out. The first two count schedules, and the others count times."""
-
-    PAUSED_SCHEDULE = enum.auto()
-    REMOVED_SCHEDULE = enum.auto()
-    BEFORE_ADDITION = enum.auto()
-    DURING_PAUSE = enum.auto()
-    OUT_OF_BOUNDS = enum.auto()
-    SKIPPED_BY_FORBID = enum.auto()
 
 
 class OpenTime(NamedTuple):
-    """A due time without a success."""
+    """A time in a plan."""
 
     schedule: SchedulePast
-    zone: tzinfo
+    recurrence: Recurrence
     planned: PlannedInstant
-    doubt: Doubt | None
+    doubt: Doubt | None = None
     """Set if its state is unknown."""
     ended_runs: tuple[str, ...] = ()
     """If it is to get a new run: its runs that failed with the schedule's former input."""
     instead_of: str | None = None
     """The latest of these that is no try or retry."""
 
+    def as_unknown(self, doubt: Doubt, run: InstantRun | None = None) -> OpenTime:
+        planned = PlannedInstant(self.planned.instant, PieceOutcome.UNKNOWN, run)
+        return OpenTime(self.schedule, self.recurrence, planned, doubt)
+
 
 @dataclass
 class JobPlan:
     """What the schedules of a job lack in a period."""
 
+    renew: Callable[[], JobPlan]
+    """Makes the same plan again, from the present facts."""
     selected: int = 0
     """The number of schedules in the list, including paused ones."""
     succeeded: int = 0
     open_times: list[OpenTime] = field(default_factory=list)
-    """Oldest first."""
+    """The times without a success, oldest first. The plan for one schedule also has those with a success."""
     left_out: Counter[LeftOut] = field(default_factory=Counter)
     unreadable: dict[str, str] = field(default_factory=dict)
     """The schedules whose times this program cannot compute, each with the reason."""
@@ -90,227 +73,216 @@ class JobPlan:
     """The values of `ConcurrencyPolicy` among the schedules."""
     restored_at: int = 0
     since: int = 0
-    """No time of the period is earlier, in any zone."""
+    """The plan has read the history from this time on."""
     listed_at: int = 0
     """The plan knows the changes up to this index."""
     newest_run: str | None = None
     """The plan knows the runs up to this one."""
 
 
-class _PeriodTimes(NamedTuple):
-    zone: tzinfo
-    instants: Sequence[int]
-
-
-class _Period:
-    """The past instants of some days. Schedules with the same expression and zone share them, whatever their bounds."""
-
-    def __init__(self, first: date, last: date, now: int) -> None:
-        self._first = first
-        self._last = last
-        self._now = now
-        self._computed = 0
-        self._unbounded = cache(self._compute)
-
-    def _compute(self, expression: str, zone_name: str) -> tuple[Timetable, ZoneInfo, Sequence[int]]:
-        """Raises `CronError` or `ZoneInfoNotFoundError` if the service knows more than this program."""
-        timetable = Timetable(parse_cron(expression), zone_name)
-        zone = ZoneInfo(zone_name)
-        start = _start_of(self._first, zone)
-        end = min(_start_of(self._last + timedelta(days=1), zone) - 1, self._now)
-        if start < end:
-            self._computed += timetable.count(start, end)  # much faster than finding them
-            _check_size(self._computed, MAX_TIMES, "scheduled times")
-        return timetable, zone, array("q", timetable.upto(start - 1, end))
-
-    def _of(self, times: Times) -> tuple[Timetable, ZoneInfo, Sequence[int]]:
-        """The timetable with its bounds, the zone, and the period's instants regardless of the bounds."""
-        expression, zone_name, not_before, not_after = times
-        timetable, zone, instants = self._unbounded(expression, zone_name)
-        return timetable.between(not_before, not_after), zone, instants
-
-    def timetable_of(self, times: Times) -> Timetable:
-        return self._of(times)[0]
-
-    def all_of(self, times: Times) -> _PeriodTimes:
-        """The instants within the bounds, whenever the schedule had these times."""
-        timetable, zone, instants = self._of(times)
-        return _PeriodTimes(zone, [each for each in instants if timetable.first_ms <= each <= timetable.last_ms])
-
-    def by_span(self, spans: Sequence[Span]) -> Iterator[tuple[Span, _PeriodTimes]]:
-        """The instants within each of these spans, which come newest first."""
-        starts = chain((span.until for span in spans[1:]), [_BEFORE_ALL])
-        for span, start in zip(spans, starts, strict=True):
-            timetable, zone, instants = self._of(span.times)
-            after = max(start, timetable.first_ms - 1)
-            until = min(span.until, timetable.last_ms)
-            yield span, _PeriodTimes(zone, instants[bisect_right(instants, after) : bisect_right(instants, until)])
-
-
-def _start_of(day: date, zone: tzinfo) -> int:
-    return int(datetime.combine(day, time(), zone).timestamp()) * 1000
-
-
-def _check_size(count: int, limit: int, what: str) -> None:
-    if count > limit:
-        raise PeriodTooLong(f"the period has more than {limit:,} {what}")
-
-
-class _ScheduleRuns:
-    """The runs of the schedules, for instants from `since` to `until`."""
-
-    def __init__(self, schedules: Iterable[SchedulePast], rows: Iterable[Row], since: int, until: int) -> None:
-        self.successes: dict[str, array[int]] = defaultdict(partial(array, "q"))
-        self.others: dict[tuple[str, int], list[InstantRun]] = defaultdict(list)
-        self.newest: str | None = None
-        successors: dict[str, list[tuple[str, int]]] = defaultdict(list)
-        ids = set()
-        for schedule in schedules:
-            ids.add(schedule.id)
-            for former_id, edited_at in schedule.former_ids:
-                if former_id != schedule.id:  # an edit may have been taken back
-                    successors[former_id].append((schedule.id, edited_at))
-        for run in scheduled_runs(self._noting_newest(rows)):
-            if not since <= run.instant <= until:
-                continue
-            if run.schedule in ids:
-                self._add(run.schedule, run)
-            for successor, edited_at in successors.get(run.schedule, ()):
-                if run.accepted_at <= edited_at:
-                    self._add(successor, run)
-
-    def _noting_newest(self, rows: Iterable[Row]) -> Iterator[Row]:
-        for row in rows:
-            self.newest = self.newest or row["Id"]
-            yield row
-
-    def _add(self, schedule: str, run: InstantRun) -> None:
-        if run.state is PieceOutcome.SUCCEEDED:
-            self.successes[schedule].append(run.instant)
-        elif run.instant not in self.successes[schedule]:
-            self.others[schedule, run.instant].append(run)
-            _check_size(len(self.others), MAX_OPEN_TIMES, "times without a success")
-
-
 def plan_job(service: JobService, first: date, last: date) -> JobPlan:
     """The plan for these days in each schedule's zone, both included. Raises `PeriodTooLong`."""
-    period = _Period(first, last, service.now())
-    plan = JobPlan(since=max(_start_of(first, UTC) - _LARGEST_OFFSET_MS, 0))
-    schedules = _read_schedules(service, period, plan)
-    if not schedules:
+    period = Period(first, last, service.now())
+    plan = JobPlan(partial(plan_job, service, first, last), since=period.since)
+    planner = _Planner(service, period, plan, keeps_successes=False)
+    if not planner.listed:
         return plan
-    until = _start_of(last + timedelta(days=1), UTC) + _LARGEST_OFFSET_MS
-    runs = _ScheduleRuns(schedules, service.runs(plan.since, PAGE_ROWS), plan.since, until)
-    plan.newest_run = runs.newest
+    for schedule in planner.read_changes():
+        try:
+            plan.left_out[LeftOut.REMOVED_SCHEDULE] += any(times for _, times in period.by_span(schedule.spans[:1]))
+        except (CronError, ZoneInfoNotFoundError):
+            plan.left_out[LeftOut.REMOVED_SCHEDULE] += 1
+    plan.left_out[LeftOut.PAUSED_SCHEDULE] = sum(each.present.is_paused for each in planner.listed)
+    schedules = [each for each in planner.listed if not each.present.is_paused and planner.can_read(each)]
+    total = sum(len(times) for each in schedules for span, times in period.by_span(each.spans) if span.is_added)
+    check_size(total, MAX_TIMES, "scheduled times")
+    planner.read_runs(schedules)
     for schedule in schedules:
-        _plan_schedule(service, schedule, period, runs, plan)
+        due = planner.due_times(schedule)
+        for time in planner.judge(schedule, due, due.in_period(period, plan.left_out)):
+            plan.open_times.append(time)
+            check_size(len(plan.open_times), MAX_OPEN_TIMES, "times without a success")
     plan.open_times.sort(key=lambda each: each.planned.instant)
     return plan
 
 
-def _read_schedules(service: JobService, period: _Period, plan: JobPlan) -> list[SchedulePast]:
-    """The schedules to plan for, with their past. The others are counted in the plan."""
-    listed = []
-    for row in service.schedules():
-        listed.append(SchedulePast(row))
-        plan.policies.add(row["ConcurrencyPolicy"])
-    plan.selected = len(listed)
-    if not listed:
-        return []
-    plan.listed_at = service.listed_at()
-    restores = service.restores()
-    plan.restored_at = max(restores, default=0)
-    changes = (change for change in service.changes(plan.since, PAGE_ROWS) if change["Index"] <= plan.listed_at)
-    for span in undo_changes(listed, changes, restores):
+def plan_schedule(service: JobService, first: date, last: date) -> JobPlan:
+    """The plan for the only schedule that the service lists. Raises `PeriodTooLong`."""
+    period = Period(first, last, service.now())
+    plan = JobPlan(partial(plan_schedule, service, first, last))
+    planner = _Planner(service, period, plan, keeps_successes=True)
+    [schedule] = planner.listed
+    if not planner.can_read(schedule):
+        return plan
+    instants, neighbours = _present_instants(schedule.present, period)
+    around = period.widened(period_days(timetable_of(schedule.present.recurrence).expression) or 1)
+    plan.since = min([around.since, *neighbours])
+    # Before aliases, one edited a schedule by removing it and adding another. An alias names a customer of its own.
+    removed = [each for each in planner.read_changes() if each.alias is None and schedule.alias is None]
+    if not planner.can_read(schedule):
+        return plan
+    planner.read_runs([schedule, *removed])
+    due = planner.due_times(schedule)
+    times = {*due.in_period(period, Counter()), *due.for_present_plan(instants, neighbours, around)}
+    of_removed: dict[int, list[InstantRun]] = defaultdict(list)
+    for holder in (schedule, *removed):
+        for instant, runs in planner.runs[holder].by_instant.items():
+            if holder is not schedule or due.time_at(instant) is None:  # its alias may have been in use before
+                for neighbour in nearest(neighbours, instant):
+                    of_removed[neighbour] += runs
+    # The caller wants these times whether or not they were due.
+    for time in planner.judge(schedule, due, times, ignoring=(Doubt.RESTORED, Doubt.FORBID)):
+        span = schedule.span_at(time.planned.instant)
+        has_own_runs = time.planned.instant in planner.runs[schedule].by_instant
+        is_own = has_own_runs or (span.is_added and span.doubt is None)
+        plan.open_times.append(time if is_own else _with_runs_of_removed(time, of_removed[time.planned.instant]))
+    plan.open_times.sort(key=lambda each: each.planned.instant)
+    return plan
+
+
+def _present_instants(present: Span, period: Period) -> tuple[list[int], list[int]]:
+    """The period's instants, and the same with one more on each side, whatever the bounds. Raises `PeriodTooLong`."""
+    timetable = timetable_of(present.recurrence, present.bounds)
+    start, end = period.extent(timetable.zone)
+    instants = list(islice(timetable.upto(start - 1, end), MAX_TIMES_OF_ONE_SCHEDULE + 1))
+    if not instants:
+        return [], []
+    day = date.fromisoformat(timetable.date_of(instants[-1])) - timedelta(days=1)
+    check_size(len(instants), MAX_TIMES_OF_ONE_SCHEDULE, f"scheduled times; begin with --to {day}")
+    unbounded = timetable_of(present.recurrence)
+    before = unbounded.latest(instants[0] - 1, unbounded.next_after(0) or 0)
+    return instants, sorted({before, *instants, unbounded.next_after(instants[-1]) or before})
+
+
+def _with_runs_of_removed(time: OpenTime, runs: Sequence[InstantRun]) -> OpenTime:
+    """Judges a time from before its schedule's addition by the runs that removed schedules have at or near it."""
+    instant = time.planned.instant
+    if exact := [run for run in runs if run.instant == instant]:
+        planned = plan_instant(instant, exact, time.schedule, complete_from=0)
+        doubt = Doubt.LOST_OUTCOME if planned.state is PieceOutcome.UNKNOWN else None
+        return time if planned.needs_run else time._replace(planned=planned, doubt=doubt)
+    nearby = next((run for run in runs if run.state in MAY_BE_DONE), None)
+    return time if nearby is None else time.as_unknown(Doubt.REMOVED, nearby)
+
+
+class _Planner:
+    """Reads the facts for one plan, and judges times by them."""
+
+    def __init__(self, service: JobService, period: Period, plan: JobPlan, *, keeps_successes: bool) -> None:
+        self._service = service
+        self._period = period
+        self._plan = plan
+        self._keeps_successes = keeps_successes
+        self._fires = lru_cache(maxsize=1)(service.fires)
+        self.runs: dict[SchedulePast, ScheduleRuns] = defaultdict(ScheduleRuns)
+        self.listed = []
+        for row in service.schedules():
+            self.listed.append(SchedulePast(row))
+            plan.policies.add(row.get("ConcurrencyPolicy", "Allow"))
+        plan.selected = len(self.listed)
+        plan.listed_at = service.listed_at()
+
+    def read_changes(self) -> list[SchedulePast]:
+        """Gives the listed schedules their past, and returns the removed ones."""
+        plan = self._plan
+        restores = self._service.restores()
+        plan.restored_at = max(restores, default=0)
+        changes = self._service.changes(plan.since, PAGE_ROWS)
+        return undo_changes(self.listed, (each for each in changes if each["Index"] <= plan.listed_at), restores)
+
+    def can_read(self, schedule: SchedulePast) -> bool:
+        """Whether this program can compute its times. If not, the plan gets the reason."""
         try:
-            plan.left_out[LeftOut.REMOVED_SCHEDULE] += any(times.instants for _, times in period.by_span([span]))
-        except (CronError, ZoneInfoNotFoundError):
-            plan.left_out[LeftOut.REMOVED_SCHEDULE] += 1
-    schedules = []
-    total = 0
-    for schedule in listed:
-        if schedule.is_paused:
-            plan.left_out[LeftOut.PAUSED_SCHEDULE] += 1
-            continue
-        try:
-            total += sum(len(times.instants) for span, times in period.by_span(schedule.spans) if span.is_added)
+            for recurrence in schedule.recurrences():
+                timetable_of(recurrence)
         except CronError as error:
-            plan.unreadable[schedule.id] = f"this version cannot read its expression: {error}"
+            self._plan.unreadable[schedule.id] = f"this version cannot read its expression: {error}"
         except ZoneInfoNotFoundError:
-            plan.unreadable[schedule.id] = "this machine does not know its time zone; update the package tzdata"
-        else:
-            schedules.append(schedule)
-        _check_size(total, MAX_TIMES, "scheduled times")
-    return schedules
+            self._plan.unreadable[schedule.id] = "this machine does not know its time zone; update the package tzdata"
+        return schedule.id not in self._plan.unreadable
 
-
-def _plan_schedule(
-    service: JobService, schedule: SchedulePast, period: _Period, runs: _ScheduleRuns, plan: JobPlan
-) -> None:
-    successes = set(runs.successes.pop(schedule.id, ()))
-    complete_from = service.complete_from()
-    fires = cache(partial(service.fires, schedule.id))
-    present = period.timetable_of(schedule.spans[0].times)
-    planned: set[int] = set()
-    for span, (zone, instants) in period.by_span(schedule.spans):
-        planned.update(instants)
-        if not span.is_added:
-            plan.left_out[LeftOut.BEFORE_ADDITION] += len(instants)
-            continue
-        for instant in instants:
-            if not present.first_ms <= instant <= present.last_ms:
-                plan.left_out[LeftOut.OUT_OF_BOUNDS] += 1
+    def read_runs(self, schedules: Collection[SchedulePast]) -> None:
+        rows = iter(self._service.runs(self._plan.since, PAGE_ROWS) if schedules else ())
+        newest = list(islice(rows, 1))
+        self._plan.newest_run = newest[0]["Id"] if newest else None
+        # After a move, a run from outside the period may have done the work of a time within it.
+        keeping_all = {each for each in schedules if self._keeps_successes or len(each.recurrences()) > 1}
+        open_times = 0
+        for schedule, run in runs_of_schedules(schedules, chain(newest, rows)):
+            is_in_period = self._period.since <= run.instant <= self._period.until
+            if not is_in_period and schedule not in keeping_all:
                 continue
-            if span.is_paused and instant >= complete_from:
-                plan.left_out[LeftOut.DURING_PAUSE] += 1
+            runs = self.runs[schedule]
+            if run.state is PieceOutcome.SUCCEEDED and not self._keeps_successes:
+                runs.successes.append(run.instant)
+            elif run.instant not in runs.successes:
+                open_times += is_in_period and not self._keeps_successes and run.instant not in runs.by_instant
+                check_size(open_times, MAX_OPEN_TIMES, "times without a success")
+                runs.by_instant.setdefault(run.instant, []).append(run)
+
+    def due_times(self, schedule: SchedulePast) -> DueTimes:
+        with_runs = {*self.runs[schedule].successes, *self.runs[schedule].by_instant}
+        skip_reason = partial(self._skip_reason, schedule)
+        return DueTimes(schedule, with_runs, skip_reason, self._period.now, self._service.complete_from())
+
+    @cached_property
+    def _skips(self) -> Mapping[str, list[tuple[int, int, str]]]:
+        """The first time, the last time and the reason of each schedule's skips, in order."""
+        skips = defaultdict(list)
+        for row in self._service.skips(self._plan.since, PAGE_ROWS):
+            skips[row["Schedule"]].append((row["Instant"], row["Until"], row["Reason"]))
+        return {schedule: sorted(ranges) for schedule, ranges in skips.items()}
+
+    def _skip_reason(self, schedule: SchedulePast, instant: int) -> str | None:
+        for schedule_id in schedule.ids():
+            ranges = self._skips.get(schedule_id, [])
+            position = bisect_right(ranges, instant, key=lambda each: each[0])
+            if position and instant <= ranges[position - 1][1]:
+                return ranges[position - 1][2]
+        # An older node has only the schedule's last outcomes.
+        skips = (fire for fire in self._fires(schedule.id)["Fires"] if fire["Outcome"] == "Skipped")
+        return next((skip["Reason"] for skip in skips if skip["Instant"] <= instant <= skip["Until"]), None)
+
+    def judge(
+        self, schedule: SchedulePast, due: DueTimes, times: Iterable[DueTime], ignoring: Collection[Doubt] = ()
+    ) -> Iterator[OpenTime]:
+        """The state of each time. A time that a move has replaced gives way to its replacement."""
+        successes = set(self.runs[schedule].successes)
+        waiting = list(times)
+        selected = set(waiting)
+        while waiting:
+            time = waiting.pop()
+            if time.instant in successes:
+                self._plan.succeeded += 1
                 continue
-            if instant in successes:
-                plan.succeeded += 1
+            doubt = due.doubt(time)
+            judged = self._open_time(schedule, time, None if doubt in ignoring else doubt)
+            replacement = due.replacement(time)
+            if replacement == time or judged.planned.state in (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED):
+                yield judged
                 continue
-            own = runs.others.pop((schedule.id, instant), [])
-            doubt = span.doubt
-            # After an outage, the successor of an edited schedule decides about times from before the edit.
-            if not own and (span.forbids or schedule.spans[0].forbids):
-                reason = _skip_reason(fires(), instant)
-                if reason == "Overlap":
-                    plan.left_out[LeftOut.SKIPPED_BY_FORBID] += 1
-                    continue
-                if reason is None and span.forbids and instant >= complete_from:
-                    doubt = doubt or Doubt.FORBID
-            plan.open_times.append(_open_time(schedule, zone, instant, own, doubt, complete_from))
-            _check_size(len(plan.open_times), MAX_OPEN_TIMES, "times without a success")
-    zone, instants = period.all_of(schedule.spans[0].times)
-    for instant in instants:
-        if instant in planned or not _was_active(schedule, instant):
-            continue
-        # The schedule had other times then, so an edit may have passed this one over.
-        if instant in successes:
-            plan.succeeded += 1
-        elif own := runs.others.pop((schedule.id, instant), []):
-            plan.open_times.append(_open_time(schedule, zone, instant, own, None, complete_from))
+            self._plan.left_out[LeftOut.MOVED] += 1
+            if replacement not in selected and replacement.instant <= self._period.now:
+                selected.add(replacement)
+                waiting.append(replacement)
 
+    def _open_time(self, schedule: SchedulePast, time: DueTime, doubt: Doubt | None) -> OpenTime:
+        runs = sorted(self.runs[schedule].by_instant.get(time.instant, ()))  # the newest first
+        planned = plan_instant(time.instant, runs, schedule, self._service.complete_from())
+        is_in_gap = planned.state is PieceOutcome.UNKNOWN and planned.run is None
+        if is_in_gap and self._is_owed(schedule, time.instant):
+            planned = plan_instant(time.instant, runs, schedule, complete_from=0)
+        judged = OpenTime(schedule, time.recurrence, planned)
+        if doubt is not None and planned.state not in (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED):
+            was_requested = any(run.accepted_at > schedule.span_at(time.instant).until for run in runs)
+            if not was_requested:
+                return judged.as_unknown(doubt, next(iter(runs), None))
+        if planned.state is PieceOutcome.UNKNOWN:
+            return judged._replace(doubt=Doubt.HISTORY if is_in_gap else Doubt.LOST_OUTCOME)
+        ended = runs if planned.state is PieceOutcome.MISSED else []
+        instead_of = next((run.id for run in ended if not run.is_retry), None)
+        return judged._replace(ended_runs=tuple(run.id for run in ended), instead_of=instead_of)
 
-def _was_active(schedule: SchedulePast, instant: int) -> bool:
-    """Whether the schedule had been added at this time, and was not paused."""
-    span = next((each for each in reversed(schedule.spans) if each.until >= instant), schedule.spans[0])
-    return span.is_added and not span.is_paused
-
-
-def _skip_reason(fires: Iterable[Row], instant: int) -> str | None:
-    skips = (fire for fire in fires if fire["Outcome"] == "Skipped")
-    return next((skip["Reason"] for skip in skips if skip["Instant"] <= instant <= skip["Until"]), None)
-
-
-def _open_time(
-    schedule: SchedulePast, zone: tzinfo, instant: int, runs: list[InstantRun], doubt: Doubt | None, complete_from: int
-) -> OpenTime:
-    # An edit first fires a time that is due. So a run from the edit's own millisecond may have the former input.
-    planned = plan_instant(instant, runs, schedule.id, schedule.replaced_at + 1, complete_from)
-    if doubt is not None:
-        newest = min(runs, key=lambda run: run.age, default=None)
-        return OpenTime(schedule, zone, PlannedInstant(instant, PieceOutcome.UNKNOWN, newest), doubt)
-    if planned.state is PieceOutcome.UNKNOWN:
-        return OpenTime(schedule, zone, planned, Doubt.HISTORY if planned.run is None else Doubt.LOST_OUTCOME)
-    ended = sorted(runs) if planned.state is PieceOutcome.MISSED else []  # the newest first
-    instead_of = next((run.id for run in ended if not run.is_retry), None)
-    return OpenTime(schedule, zone, planned, None, tuple(run.id for run in ended), instead_of)
+    def _is_owed(self, schedule: SchedulePast, instant: int) -> bool:
+        """Whether the state knows that the time lacks a success. It cannot know what a former cluster has done."""
+        return instant > self._plan.restored_at and instant in self._fires(schedule.id).get("Owed", ())

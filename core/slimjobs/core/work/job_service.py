@@ -1,11 +1,11 @@
-"""What the make-up of a whole job asks of a service. The command line does it over REST, and tests in other ways."""
+"""What a make-up asks of a service. The command line does it over REST, and tests in other ways."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
-from slimjobs.core.work.schedule_past import Row
+from slimjobs.core.work.schedule_past import Recurrence, Row
 
 
 class RunOrder(NamedTuple):
@@ -13,6 +13,10 @@ class RunOrder(NamedTuple):
 
     schedule: str
     instant: int
+    recurrence: Recurrence
+    """The one that the schedule had at the instant."""
+    has_moved: bool
+    """The schedule's present plan lacks the instant, or would give it another date."""
     failed_run: str | None
     instead_of: str | None = None
     """For a new run: the instant's run that has failed with the schedule's former input."""
@@ -25,6 +29,8 @@ class OrderResult(NamedTuple):
     earlier_run: str | None = None
     """The run that the instant had been given before."""
     error: str | None = None
+    is_too_old: bool = False
+    """The service cannot run a time that `has_moved`."""
     no_room: str | None = None
     """Why the service takes no run at the moment: the queue is full, or memory is short."""
 
@@ -53,11 +59,20 @@ class JobService(Protocol):
     def restores(self) -> Sequence[int]:
         """When backups were restored."""
 
-    def fires(self, schedule: str) -> Sequence[Row]:
-        """The outcomes that a schedule remembers."""
+    def skips(self, since: int, page_rows: int) -> Iterable[Row]:
+        """The skipped times of the job's schedules from this time on, as far as the history has them."""
 
-    def send(self, orders: Sequence[RunOrder]) -> Iterator[tuple[RunOrder, OrderResult]]:
-        """Request these runs, in any order. Each gets a result, unless an error that concerns all of them is raised."""
+    def fires(self, schedule: str) -> Row:
+        """The outcomes that a schedule remembers, and the times that it owes."""
+
+    def is_any_queued(self, runs: Sequence[str]) -> bool:
+        """Whether one of these runs, or one of their items, takes a place in the queue."""
+
+    def send(self, orders: Sequence[RunOrder], *, leaves_room: bool) -> Iterator[tuple[RunOrder, OrderResult]]:
+        """Request these runs, in any order. Each gets a result, unless an error that concerns all of them is raised.
+
+        With `leaves_room`, the queue counts as full when half of it is used.
+        """
 
     def wait_for_room(self, reason: str) -> None:
         """Let some time pass."""

@@ -1,39 +1,26 @@
-"""Decides from the history what each instant of a period needs. The first row that fits applies:
+"""Decides from its runs what a scheduled time needs. The first row that fits applies:
 
-    a run of the instant has succeeded, or is unfinished    nothing
+    a run of the time has succeeded, or is unfinished       nothing
     a run's outcome was lost in a gap or a recovery         nothing, since it may have succeeded
     its latest run was cancelled, deleted or replaced       nothing, since somebody decided against it
-    it has no run, but one of the first two rows fits a     nothing, since the schedule may have moved
-      run for a former time to which it is the nearest
     the history may lack a run of it                        nothing, since that run may have succeeded
-    its latest run has failed                               a retry of that run
-    it has no run                                           a new run
+    its latest run has failed with the present input        a retry of that run
+    otherwise                                               a new run, which has the present input
 
-Tries and retries count as runs of the instant. A declared schedule gets a new id when it is edited, so the runs of the
-job's former schedules count too. Their failures get a new run, since a retry would have the input from before the edit.
-So do the failures from before a schedule was replaced.
-
-A schedule with an alias never gets a new id. The job's former schedules are those of other customers, and do not count.
+Tries and retries count as runs of the time. So do the runs from before an edit that gave the schedule a new id.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from array import array
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from slimjobs.core.work.pieces import PieceOutcome, RunRecord, outcome_of
+from slimjobs.core.work.schedule_past import SchedulePast
 
-_MAY_BE_DONE: Final = (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED, PieceOutcome.UNKNOWN)
-
-
-class MakeUpPeriod(NamedTuple):
-    """The instants to make up for, in order, and the schedule's instants just before and after them, if it has any."""
-
-    instants: Sequence[int]
-    before: int | None
-    after: int | None
+MAY_BE_DONE: Final = (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED, PieceOutcome.UNKNOWN)
 
 
 class InstantRun(NamedTuple):
@@ -61,56 +48,23 @@ class PlannedInstant(NamedTuple):
     def needs_run(self) -> bool:
         return self.state in (PieceOutcome.MISSED, PieceOutcome.FAILED)
 
-    @property
-    def has_moved(self) -> bool:
-        """Whether its run was scheduled for another time."""
-        return self.run is not None and self.run.instant != self.instant
 
+class ScheduleRuns:
+    """The runs of one schedule. There may be 10,000 schedules and a month of runs, so a success is only its instant."""
 
-class PeriodRuns:
-    """The runs that count for the instants of a schedule. `rows` are those of its job, newest first.
+    __slots__ = ("by_instant", "successes")
 
-    The runs of `other_schedules` do not count. None stands for all others, including those that were removed.
-    `replaced_at` is when the schedule was last replaced under its id.
-    """
-
-    def __init__(
-        self,
-        period: MakeUpPeriod,
-        rows: Iterable[RunRecord],
-        schedule: str,
-        other_schedules: Collection[str] | None,
-        replaced_at: int = 0,
-    ) -> None:
-        self._replaced_at = replaced_at
-        self._schedule = schedule
-        self._exact: dict[int, list[InstantRun]] = {instant: [] for instant in period.instants}
-        self._nearby: dict[int, InstantRun] = {}
-        instants = [each for each in (period.before, *period.instants, period.after) if each is not None]
-        for run in scheduled_runs(rows):
-            is_of_other = run.schedule != schedule if other_schedules is None else run.schedule in other_schedules
-            if is_of_other:
-                continue
-            if run.instant in self._exact:
-                self._exact[run.instant].append(run)
-            elif run.state in _MAY_BE_DONE:
-                self._nearby |= dict.fromkeys(_nearest(instants, run.instant), run)
-
-    def plan(self, instant: int, complete_from: int) -> PlannedInstant:
-        """Apply the table above. The history has every run that ended at `complete_from` or later."""
-        runs = self._exact[instant]
-        if not runs and instant in self._nearby:
-            return PlannedInstant(instant, PieceOutcome.UNKNOWN, self._nearby[instant])
-        own = [run for run in runs if run.schedule == self._schedule]
-        return plan_instant(instant, own or runs, self._schedule, self._replaced_at, complete_from)
+    def __init__(self) -> None:
+        self.successes = array("q")
+        self.by_instant: dict[int, list[InstantRun]] = {}
 
 
 def plan_instant(
-    instant: int, instant_runs: Iterable[InstantRun], schedule: str, replaced_at: int, complete_from: int
+    instant: int, instant_runs: Iterable[InstantRun], schedule: SchedulePast, complete_from: int
 ) -> PlannedInstant:
-    """Apply the table above to the runs of exactly this instant."""
+    """Apply the table above. The history has every run that ended at `complete_from` or later."""
     runs = sorted(instant_runs, key=lambda run: -run.age)
-    for state in _MAY_BE_DONE:
+    for state in MAY_BE_DONE:
         if (run := next((run for run in reversed(runs) if run.state is state), None)) is not None:
             return PlannedInstant(instant, state, run)
     if runs and runs[-1].state is PieceOutcome.CANCELLED:
@@ -118,35 +72,42 @@ def plan_instant(
     # An instant may have been made up for, or its failure retried, at any later time. So every later gap counts.
     if (runs[0].ended_at if runs else instant) < complete_from:
         return PlannedInstant(instant, PieceOutcome.UNKNOWN)
-    if runs and runs[-1].schedule == schedule and runs[-1].accepted_at >= replaced_at:
+    # An edit first fires a time that is due. So a run from the edit's own millisecond may have the former input.
+    if runs and runs[-1].schedule == schedule.id and runs[-1].accepted_at > schedule.replaced_at:
         return PlannedInstant(instant, PieceOutcome.FAILED, runs[-1])
     return PlannedInstant(instant, PieceOutcome.MISSED)
 
 
-def scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
-    """The runs of schedules, with their retries.
+def runs_of_schedules(
+    schedules: Iterable[SchedulePast], rows: Iterable[RunRecord]
+) -> Iterator[tuple[SchedulePast, InstantRun]]:
+    """Each run of these schedules, with the schedule that had the run's id then. `rows` come newest first."""
+    holders: dict[str, list[tuple[int, SchedulePast]]] = defaultdict(list)
+    for schedule in schedules:
+        for schedule_id, until in ((schedule.id, schedule.present.until), *schedule.former_ids):
+            holders[schedule_id].append((until, schedule))
+    for run in _scheduled_runs(rows):
+        later = [holder for holder in holders.get(run.schedule, ()) if run.accepted_at <= holder[0]]
+        if later:
+            yield min(later, key=lambda holder: holder[0])[1], run
 
-    A retry does not name its schedule. Rows come newest first, so it is kept until the row of its original supplies
-    one.
-    """
-    retries: dict[str, list[InstantRun]] = defaultdict(list)
+
+def _scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
+    """A try or a retry has the input of its first run. So it is kept until the row of that run comes."""
+    repetitions: dict[str, list[InstantRun]] = defaultdict(list)
     for age, row in enumerate(rows):
         if (instant := row.get("ScheduledTimestamp", -1)) < 0:
             continue
-        runs = retries.pop(row["Id"], [])
+        runs = repetitions.pop(row["Id"], [])
         state = outcome_of(row)
         runs.append(
             InstantRun(age, row["Id"], instant, "", state, row["FinishTimestamp"], is_retry=bool(row["RetryOf"]))
         )
         if row["Schedule"]:
-            yield from (run._replace(schedule=row["Schedule"], accepted_at=row["InQueueTimestamp"]) for run in runs)
-        elif row["RetryOf"]:  # otherwise it is a follow-up or an item, which has only inherited its instant
-            retries[row["RetryOf"]] += runs
-
-
-def _nearest(instants: Sequence[int], time: int) -> list[int]:
-    """The instant that is closest to a time, or both if it lies halfway between two."""
-    position = bisect_left(instants, time)
-    neighbours = instants[max(position - 1, 0) : position + 1]
-    distance = min(abs(each - time) for each in neighbours)
-    return [each for each in neighbours if abs(each - time) == distance]
+            runs = [run._replace(schedule=row["Schedule"]) for run in runs]
+        if row["RetryOf"]:
+            repetitions[row["RetryOf"]] += runs
+        elif row["Schedule"]:  # otherwise it is a follow-up or an item, which has only inherited its instant
+            yield from (run._replace(accepted_at=row["InQueueTimestamp"]) for run in runs)
+    for runs in repetitions.values():  # the history lacks their first run, but a try names its schedule too
+        yield from (run._replace(accepted_at=run.instant) for run in runs)

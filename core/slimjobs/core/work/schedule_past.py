@@ -4,7 +4,7 @@ Take a schedule that is now due at 09:00:
 
     change                    the span that ends with it
     (the present)             due at 09:00
-    Thursday: moved to 09:00  due at 08:00; these are former times
+    Thursday: moved to 09:00  due at 08:00
     Wednesday: resumed        paused
     Monday: added             not added yet
 
@@ -15,9 +15,7 @@ the changes that come after it.
 from __future__ import annotations
 
 import enum
-import json
-from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
@@ -32,36 +30,43 @@ TIME_FIELDS: Final = {
 }
 """The fields that say when a schedule is due: their names in a change, and in the list of schedules."""
 
-Times = tuple[Any, ...]
-"""The values of the `TIME_FIELDS`."""
-
 RESTORE_MS: Final = 60_000
 """A restore adds its schedules in several records, and is recorded after the last. It takes less than this."""
 
 _FOREVER: Final = 1 << 62
 _POLICY_FIELDS: Final = ("Concurrency", "StartingDeadlineSeconds")
-_BOUND_FIELDS: Final = ("NotBefore", "NotAfter")
 _NOT_INPUT: Final = frozenset({*_POLICY_FIELDS, *TIME_FIELDS, "Alias", "Author", "Owner", "Administrator"})
 
 
 class Doubt(enum.Enum):
     """Why a time is unknown."""
 
-    FORMER_TIMES = enum.auto()
-    """The schedule's times were changed afterwards."""
-    NO_PAST = enum.auto()
-    """The schedule may be older than its addition: a restore added it, or an edit with an unclear predecessor."""
-    FORBID = enum.auto()
-    """The policy was Forbid, and the schedule no longer remembers why it skipped the time."""
+    HISTORY = enum.auto()  # the history may lack a run of it
     LOST_OUTCOME = enum.auto()
-    HISTORY = enum.auto()
+    RESTORED = enum.auto()  # a restore added the schedule later, so the time may or may not have been due
+    NO_PAST = enum.auto()  # the schedule's addition may have been an edit, of which the history lacks the other half
+    FORBID = enum.auto()  # the policy was Forbid, and the service does not have the reason for the skip
+    REMOVED = enum.auto()  # a removed schedule, which may have had the same work, has a run at a nearby time
+    FORMER_TIMES = enum.auto()  # the service is too old to run a time from before a move
+
+
+class Recurrence(NamedTuple):
+    """When a schedule is due, apart from its bounds. An edit that changes this is a *move*."""
+
+    expression: str
+    zone: str
+
+
+Bounds = tuple[str | None, str | None]
+"""`NotBefore` and `NotAfter`."""
 
 
 class Span(NamedTuple):
     """A schedule's settings from the end of the span before, up to and including `until`."""
 
     until: int
-    times: Times
+    recurrence: Recurrence
+    bounds: Bounds
     forbids: bool
     is_paused: bool = False
     is_added: bool = True
@@ -71,19 +76,34 @@ class Span(NamedTuple):
 class SchedulePast:
     """A schedule of the list, with the spans that its changes have revealed so far, newest first."""
 
-    __slots__ = ("alias", "former_ids", "id", "is_paused", "job", "replaced_at", "spans")
+    __slots__ = ("alias", "former_ids", "id", "job", "next_due", "replaced_at", "spans")
 
-    def __init__(self, row: Row) -> None:
+    def __init__(self, row: Row, until: int = _FOREVER) -> None:
         self.id: str = row["Id"]
         self.job: str = row["Name"]
         self.alias: str | None = row.get("Alias")
-        self.is_paused: bool = row["Paused"]
-        times = tuple(row.get(key) for key in TIME_FIELDS.values())
-        self.spans = [Span(_FOREVER, times, row["ConcurrencyPolicy"] == "Forbid", self.is_paused)]
+        self.next_due: int = row.get("NextExecutionTimestamp", -1)
+        recurrence = Recurrence(row["Schedule"], row["TimeZone"])
+        bounds = row.get("NotBefore"), row.get("NotAfter")
+        self.spans = [Span(until, recurrence, bounds, row.get("ConcurrencyPolicy") == "Forbid", row["Paused"])]
         self.replaced_at = 0
         """The last time at which its input may have been replaced."""
         self.former_ids: tuple[tuple[str, int], ...] = ()
         """The ids that a declared schedule had before its edits, each with the time of that edit."""
+
+    @property
+    def present(self) -> Span:
+        return self.spans[0]
+
+    def ids(self) -> list[str]:
+        return [self.id, *(former for former, _ in self.former_ids)]
+
+    def recurrences(self) -> list[Recurrence]:
+        """The present one first."""
+        return list(dict.fromkeys(span.recurrence for span in self.spans))
+
+    def span_at(self, instant: int) -> Span:
+        return next(span for span in reversed(self.spans) if instant <= span.until)
 
     def add_earlier_span(self, until: int, **differences: Any) -> None:
         self.spans.append(self.spans[-1]._replace(until=until, **differences))
@@ -91,14 +111,19 @@ class SchedulePast:
     def undo_edit(self, at: int, former: Mapping[str, Any]) -> None:
         """`former` has the earlier values of the fields that differ."""
         later = self.spans[-1]
-        times = tuple(former.get(field, value) for field, value in zip(TIME_FIELDS, later.times, strict=True))
-        forbids = former["Concurrency"] == "Forbid" if "Concurrency" in former else later.forbids
-        doubt = later.doubt if times == later.times else Doubt.FORMER_TIMES
-        self.add_earlier_span(at, times=times, forbids=forbids, doubt=doubt)
+        values: Row = {**dict(zip(TIME_FIELDS, (*later.recurrence, *later.bounds), strict=True)), **former}
+        self.add_earlier_span(
+            at,
+            recurrence=Recurrence(values["Expression"], values["TimeZone"]),
+            bounds=(values["NotBefore"], values["NotAfter"]),
+            forbids=former["Concurrency"] == "Forbid" if "Concurrency" in former else later.forbids,
+        )
 
 
-def undo_changes(schedules: Iterable[SchedulePast], changes: Iterable[Row], restores: Sequence[int]) -> list[Span]:
-    """Give the schedules their earlier spans. Returns the last span of each schedule that was removed for good.
+def undo_changes(
+    schedules: Iterable[SchedulePast], changes: Iterable[Row], restores: Sequence[int]
+) -> list[SchedulePast]:
+    """Give the schedules their earlier spans. Returns the schedules that were removed and have no successor.
 
     `changes` are those of the job's schedules, newest first. `restores` are the times at which a backup was restored.
     """
@@ -107,13 +132,15 @@ def undo_changes(schedules: Iterable[SchedulePast], changes: Iterable[Row], rest
     removed = []
     for _, group in groupby(changes, key=lambda change: change["Index"]):
         record = list(group)
-        predecessors, unpaired = _pair_edits(record)
-        edited = {change["Name"] for change in predecessors.values()}
+        removals = [change for change in record if change["Action"] == "Removed"]
+        predecessors = {change["Successor"]: change for change in removals if change.get("Successor")}
+        may_hide_edits = any("Successor" not in change for change in removals)  # an old row, or an older node
         for change in record:
             name, at, action = change["Name"], change["At"], change["Action"]
-            if _is_known_removal(change) and name not in seen and name not in edited:
-                former = _values(change, "From")
-                removed.append(Span(at, tuple(map(former.get, TIME_FIELDS)), forbids=False))
+            # At the beginning of the history, a removal may lack the values of its schedule.
+            if action == "Removed" and change["Fields"] and name not in seen and not change.get("Successor"):
+                by_id[name] = _removed_schedule(change)
+                removed.append(by_id[name])
             seen.add(name)
             schedule = by_id.get(name)
             if schedule is None:
@@ -124,71 +151,32 @@ def undo_changes(schedules: Iterable[SchedulePast], changes: Iterable[Row], rest
                 schedule.undo_edit(at, _values(change, "From"))
                 if _may_change_input(change):
                     schedule.replaced_at = max(schedule.replaced_at, at)
-            elif action == "Added" and name in predecessors:
+            elif action == "Added" and name in predecessors and predecessors[name]["Fields"]:
                 former_id = predecessors[name]["Name"]
                 schedule.undo_edit(at, dict.fromkeys(TIME_FIELDS) | _values(predecessors[name], "From"))
                 schedule.former_ids += ((former_id, at),)
                 by_id[former_id] = by_id.pop(name)
             elif action == "Added":
-                is_restored = any(0 <= restored_at - at < RESTORE_MS for restored_at in restores)
-                if is_restored or change["Partial"] or name in unpaired:
+                if change["Partial"] or name in predecessors or may_hide_edits:
                     schedule.add_earlier_span(at, doubt=Doubt.NO_PAST)
+                elif any(0 <= restored_at - at < RESTORE_MS for restored_at in restores):
+                    schedule.add_earlier_span(at, doubt=Doubt.RESTORED)
                 else:
                     schedule.add_earlier_span(at, is_added=False)
                 del by_id[name]  # if its alias was in use before, that schedule was removed
     return removed
 
 
+def _removed_schedule(removal: Row) -> SchedulePast:
+    values = _values(removal, "From")
+    row = {"Id": removal["Name"], "Name": removal["Job"], "Schedule": values["Expression"], "Paused": False}
+    return SchedulePast(values | row, removal["At"])
+
+
 def _values(change: Row, side: str) -> dict[str, Any]:
     return {each["Field"]: each[side] for each in change["Fields"] if each["Field"] != "MissedAt"}  # it is no setting
-
-
-def _is_known_removal(change: Row) -> bool:
-    """At the beginning of the history, a removal may lack the values of its schedule."""
-    return change["Action"] == "Removed" and bool(change["Fields"])
 
 
 def _may_change_input(change: Row) -> bool:
     sees_all_fields = change["Caller"] is not None  # only administrators see the caller, and every value
     return not sees_all_fields or not _NOT_INPUT.issuperset(_values(change, "To"))
-
-
-def _pair_edits(record: Sequence[Row]) -> tuple[dict[str, Row], set[str]]:
-    """The edits of declared schedules in one record, each of which is a removal and an addition.
-
-    Returns the removal that belongs to each added id, and the added ids whose removal may be any of several. The
-    likenesses are those of the service's `pair_schedules`. But a role does not see every value, so only a match that
-    is unique counts here.
-    """
-    removals = {change["Name"]: change for change in record if _is_known_removal(change)}
-    if not removals:
-        return {}, set()
-    old = {name: _values(change, "From") for name, change in removals.items()}
-    new = {change["Name"]: _values(change, "To") for change in record if change["Action"] == "Added"}
-    pairs = {}
-    likenesses: tuple[Callable[[Row], Hashable], ...] = (
-        lambda values: _without(values, *_POLICY_FIELDS),
-        lambda values: _without(values, *_POLICY_FIELDS, *_BOUND_FIELDS),
-        lambda values: _without(values, *_POLICY_FIELDS, *TIME_FIELDS),
-        lambda values: tuple(map(values.get, TIME_FIELDS)),
-        lambda values: (values.get("Expression"), values.get("TimeZone")),
-        lambda _: None,
-    )
-    for likeness in likenesses:
-        candidates = _grouped(old, likeness)
-        for key, successors in _grouped(new, likeness).items():
-            if len(successors) == len(candidates[key]) == 1:
-                pairs[successors[0]] = removals[candidates[key][0]]
-                del new[successors[0]], old[candidates[key][0]]
-    return pairs, set(new) if old else set()
-
-
-def _without(values: Row, *fields: str) -> str:
-    return json.dumps({field: value for field, value in values.items() if field not in fields}, sort_keys=True)
-
-
-def _grouped(schedules: Mapping[str, Row], likeness: Callable[[Row], Hashable]) -> dict[Hashable, list[str]]:
-    groups: dict[Hashable, list[str]] = defaultdict(list)
-    for name, values in schedules.items():
-        groups[likeness(values)].append(name)
-    return groups

@@ -5,7 +5,6 @@ import json
 import os
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from datetime import date
 from types import SimpleNamespace
 
@@ -16,72 +15,17 @@ from slimjobs.client.blocking.transport import HttpTransport
 from slimjobs.client.transport import with_query
 from slimjobs.core.work import job_plan
 from slimjobs.core.work.job_make_up import make_up_job
-from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests, make_up_requests
+from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests
 from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob
-from slimjobs.testing import AttemptOutcome, Simulation
-from tests.deploy.cli.support.commands import in_process
+from tests.deploy.cli.support.busy_relay import busy_relay
+from tests.deploy.cli.support.customers import DAY, HOUR, PARAMETERS, configuration, starting_services
 
 pytestmark = pytest.mark.slow
-
-HOUR = 3600
-DAY = 24 * HOUR
-PARAMETERS = {"CUSTOMER": {"Shown": True}, "TO": {}}
-JOB = {"Command": ["report"], "BackoffLimit": 0, "NumberParallelJob": 20, "Parameters": PARAMETERS}
-
-
-class Customers:
-    """A service that starts on 2030-01-01 at 00:00 UTC, with the job `report`."""
-
-    def __init__(self, simulation, command):
-        self.simulation = simulation
-        self.client = simulation.client
-        self.advance = simulation.advance
-        self.command = command
-
-    def subscribe(self, customer, expression="0 6 * * *", to="old", **keys):
-        body = {"Schedule": expression, "Parameters": {"CUSTOMER": customer, "TO": to}, **keys}
-        return self.client.request("PUT", f"/job-schedules/report/{customer}", body).body["Id"]
-
-    def outage(self, seconds):
-        self.simulation.outage(seconds)
-        self.advance(600)
-
-    def fail(self, *customers):
-        self.simulation.job(
-            "report", behaviour=lambda run: AttemptOutcome(exit_code=int(run.parameters["CUSTOMER"] in customers))
-        )
-
-    def make_up(self, flags="--yes", last=1, code=0):
-        return self.command(f"schedule run report --from 2030-01-01 --to 2030-01-{last:02} {flags}", code=code)
-
-    def states(self, flags="--yes", **keys):
-        """The alias, the day and the state of each row."""
-        self.printed = self.make_up(f"{flags} --json", **keys)
-        rows = map(json.loads, self.printed.out.splitlines())
-        return sorted((row["Alias"], row["ScheduledTimestamp"] // 1000 // DAY - 21914, row["State"]) for row in rows)
-
-    def served(self):
-        self.advance(600)
-        succeeded = (each for each in self.simulation.attempts if each.exit_code == 0 and each.scheduled_at)
-        return sorted((each.parameters["CUSTOMER"], each.scheduled_at.day) for each in succeeded)
-
-
-def configuration(schedules=(), **keys):
-    return {"Configurations": {"report": JOB | keys}, "Schedules": {"report": list(schedules)}}
 
 
 @pytest.fixture
 def start(monkeypatch, capfd):
-    with ExitStack() as stack:
-
-        def started(schedules=(), settings=None, **keys):
-            tokens = {"ops": "admin", "web": "operate report", "eye": "read"}
-            simulation = stack.enter_context(
-                Simulation(configuration(schedules, **keys), settings=settings, tokens=tokens)
-            )
-            monkeypatch.setenv("SLIMJOBS_TOKEN", simulation.tokens["ops"])
-            return Customers(simulation, in_process(simulation.url, monkeypatch, capfd))
-
+    with starting_services(monkeypatch, capfd) as started:
         yield started
 
 
@@ -147,19 +91,6 @@ def test_days_count_in_the_zone_of_each_schedule_and_param_selects(app):
     assert [run.id for run in app.client.runs()] == [row["QueuedAs"]]
 
 
-def test_former_times_are_unknown_without_a_success_and_stop_no_other_schedule(app):
-    for customer in ("moves", "travels", "edits"):
-        app.subscribe(customer)
-    app.advance(DAY)
-    app.outage(DAY)
-    app.subscribe("moves", "0 7 1 6 *")
-    app.subscribe("travels", TimeZone="Europe/Paris")
-    app.subscribe("edits", to="new", StartingDeadlineSeconds=60)
-    assert app.states(last=2, code=1) == [("edits", 2, "Missed"), ("moves", 2, "Unknown"), ("travels", 2, "Unknown")]
-    assert "2 unknown times got no run: the schedule's times were changed" in app.printed.err
-    assert app.served() == [("edits", 1), ("edits", 2), ("moves", 1), ("travels", 1)]
-
-
 def test_failure_gets_the_new_input_or_a_retry_if_only_the_policy_was_replaced(app):
     app.fail("input", "policy")
     for customer in ("input", "policy"):
@@ -217,7 +148,7 @@ def test_service_that_does_not_know_instead_of_gets_a_plain_make_up_or_names_the
     def with_unknown_name(path, query):
         return with_query(path, {name.replace("insteadOf", "insteadOf2"): value for name, value in query.items()})
 
-    monkeypatch.setattr(make_up_requests, "with_query", with_unknown_name)
+    monkeypatch.setattr(job_make_up_requests, "with_query", with_unknown_name)
     app.subscribe("edits")
     app.subscribe("owed", "0 8 * * *")
     app.outage(7 * HOUR)
@@ -248,13 +179,12 @@ def test_times_that_forbid_skipped_are_left_out_even_if_the_policy_has_changed(a
     assert "left out 1 time that Forbid skipped" in app.printed.err
 
 
-def test_gap_that_a_forbid_schedule_has_forgotten_is_unknown(app):
+def test_gap_that_a_forbid_schedule_has_forgotten_is_missed(app):
     app.subscribe("forbids", "0 * * * *", ConcurrencyPolicy="Forbid")
     app.subscribe("allows", "0 * * * *")
     app.outage(1.5 * HOUR)
     app.advance(40 * HOUR)
-    assert app.states(code=1) == [("allows", 1, "Missed"), ("forbids", 1, "Unknown")]
-    assert "Forbid may have been the reason" in app.printed.err
+    assert app.states() == [("allows", 1, "Missed"), ("forbids", 1, "Missed")]
 
 
 @pytest.mark.parametrize("token", ["ops", "web"])
@@ -324,16 +254,87 @@ def test_full_queue_is_waited_for_and_customers_who_leave_meanwhile_get_nothing(
         app.advance(60)
 
     monkeypatch.setattr(job_make_up_requests, "time", SimpleNamespace(sleep=sleep))
-    printed = app.make_up(code=1)
+    printed = app.make_up()
     assert len(waits) > 1
     assert printed.err.count("waiting for room") == 1
     assert "left out 2 times of schedules that were paused or removed meanwhile" in printed.err
-    assert "(edits)  refused: the schedule was changed meanwhile" in printed.out
-    assert app.served() == [(each, 1) for each in stay]
+    assert app.served() == [(each, 1) for each in ("edits", *stay)]
+    assert app.simulation.attempts[-1].parameters["TO"] == "new"
+
+
+@pytest.mark.parametrize("has_failed", [False, True])
+@pytest.mark.parametrize(("other_runs", "most"), [(0, 10), (6, 10), (12, 4 + 12)])
+def test_command_leaves_half_of_the_queue_but_always_goes_on(start, monkeypatch, has_failed, other_runs, most):
+    app = start(settings={"SlimFaas__MaxQueuedJobs": 20})
+    jobs = configuration(NumberParallelJob=1)
+    jobs["Configurations"]["mail"] = {"Command": ["mail"]}
+    app.simulation.reload(jobs)
+    customers = [f"customer-{number:02}" for number in range(18)]
+    for customer in customers:
+        app.subscribe(customer)
+    app.fail(*customers)
+    (app.advance if has_failed else app.outage)(DAY)
+    app.simulation.job("report", takes=60)
+    for job in ("mail", "report"):
+        app.client.pause_queue(job)
+    for _ in range(other_runs):
+        app.client.request("POST", "/job/mail", {})
+    lengths = []
+
+    def sleep(_):
+        lengths.append(len(list(app.client.runs(status="Queued"))))
+        app.client.resume_queue("report")
+        app.advance(100)
+
+    monkeypatch.setattr(job_make_up_requests, "time", SimpleNamespace(sleep=sleep))
+    app.make_up()
+    assert max(lengths) == most
+    app.advance(HOUR)
+    assert app.served() == [(each, 1) for each in customers]
+
+
+@pytest.mark.parametrize("name", ["report", "report/acme"])
+def test_command_repeats_each_read_that_gets_503(app, name):
+    app.subscribe("acme", ConcurrencyPolicy="Forbid")
+    app.outage(2 * DAY)
+    with busy_relay(app.simulation.url) as url:
+        printed = app.command(f"schedule run {name} --from 2030-01-01 --to 2030-01-02 --yes --url {url}")
+    assert "retrying" in printed.err
+    assert app.served() == [("acme", 1), ("acme", 2)]
+
+
+@pytest.mark.parametrize(("line", "days"), [(-2, [1]), (-1, [1, 2, 3])])
+def test_last_lines_say_how_to_run_cancelled_times(app, line, days):
+    app.subscribe("acme")
+    app.outage(3 * DAY)
+    app.client.pause_queue("report")
+    app.make_up(last=3)
+    for run in list(app.client.runs()):
+        app.client.cancel(run)
+    app.client.resume_queue("report")
+    advice = app.make_up(last=3).err.splitlines()[line].rpartition(": slimjobs ")[2]
+    app.command(advice + (" --yes" if len(days) > 1 else ""))
+    assert app.served() == [("acme", day) for day in days]
+
+
+@pytest.mark.parametrize("has_failed", [False, True])
+def test_owed_time_is_made_up_although_the_history_has_dropped_it(start, has_failed):
+    app = start(settings={"SlimData__RetentionDays": 2})
+    app.subscribe("served", "0 1 1 * *")
+    app.subscribe("owed", "0 6 1 * *")
+    app.subscribe("daily", NotBefore="2030-01-03")
+    app.fail("owed")
+    app.advance(2 * HOUR)
+    (app.advance if has_failed else app.outage)(DAY)
+    app.fail()
+    app.advance(8 * DAY)
+    assert app.states(code=1) == [("owed", 1, "Missed"), ("served", 1, "Unknown")]
+    assert app.printed.err.endswith("slimjobs dismiss report\n")
+    assert [each for each in app.served() if each[1] == 1] == [("owed", 1), ("served", 1)]
 
 
 def test_command_can_be_repeated_after_an_interruption_and_a_lost_response(start, monkeypatch):
-    app = start(MaxQueuedJobs=2, NumberParallelJob=1)
+    app = start(MaxQueuedJobs=4, NumberParallelJob=1)
     customers = [f"customer-{number}" for number in range(5)]
     for customer in customers:
         app.subscribe(customer)
@@ -374,7 +375,7 @@ def test_callers_with_the_same_plan_start_each_run_once(start):
     assert Counter(app.served()) == {("a", 1): 23, ("a", 2): 24, ("b", 1): 23, ("b", 2): 24}
 
 
-def test_schedule_costs_a_request_only_for_a_run_or_a_gap_under_forbid(app, monkeypatch):
+def test_schedule_costs_a_request_only_for_a_run(app, monkeypatch):
     for number in range(510):
         app.subscribe(f"served-{number}", f"{number % 60} 1 * * *", ConcurrencyPolicy="Forbid")
     for number in range(5):
@@ -396,7 +397,7 @@ def test_schedule_costs_a_request_only_for_a_run_or_a_gap_under_forbid(app, monk
     monkeypatch.setattr(HttpTransport, "request", record(requested, 1))
     assert app.make_up().err.endswith("5 runs queued\n")
     once = {"whoami": 1, "schedule-preview": 1, "report": 1}
-    assert Counter(paths) == {**once, "changes": 1 + 2 + 1, "runs": 2 + 1, "fires": 2, "run": 5}
+    assert Counter(paths) == {**once, "changes": 1 + 2 + 1, "runs": 2 + 1, "skips": 1, "run": 5}
 
 
 def test_terminal_gets_the_totals_then_the_question_then_a_bar(app, monkeypatch):

@@ -46,7 +46,7 @@ def test_failure_from_before_a_replacement_gets_the_new_input(simulation):
 def test_day_that_succeeded_at_the_former_time_is_not_repeated(simulation):
     simulation.advance(4 * 3600)
     simulation.client.set_schedule("report", "acme", "0 2 * * *", parameters={"TO": "old"})
-    assert (make_up(simulation, "acme", code=1), sent(simulation)) == ("Unknown", ["old"])
+    assert (make_up(simulation, "acme"), sent(simulation)) == ("Succeeded", ["old"])
 
 
 @pytest.mark.parametrize(

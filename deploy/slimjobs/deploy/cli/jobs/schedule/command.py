@@ -14,11 +14,9 @@ from slimjobs.client.schedule_arguments import check_alias, schedule_path
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.arguments.filters import parameter_filter_option
-from slimjobs.deploy.cli.client import Row, connect, print_warnings, read_json
+from slimjobs.deploy.cli.client import Row, connect, is_replayed, print_warnings, read_json
 from slimjobs.deploy.cli.jobs.schedule.add_and_set import add_schedule, set_schedule
 from slimjobs.deploy.cli.jobs.schedule.listing import list_schedules
-from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
-from slimjobs.deploy.cli.jobs.schedule.make_up_requests import RemoteSchedule, trigger_schedule
 from slimjobs.deploy.cli.jobs.schedule.queued_runs import warn_of_queued_runs
 from slimjobs.deploy.cli.jobs.schedule.repetitions import is_paused, should_warn
 from slimjobs.deploy.cli.printing.json_stream import print_array
@@ -122,11 +120,11 @@ def run_schedule(
 
     --from and --to are days in the schedule's time zone, both included. Each time without a run gets one, and each
     failed one is retried, oldest first. Cancelled times, and those that the history no longer covers, are only listed.
-    It is safe to repeat.
+    A time from before a move keeps the date that it had then. It is safe to repeat.
 
     With only a job's NAME, --from and --to cover all its schedules, or those that --param selects. Only times that were
     due are made up: none of a paused or removed schedule, during a pause, before a schedule was added, or skipped by
-    Forbid. At a full queue, the command waits.
+    Forbid. The command fills only half of the queue, and then waits.
     """
     if schedule and "/" not in schedule and (first is not None or last is not None):
         # Other commands start faster without the code for cron expressions.
@@ -144,16 +142,28 @@ def run_schedule(
     with suggesting_ids(schedule=ANY_SCHEDULE):
         name, schedule_id = _name_and_id(schedule)
     if first is None and last is None:
-        created, is_new = trigger_schedule(connect(url), name, schedule_id, instant)
-        run = f"{name}/{created['Id']}"
-        print_warnings(created)
-        if not is_new:
-            print_stderr(f"slimjobs: nothing ran: this time has a run already; `slimjobs retry {run}` repeats it")
-        click.echo(json.dumps(created) if as_json else run)
+        _run_once(connect(url), name, schedule_id, instant, as_json)
     else:
+        from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteSchedule
+        from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
+
         first, last = _period(first, last, instant)
         remote = RemoteSchedule(connect(url), name, schedule_id)
         make_up_period(remote, first, last, dry_run=dry_run, yes=yes, as_json=as_json)
+
+
+def _run_once(client: Client, name: str, schedule: str, instant: int | None, as_json: bool) -> None:
+    if instant is None:
+        response = client.request("POST", f"{schedule_path(name, schedule)}/run")
+    else:
+        from slimjobs.deploy.cli.jobs.schedule.one_time import make_up_time
+
+        response = make_up_time(client, name, schedule, instant)
+    run = f"{name}/{response.body['Id']}"
+    print_warnings(response.body)
+    if is_replayed(response):
+        print_stderr(f"slimjobs: nothing ran: this time has a run already; `slimjobs retry {run}` repeats it")
+    click.echo(json.dumps(response.body) if as_json else run)
 
 
 def _period(first: date | None, last: date | None, instant: int | None) -> tuple[date, date]:

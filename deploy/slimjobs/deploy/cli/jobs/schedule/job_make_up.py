@@ -10,16 +10,16 @@ from datetime import date
 from typing import Final
 
 from slimjobs.client import ClientError
+from slimjobs.core.work.due_times import LeftOut
 from slimjobs.core.work.job_make_up import TimeOutcome, make_up_job
-from slimjobs.core.work.job_plan import JobPlan, LeftOut, OpenTime, PeriodTooLong, plan_job
+from slimjobs.core.work.job_plan import JobPlan, OpenTime, plan_job
+from slimjobs.core.work.period import PeriodTooLong
 from slimjobs.core.work.pieces import PieceOutcome
-from slimjobs.core.work.schedule_past import Doubt
 from slimjobs.deploy import streams
 from slimjobs.deploy.cli.arguments.confirmation import counted
 from slimjobs.deploy.cli.client import print_warning, sign_in_advice
 from slimjobs.deploy.cli.jobs.schedule import make_up
 from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob
-from slimjobs.deploy.cli.jobs.schedule.make_up_requests import MakeUpOutcome
 from slimjobs.deploy.cli.reports.group_progress import show_bar
 from slimjobs.deploy.exits import CommandError, ExitCode
 
@@ -30,12 +30,7 @@ _LEFT_OUT: Final = {
     LeftOut.DURING_PAUSE: ("time", " during a pause"),
     LeftOut.OUT_OF_BOUNDS: ("time", " outside a schedule's present NotBefore or NotAfter"),
     LeftOut.SKIPPED_BY_FORBID: ("time", " that Forbid skipped"),
-}
-_DOUBTS: Final = {
-    Doubt.FORMER_TIMES: "the schedule's times were changed afterwards",
-    Doubt.NO_PAST: "the history does not have the schedule from before a restore or an edit",
-    Doubt.FORBID: "Forbid may have been the reason for the skip, which the schedule no longer remembers",
-    Doubt.LOST_OUTCOME: "the outcome of the run was lost",
+    LeftOut.MOVED: ("time", make_up.MOVED),
 }
 
 
@@ -51,15 +46,14 @@ def make_up_for_job(job: RemoteJob, first: date, last: date, *, dry_run: bool, y
         print_warning(note)
     if not (dry_run or yes):
         make_up.confirm_runs(needed)
+    listed = [time for time in plan.open_times if dry_run or not time.planned.needs_run]
     queued = refused = 0
     if not dry_run:
-        queued, refused = _queue(job, plan, needed, as_json)
-    for time in plan.open_times:
-        if dry_run or not time.planned.needs_run:
-            _print(time, None, as_json)
+        queued, refused = _queue(job, plan, needed, listed, as_json)
+    for time in listed:
+        _print(time, None, as_json)
     print_warning(f"{counted(needed)} would be queued" if dry_run else f"{counted(queued)} queued")
-    if problems := list(_problems(job, plan, refused)):
-        raise CommandError(ExitCode.FAILED, *problems)
+    make_up.finish(listed, list(_problems(job, plan, listed, refused)))
 
 
 def _check_caller(job: RemoteJob, dry_run: bool) -> None:
@@ -100,17 +94,22 @@ def _warnings(plan: JobPlan) -> Iterator[str]:
     yield from make_up.restore_warning((time.planned for time in plan.open_times), plan.restored_at)
 
 
-def _queue(job: RemoteJob, plan: JobPlan, needed: int, as_json: bool) -> tuple[int, int]:
-    """Returns how many runs were queued, and how many were refused."""
+def _queue(job: RemoteJob, plan: JobPlan, needed: int, listed: list[OpenTime], as_json: bool) -> tuple[int, int]:
+    """Returns how many runs were queued, and how many were refused. Times that no longer need one join `listed`."""
     has_bar = os.isatty(streams.STDERR)
-    queued = refused = left_out = 0
+    queued = refused = 0
+    left_out: Counter[str] = Counter()
     try:
         for done, (time, outcome) in enumerate(make_up_job(job, plan), 1):
             queued += outcome.new_run is not None
             refused += outcome.error is not None
-            left_out += outcome.left_out is not None
+            if outcome.left_out is not None:
+                left_out[outcome.left_out] += 1
             streams.clear_progress()
-            _print(time, outcome, as_json)
+            if time.planned.needs_run:
+                _print(time, outcome, as_json)
+            else:
+                listed.append(time)
             if has_bar:
                 show_bar(done, needed, f"{done:,} of {counted(needed)}")
     except (ClientError, KeyboardInterrupt):
@@ -120,33 +119,31 @@ def _queue(job: RemoteJob, plan: JobPlan, needed: int, as_json: bool) -> tuple[i
     finally:
         streams.clear_progress()
     if left_out:
-        print_warning(f"left out {counted(left_out, 'time')} of schedules that were paused or removed meanwhile")
+        changed = " or ".join(sorted(left_out))
+        print_warning(f"left out {counted(left_out.total(), 'time')} of schedules that were {changed} meanwhile")
     return queued, refused
 
 
 def _print(time: OpenTime, outcome: TimeOutcome | None, as_json: bool) -> None:
     schedule, planned = time.schedule, time.planned
-    result = MakeUpOutcome() if outcome is None else MakeUpOutcome(outcome.new_run, outcome.error)
+    result = outcome or TimeOutcome()
     if as_json:
         row = {"Schedule": schedule.id, "Alias": schedule.alias, **make_up.instant_json(planned, result)}
         make_up.print_line(json.dumps(row))
         return
     name = f"{schedule.job}/{schedule.id}" + (f" ({schedule.alias})" if schedule.alias else "")
-    words = [make_up.time_text(planned.instant, time.zone), planned.state.lower(), name]
-    if outcome is not None and outcome.left_out is not None:
-        words.append(f"left out: {outcome.left_out} meanwhile")
-    elif outcome is not None:
+    words = [make_up.time_text(time), planned.state.lower(), name]
+    if outcome is not None:
         words.append(make_up.outcome_text(schedule.job, planned, result))
     elif planned.run is not None:
         words.append(f"run {schedule.job}/{planned.run.id}")
     make_up.print_line(streams.printable("  ".join(words)))
 
 
-def _problems(job: RemoteJob, plan: JobPlan, refused: int) -> Iterator[str]:
-    doubts = Counter(time.doubt for time in plan.open_times if time.doubt is not None)
+def _problems(job: RemoteJob, plan: JobPlan, listed: list[OpenTime], refused: int) -> Iterator[str]:
+    doubts = Counter(time.doubt for time in listed if time.doubt is not None)
     for doubt, count in doubts.items():
-        reason = f"the history {job.history.describe_extent()}" if doubt is Doubt.HISTORY else _DOUBTS[doubt]
-        yield f"{counted(count, 'unknown time')} got no run: {reason}"
+        yield f"{counted(count, 'unknown time')} got no run: {make_up.reason_for(doubt, job)}"
     if doubts:
         yield "to run an unknown time anyway, use --for with its schedule, or `slimjobs retry` with its run"
     for reason, count in Counter(plan.unreadable.values()).items():

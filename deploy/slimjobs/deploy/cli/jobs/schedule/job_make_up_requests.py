@@ -1,4 +1,8 @@
-"""The requests that make up for a period of all schedules of a job."""
+"""The requests that make up for a period of a job's schedules.
+
+Each time is one request, and the plan follows from the history alone. So a command that was killed or met a full queue
+continues when it is repeated.
+"""
 
 from __future__ import annotations
 
@@ -9,22 +13,50 @@ from concurrent.futures import ThreadPoolExecutor
 from email.message import Message
 from typing import Final
 
-from slimjobs.client import Client, ClientError, NotFound, RequestRefused
+from slimjobs.client import (
+    Client,
+    ClientError,
+    NotFound,
+    RequestRefused,
+    ServerTooOld,
+    UnexpectedServer,
+)
 from slimjobs.client.arguments import parameter_pairs
 from slimjobs.client.schedule_arguments import schedule_path, schedules_path
-from slimjobs.client.transport import INDEX_HEADER, with_query
+from slimjobs.client.transport import INDEX_HEADER, ClientResponse, with_query
 from slimjobs.core.work.job_service import OrderResult, RunOrder
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
-from slimjobs.deploy.cli.client import Row, print_warning, read_json
-from slimjobs.deploy.cli.jobs.schedule.make_up_requests import REFUSALS_OF_ONE_RUN, preview, retry_run, trigger_schedule
+from slimjobs.deploy.cli.client import Row, is_replayed, print_warning, read_json
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 
 PARALLEL_REQUESTS: Final = 8
 ROOM_POLL_SECONDS: Final = 1.0
+REFUSALS_OF_ONE_RUN: Final = (400, 403, 404, 409)
+"""These statuses can depend on the input of a run, so the next run may be accepted."""
+FORMER_PLAN: Final = ("formerSchedule", "formerTimeZone")
+_NEWER_PARAMETERS: Final = ("insteadOf", "leaveRoom", *FORMER_PLAN)
+
+
+def unsupported_parameters(refused: RequestRefused) -> set[str]:
+    """The parameters that this node does not know, or that need a higher event level."""
+    return {name for name in _NEWER_PARAMETERS if name in str(refused)}
+
+
+def post(client: Client, path: str, query: Mapping[str, object], needed: Sequence[str] = ()) -> ClientResponse:
+    """An older node gets the request again without the parameters that it refuses, unless they are `needed`."""
+    try:
+        return client.request("POST", with_query(path, query))
+    except RequestRefused as refused:
+        unsupported = unsupported_parameters(refused).intersection(query)
+        if not unsupported or unsupported.intersection(needed):
+            raise
+    return post(client, path, {name: value for name, value in query.items() if name not in unsupported}, needed)
 
 
 class RemoteJob:
     """The `JobService` of a running service. All methods raise `CommandError` or `ClientError`."""
+
+    _refusals_of_one_time: tuple[int, ...] = REFUSALS_OF_ONE_RUN
 
     def __init__(self, client: Client, job: str, parameters: Mapping[str, str]) -> None:
         self._client = client
@@ -33,11 +65,16 @@ class RemoteJob:
         self.history = RemoteHistory(client)
         self._listed_at = 0
         self._has_waited = False
+        self.history.retry_outages()
 
     # No route tells the time itself, and a simulation has a clock of its own. Instants are whole minutes.
     def now(self) -> int:
-        [next_minute] = preview(self._client, "* * * * *", "UTC", after=None, count=1)
-        return next_minute - 1
+        path = with_query("/schedule-preview", {"schedule": "* * * * *", "timeZone": "UTC", "count": 1})
+        try:
+            [next_minute] = self._client.request("GET", path).body["Instants"]
+        except NotFound:
+            raise ServerTooOld(self._client.transport.url, "make up for a period") from None
+        return int(next_minute) - 1
 
     def schedules(self) -> Iterator[Row]:
         path = with_query(schedules_path(self.job), {"param": parameter_pairs(self.parameters or None)})
@@ -64,13 +101,27 @@ class RemoteJob:
         changes = self.history.rows("changes", HistoryFilter(kind="Cluster"), None)
         return [row["At"] for row in changes if row["Action"] == "Restored"]
 
-    def fires(self, schedule: str) -> Sequence[Row]:
+    def skips(self, since: int, page_rows: int) -> Iterator[Row]:
         try:
-            return list(self._client.request("GET", f"{schedule_path(self.job, schedule)}/fires").body["Fires"])
-        except NotFound:  # it was removed a moment ago
-            return ()
+            yield from self._client.transport.pages(
+                with_query("/skips", {"job": self.job, "from": since, "limit": page_rows})
+            )
+        except (RequestRefused, UnexpectedServer) as error:
+            if error.status not in (403, 404):  # an older node lacks the route, and a proxy may forbid it
+                raise
 
-    def send(self, orders: Sequence[RunOrder]) -> Iterator[tuple[RunOrder, OrderResult]]:
+    def fires(self, schedule: str) -> Row:
+        try:
+            fires: Row = self._client.request("GET", f"{schedule_path(self.job, schedule)}/fires").body
+        except NotFound:  # it was removed a moment ago
+            return {"Fires": []}
+        return fires
+
+    def is_any_queued(self, runs: Sequence[str]) -> bool:
+        rows = self._client.request("GET", with_query("/runs", {"id": ",".join(runs)})).body if runs else []
+        return any(row["Status"] == "Queued" or (row.get("Progress") or {}).get("Queued") for row in rows)
+
+    def send(self, orders: Sequence[RunOrder], *, leaves_room: bool) -> Iterator[tuple[RunOrder, OrderResult]]:
         """After a full queue or an error, the remaining orders are not sent. All results come before the error."""
         stopped = threading.Event()
 
@@ -78,7 +129,7 @@ class RemoteJob:
             if stopped.is_set():
                 return None
             try:
-                return self._request(order)
+                return self._request(order, leaves_room)
             except ClientError as error:
                 stopped.set()
                 return error
@@ -101,22 +152,61 @@ class RemoteJob:
             yield from ((order, OrderResult(no_room=error.detail)) for order in unsent)
             unsent = []
 
-    def _request(self, order: RunOrder) -> OrderResult:
+    def _request(self, order: RunOrder, leaves_room: bool) -> OrderResult:
+        """A refusal of this one run is returned. One that other runs would get too is raised."""
+        query: dict[str, object] = {"leaveRoom": leaves_room or None}
         if order.failed_run is not None:
-            outcome = retry_run(self._client, order.failed_run)
-            return OrderResult(outcome.new_run, error=outcome.error)
+            return self._retry(order.failed_run, query)
+        # The plan is named even if it is the present one, since the schedule may move before the request arrives.
+        query |= {
+            "for": order.instant,
+            "insteadOf": order.instead_of,
+            **dict(zip(FORMER_PLAN, order.recurrence, strict=True)),
+        }
         try:
-            created, is_new = trigger_schedule(self._client, self.job, order.schedule, order.instant, order.instead_of)
+            path = f"{schedule_path(self.job, order.schedule)}/run"
+            response = post(self._client, path, query, needed=FORMER_PLAN if order.has_moved else ())
         except RequestRefused as refused:
-            if order.instead_of is not None and "insteadOf" in refused.detail:  # release 0.8.0 does not know it
-                return self._request(order._replace(instead_of=None))
-            if refused.status not in REFUSALS_OF_ONE_RUN:
+            if unsupported_parameters(refused):
+                return OrderResult(is_too_old=True)
+            if refused.status not in self._refusals_of_one_time:
                 raise
             return OrderResult(error=str(refused).partition("\n")[0])  # further lines repeat each field's error
-        return OrderResult(created["Id"]) if is_new else OrderResult(earlier_run=created["Id"])
+        run = response.body["Id"]
+        return OrderResult(earlier_run=run) if is_replayed(response) else OrderResult(run)
+
+    def _retry(self, run: str, query: Mapping[str, object]) -> OrderResult:
+        try:
+            return OrderResult(post(self._client, f"/runs/{run}/retry", {"skipRetried": True, **query}).body["Id"])
+        except RequestRefused as refused:
+            if refused.status not in REFUSALS_OF_ONE_RUN:
+                raise
+            return OrderResult(error=None if refused.kind == "wrong-state" else str(refused))
 
     def wait_for_room(self, reason: str) -> None:
         if not self._has_waited:
             self._has_waited = True
             print_warning(f"waiting for room; it is safe to interrupt this and repeat it later: {reason}")
         time.sleep(ROOM_POLL_SECONDS)
+
+
+class RemoteSchedule(RemoteJob):
+    """One schedule of a job. Its runs may take the whole queue, and a full queue is an error."""
+
+    _refusals_of_one_time = (409,)  # all its new runs have the same input
+
+    def __init__(self, client: Client, job: str, schedule: str) -> None:
+        super().__init__(client, job, {})
+        self._path = schedule_path(job, schedule)
+
+    def schedules(self) -> Iterator[Row]:
+        with read_json(self._client, self._path, self._read_index) as reader:
+            yield reader.value()
+
+    def send(self, orders: Sequence[RunOrder], *, leaves_room: bool) -> Iterator[tuple[RunOrder, OrderResult]]:
+        return ((order, self._request(order, leaves_room=False)) for order in orders)
+
+    def job_added_at(self) -> int:
+        """When the job's name was last added to the service; 0 if the history does not have that."""
+        changes = self.history.rows("changes", HistoryFilter(kind="Definition", job=self.job), None)
+        return next((int(row["At"]) for row in changes if row["Action"] == "Added" and not row["Partial"]), 0)

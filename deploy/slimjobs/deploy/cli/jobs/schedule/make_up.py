@@ -6,17 +6,35 @@ import json
 import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from datetime import date, datetime, tzinfo
+from datetime import date, datetime
+from typing import Final
+from zoneinfo import ZoneInfo
 
 from slimjobs.client import ClientError
+from slimjobs.core.work.due_times import LeftOut
+from slimjobs.core.work.job_make_up import TimeOutcome, make_up_job
+from slimjobs.core.work.job_plan import JobPlan, OpenTime, plan_schedule
 from slimjobs.core.work.make_up import PlannedInstant
+from slimjobs.core.work.period import PeriodTooLong
 from slimjobs.core.work.pieces import PieceOutcome
+from slimjobs.core.work.schedule_past import Doubt
 from slimjobs.deploy.cli.arguments.confirmation import confirm, counted, needs_yes
-from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.jobs.schedule.make_up_requests import MakeUpOutcome, RemoteSchedule
+from slimjobs.deploy.cli.client import Row, print_warning
+from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob, RemoteSchedule
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import discard_output, print_stderr, printable
+from slimjobs.deploy.streams import discard_output, printable
+from slimjobs.eventlog.utc import utc_seconds
+
+DOUBTS: Final = {
+    Doubt.LOST_OUTCOME: "the outcome of the run was lost",
+    Doubt.RESTORED: "the history does not have the schedule from before a restore",
+    Doubt.NO_PAST: "the history does not have the schedule from before an edit",
+    Doubt.FORBID: "Forbid may have been the reason for the skip, which the service no longer knows",
+    Doubt.REMOVED: "a schedule that was edited or removed has a run at a nearby time",
+    Doubt.FORMER_TIMES: "the schedule's times were changed afterwards, and former times need event level 10",
+}
+MOVED: Final = " that a move has replaced with another time of the same day, week or month"
 
 
 def make_up_period(
@@ -26,32 +44,66 @@ def make_up_period(
 
     Raises `CommandError` with 1 at the end if an instant is unknown or was refused.
     """
-    plan = schedule.plan(schedule.past_instants(first, last))
-    needed = sum(each.needs_run for each in plan)
-    states = Counter(each.state for each in plan)
-    print_stderr(f"slimjobs: {summary(states) if plan else 'the period has no scheduled time in the past'}")
+    try:
+        plan = plan_schedule(schedule, first, last)
+    except PeriodTooLong as error:
+        raise CommandError(ExitCode.USAGE, str(error)) from None
+    for reason in plan.unreadable.values():
+        raise CommandError(ExitCode.FAILED, f"could not check the schedule: {reason}")
+    needed = sum(time.planned.needs_run for time in plan.open_times)
+    states = Counter(time.planned.state for time in plan.open_times)
+    moved = plan.left_out[LeftOut.MOVED]
+    if states or not moved:
+        print_warning(summary(states) if states else "the period has no scheduled time in the past")
+    if moved:
+        print_warning(f"left out {counted(moved, 'time')}{MOVED}")
     for warning in _warnings(schedule, plan) if needed else ():
-        print_stderr(f"slimjobs: {warning}")
+        print_warning(warning)
     if not (dry_run or yes):
         confirm_runs(needed)
+    outcomes = make_up_job(schedule, plan)
+    listed = []
     queued = refused = 0
-    for planned in plan:
+    for planned in plan.open_times:
         try:
-            outcome = schedule.make_up(planned) if planned.needs_run and not dry_run else None
+            time, outcome = next(outcomes) if planned.planned.needs_run and not dry_run else (planned, None)
         except ClientError:
             if queued:
-                print_stderr(f"slimjobs: {counted(queued)} queued before this error; repeat the command for the others")
+                print_warning(f"{counted(queued)} queued before this error; repeat the command for the others")
             raise
+        listed.append(time)
         if outcome is not None:
             queued += outcome.new_run is not None
             refused += outcome.error is not None
         if as_json:
-            print_line(json.dumps(instant_json(planned, outcome or MakeUpOutcome())))
-        elif not _is_own_success(schedule, planned):
-            print_line(printable("  ".join(_words(schedule, planned, outcome))))
-    print_stderr(f"slimjobs: {counted(needed)} would be queued" if dry_run else f"slimjobs: {counted(queued)} queued")
-    if problems := list(_problems(schedule, plan, refused)):
-        raise CommandError(ExitCode.FAILED, *problems)
+            print_line(json.dumps(instant_json(time.planned, outcome or TimeOutcome())))
+        elif not _is_own_success(time):
+            print_line(printable("  ".join(_words(time, outcome))))
+    print_warning(f"{counted(needed)} would be queued" if dry_run else f"{counted(queued)} queued")
+    finish(listed, list(_problems(schedule, listed, refused)))
+
+
+def finish(times: Sequence[OpenTime], problems: Sequence[str]) -> None:
+    """Say how to go on with cancelled and unknown times. Raises `CommandError` with 1 if there are problems."""
+    advice = list(_advice(times))
+    if problems:
+        raise CommandError(ExitCode.FAILED, *problems, *advice)
+    for line in advice:
+        print_warning(line)
+
+
+def _advice(times: Sequence[OpenTime]) -> Iterator[str]:
+    job = times[0].schedule.job if times else ""
+    planned = [time.planned for time in times]
+    cancelled = [run for _, state, run in planned if run is not None and state is PieceOutcome.CANCELLED]
+    if cancelled:
+        yield f"to run a cancelled time anyway, retry its run: slimjobs retry {job}/{cancelled[0].id}"
+    if len(cancelled) > 1:
+        since = utc_seconds(min(run.ended_at for run in cancelled))
+        command = f"slimjobs retry {job} --reason Cancelled --since {since}"
+        yield f"to retry every run of the job that was cancelled since the first of them: {command}"
+    if any(time.doubt is not None for time in times):
+        yield f"to end the job's faults without that work: slimjobs dismiss {job}"
 
 
 def confirm_runs(needed: int) -> None:
@@ -91,46 +143,51 @@ def restore_warning(plan: Iterable[PlannedInstant], restored_at: int) -> Iterato
         )
 
 
-def _warnings(schedule: RemoteSchedule, plan: Sequence[PlannedInstant]) -> Iterator[str]:
-    yield from policy_warning([schedule.row.get("ConcurrencyPolicy", "Allow")])
-    yield from restore_warning(plan, schedule.last_restore())
+def _warnings(schedule: RemoteSchedule, plan: JobPlan) -> Iterator[str]:
+    planned = [time.planned for time in plan.open_times]
+    yield from policy_warning(plan.policies)
+    yield from restore_warning(planned, plan.restored_at)
     added_at = schedule.job_added_at()
-    if earlier := sum(each.state is PieceOutcome.MISSED and each.instant < added_at for each in plan):
+    if earlier := sum(each.state is PieceOutcome.MISSED and each.instant < added_at for each in planned):
         yield (
-            f"the job '{schedule.job}' was added at {local_time(added_at, dated=True)}, "
+            f"the job '{plan.open_times[0].schedule.job}' was added at {local_time(added_at, dated=True)}, "
             f"so {counted(earlier, 'time')} before that may have run under another name"
         )
 
 
-def _is_own_success(schedule: RemoteSchedule, planned: PlannedInstant) -> bool:
-    return planned.state is PieceOutcome.SUCCEEDED and planned.run is not None and planned.run.schedule == schedule.id
+def _is_own_success(time: OpenTime) -> bool:
+    _, state, run = time.planned
+    return state is PieceOutcome.SUCCEEDED and run is not None and run.schedule == time.schedule.id
 
 
-def _words(schedule: RemoteSchedule, planned: PlannedInstant, outcome: MakeUpOutcome | None) -> Iterator[str]:
-    """The columns of an instant's line."""
-    yield time_text(planned.instant, schedule.zone)
+def _words(time: OpenTime, outcome: TimeOutcome | None) -> Iterator[str]:
+    """The columns of a time's line."""
+    schedule, planned = time.schedule, time.planned
+    yield time_text(time)
     yield planned.state.lower()
-    if outcome is None:
-        if planned.run is not None:
-            yield f"{schedule.job}/{planned.run.id}"
-            if planned.run.schedule != schedule.id:
-                yield "(of a schedule that was edited or removed)"
-    else:
+    if outcome is not None and planned.needs_run:
         yield outcome_text(schedule.job, planned, outcome)
+    elif planned.run is not None:
+        yield f"{schedule.job}/{planned.run.id}"
+        if planned.run.schedule != schedule.id:
+            yield "(of a schedule that was edited or removed)"
 
 
-def time_text(instant: int, zone: tzinfo) -> str:
-    """An instant in a form that `--for` accepts."""
-    return datetime.fromtimestamp(instant / 1000, zone).isoformat(timespec="minutes")
+def time_text(time: OpenTime) -> str:
+    """A time in the zone that its schedule had then, in a form that `--for` accepts."""
+    local = datetime.fromtimestamp(time.planned.instant / 1000, ZoneInfo(time.recurrence.zone))
+    return local.isoformat(timespec="minutes")
 
 
-def outcome_text(job: str, planned: PlannedInstant, outcome: MakeUpOutcome) -> str:
+def outcome_text(job: str, planned: PlannedInstant, outcome: TimeOutcome) -> str:
+    if outcome.left_out is not None:
+        return f"left out: {outcome.left_out} meanwhile"
     if outcome.new_run is not None:
         return f"{'queued' if planned.run is None else 'retried'} as {job}/{outcome.new_run}"
     return "left to another request's run" if outcome.error is None else f"refused: {outcome.error}"
 
 
-def instant_json(planned: PlannedInstant, outcome: MakeUpOutcome) -> Row:
+def instant_json(planned: PlannedInstant, outcome: TimeOutcome) -> Row:
     return {
         "ScheduledTimestamp": planned.instant,
         "State": planned.state,
@@ -140,19 +197,16 @@ def instant_json(planned: PlannedInstant, outcome: MakeUpOutcome) -> Row:
     }
 
 
-def _problems(schedule: RemoteSchedule, plan: Sequence[PlannedInstant], refused: int) -> Iterator[str]:
-    if moved := sum(each.has_moved for each in plan):
-        yield (
-            f"left out {counted(moved, 'time')} that may have run already: a schedule that was edited or removed "
-            "has a run at a nearby time; to run one anyway, use --for"
-        )
-    runs = [each.run for each in plan if each.state is PieceOutcome.UNKNOWN and not each.has_moved]
-    if without_outcome := sum(run is not None for run in runs):
-        yield f"left out {counted(without_outcome)} that may have succeeded; to repeat one anyway, use `slimjobs retry`"
-    if unknown := runs.count(None):
-        yield (
-            f"left out {counted(unknown, 'time')} that may have run already: the history "
-            f"{schedule.history.describe_extent()}; to run one anyway, use --for"
-        )
+def _problems(schedule: RemoteSchedule, times: Sequence[OpenTime], refused: int) -> Iterator[str]:
+    for doubt, count in Counter(time.doubt for time in times if time.doubt is not None).items():
+        if doubt is Doubt.LOST_OUTCOME:
+            yield f"left out {counted(count)} that may have succeeded; to repeat one anyway, use `slimjobs retry`"
+        else:
+            left_out = counted(count, "time") + ("" if doubt is Doubt.FORMER_TIMES else " that may have run already")
+            yield f"left out {left_out}: {reason_for(doubt, schedule)}; to run one anyway, use --for"
     if refused:
         yield f"the service refused {counted(refused)}"
+
+
+def reason_for(doubt: Doubt, job: RemoteJob) -> str:
+    return f"the history {job.history.describe_extent()}" if doubt is Doubt.HISTORY else DOUBTS[doubt]

@@ -1,0 +1,171 @@
+"""Selects the times of one schedule that need a success. They are the times that the schedule had then.
+
+Take a daily report that an outage has skipped on Monday and Tuesday at 08:00. On Tuesday at 08:30, it moves to 09:00:
+
+    Monday 08:00     was due, and keeps its date
+    Monday 09:00     was never due. It counts only if somebody has given it a run, and then replaces 08:00
+    Tuesday 08:00    was due. But a day needs only one success, so 09:00 replaces it
+    Tuesday 09:00    is due, even if 08:00 has succeeded: the move has added that run
+
+Weeks and months work like days. If the two plans have no such period in common, each time stands alone.
+"""
+
+from __future__ import annotations
+
+import enum
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import NamedTuple
+
+from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.configuration.cron.passed_over import counterpart, period_days
+from slimjobs.core.work.period import Period, timetable_of
+from slimjobs.core.work.schedule_past import Doubt, Recurrence, SchedulePast, Span
+
+
+class LeftOut(enum.Enum):
+    """What the plan leaves out. The first two count schedules, and the others count times."""
+
+    PAUSED_SCHEDULE = enum.auto()
+    REMOVED_SCHEDULE = enum.auto()
+    BEFORE_ADDITION = enum.auto()
+    DURING_PAUSE = enum.auto()
+    OUT_OF_BOUNDS = enum.auto()
+    SKIPPED_BY_FORBID = enum.auto()
+    MOVED = enum.auto()
+
+
+class DueTime(NamedTuple):
+    instant: int
+    recurrence: Recurrence
+    """It gives the time its date."""
+
+
+class DueTimes:
+    """`with_runs` are the instants that have a run. `skip_reason` gives None if the service does not know it."""
+
+    def __init__(
+        self,
+        schedule: SchedulePast,
+        with_runs: Collection[int],
+        skip_reason: Callable[[int], str | None],
+        now: int,
+        complete_from: int,
+    ) -> None:
+        self._schedule = schedule
+        self._with_runs = with_runs
+        self._skip_reason = skip_reason
+        self._now = now
+        self._complete_from = complete_from
+        self._recurrences = schedule.recurrences()
+        # After an outage, the successor of an edited schedule decides about times from before the edit.
+        self._has_forbidden = any(span.forbids for span in schedule.spans)
+
+    def _timetable(self, recurrence: Recurrence) -> Timetable:
+        return timetable_of(recurrence, self._schedule.present.bounds)
+
+    def in_period(self, period: Period, left_out: Counter[LeftOut]) -> Iterator[DueTime]:
+        """The times that were due, and those that were not, but have a run. It counts the others in `left_out`."""
+        regular: set[int] = set()
+        for span, instants in period.by_span(self._schedule.spans):
+            regular.update(instants)
+            for instant in instants:
+                time = DueTime(instant, span.recurrence)
+                reason = self._reason_to_leave_out(time, span)
+                if reason is None:
+                    yield time
+                else:
+                    left_out[reason] += 1
+        others = (each for each in self._with_runs if each not in regular and period.since <= each <= period.until)
+        for time in filter(None, map(self.time_at, others if len(self._schedule.spans) > 1 else ())):
+            start, end = period.extent(self._timetable(time.recurrence).zone)
+            if start <= time.instant <= end and self._counts(time):
+                yield time
+
+    def time_at(self, instant: int) -> DueTime | None:
+        """None if no plan of the schedule has this instant. If several have it, the plan of that time decides."""
+        span = self._schedule.span_at(instant)
+        candidates = [span.recurrence, *self._recurrences] if span.is_added else self._recurrences
+        return next((DueTime(instant, each) for each in candidates if timetable_of(each).has(instant)), None)
+
+    def _reason_to_leave_out(self, time: DueTime, span: Span) -> LeftOut | None:
+        timetable = self._timetable(time.recurrence)
+        if not span.is_added:
+            return LeftOut.BEFORE_ADDITION
+        if not timetable.first_ms <= time.instant <= timetable.last_ms:
+            return LeftOut.OUT_OF_BOUNDS
+        if span.is_paused and time.instant >= self._complete_from:  # before a gap, it may have been in any state
+            return LeftOut.DURING_PAUSE
+        if self._has_forbidden and self._was_skipped(time.instant) and self._skip_reason(time.instant) == "Overlap":
+            return LeftOut.SKIPPED_BY_FORBID
+        return None
+
+    def _was_skipped(self, instant: int) -> bool:
+        is_undecided = instant > self._now or 0 <= self._schedule.next_due <= instant
+        return instant not in self._with_runs and not is_undecided
+
+    def _is_regular(self, time: DueTime) -> bool:
+        """Whether the schedule had this time in its plan then."""
+        span = self._schedule.span_at(time.instant)
+        return span.recurrence == time.recurrence and timetable_of(span.recurrence, span.bounds).has(time.instant)
+
+    def _counts(self, time: DueTime) -> bool:
+        is_wanted = self._is_regular(time) or self._has_run(time)
+        return is_wanted and self._reason_to_leave_out(time, self._schedule.span_at(time.instant)) is None
+
+    def _has_run(self, time: DueTime) -> bool:
+        return time.instant in self._with_runs and self.time_at(time.instant) == time
+
+    def _counterparts(self, time: DueTime) -> Iterator[DueTime]:
+        """The times of the schedule's other plans that count for the same day, week or month, or have a run."""
+        for recurrence in self._recurrences:
+            if recurrence != time.recurrence:
+                instant = counterpart(time.instant, timetable_of(time.recurrence), self._timetable(recurrence))
+                other = None if instant is None else DueTime(instant, recurrence)
+                if other is not None and (self._has_run(other) or self._counts(other)):
+                    yield other
+
+    def replacement(self, time: DueTime) -> DueTime:
+        """The time that does the work of this one's day, week or month. It may be this one, or still to come."""
+        others = list(self._counterparts(time))
+        if not others:
+            return time
+        return max(time, *others, key=lambda each: (not self._is_regular(each), each.instant))
+
+    def doubt(self, time: DueTime) -> Doubt | None:
+        """Why it is not certain that this time was due."""
+        span = self._schedule.span_at(time.instant)
+        needs_reason = span.forbids and time.instant >= self._complete_from and self._was_skipped(time.instant)
+        if span.doubt is None and needs_reason and self._skip_reason(time.instant) is None:
+            return Doubt.FORBID
+        return span.doubt
+
+    def for_present_plan(self, instants: Sequence[int], neighbours: Sequence[int], around: Period) -> Iterator[DueTime]:
+        """The times for these instants of the present plan, whether or not they were due.
+
+        A former time stands for the instant of its day, week or month, or else for the nearest of `neighbours`.
+        Otherwise a move would make all earlier work look missed. `around` has those former times.
+        """
+        present = self._schedule.present.recurrence
+        days = period_days(timetable_of(present).expression)
+        taken: set[int] = set()
+        if len(self._recurrences) > 1:
+            for former in {*self.in_period(around, Counter()), *filter(None, map(self.time_at, self._with_runs))}:
+                if former.recurrence != present:
+                    has_common_period = days and days == period_days(timetable_of(former.recurrence).expression)
+                    taken.update([former.instant] if has_common_period else nearest(neighbours, former.instant))
+        for instant in instants:
+            time = DueTime(instant, present)
+            if self._has_run(time) or self._counts(time):
+                yield time
+            else:
+                yield from list(self._counterparts(time)) or ([] if instant in taken else [time])
+
+
+def nearest(instants: Sequence[int], time: int) -> list[int]:
+    """The instant that is closest to a time, or both if it lies halfway between two."""
+    position = bisect_left(instants, time)
+    neighbours = instants[max(position - 1, 0) : position + 1]
+    distance = min((abs(each - time) for each in neighbours), default=0)
+    return [each for each in neighbours if abs(each - time) == distance]

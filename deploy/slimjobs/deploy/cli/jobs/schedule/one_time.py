@@ -1,0 +1,60 @@
+"""`slimjobs schedule run --for`: makes up for one time, which may be from before the schedule has moved.
+
+A customer in Los Angeles misses the 7th at 18:00, and then moves to Paris. There that time is 03:00 on the 8th. Only
+the history still has the former zone, so the command reads it there and passes it on.
+"""
+
+from __future__ import annotations
+
+from zoneinfo import ZoneInfoNotFoundError
+
+from slimjobs.client import Client, RequestRefused, ServerTooOld, UnexpectedServer
+from slimjobs.client.schedule_arguments import schedule_path
+from slimjobs.client.transport import ClientResponse
+from slimjobs.core.configuration.cron import CronError
+from slimjobs.core.work.job_plan import PAGE_ROWS
+from slimjobs.core.work.period import timetable_of
+from slimjobs.core.work.schedule_past import Recurrence, SchedulePast, undo_changes
+from slimjobs.deploy.cli.client import print_warning
+from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import (
+    FORMER_PLAN,
+    RemoteSchedule,
+    post,
+    unsupported_parameters,
+)
+from slimjobs.deploy.exits import CommandError
+
+
+def make_up_time(client: Client, job: str, schedule: str, instant: int) -> ClientResponse:
+    """Request the run of this time. Raises `ClientError`."""
+    path = f"{schedule_path(job, schedule)}/run"
+    try:
+        former, has_other_date = _former_plan(RemoteSchedule(client, job, schedule), instant)
+    except (RequestRefused, UnexpectedServer) as error:  # the run needs no history, and has refusals of its own
+        if error.is_temporary:
+            print_warning(f"could not check whether the schedule has moved since that time: {error}")
+        return post(client, path, {"for": instant})
+    except (CommandError, CronError, ZoneInfoNotFoundError):  # the service is much older or newer than this program
+        return post(client, path, {"for": instant})
+    query = {"for": instant, **dict(zip(FORMER_PLAN, former or (), strict=False))}
+    try:
+        return post(client, path, query, needed=FORMER_PLAN if has_other_date else ())
+    except RequestRefused as refused:
+        if refused.status == 400 and unsupported_parameters(refused):
+            raise ServerTooOld(client.transport.url, "give a run the date of its schedule's former zone") from None
+        raise
+
+
+def _former_plan(service: RemoteSchedule, instant: int) -> tuple[Recurrence | None, bool]:
+    """The plan of that time, or None if the present one applies; and whether the two give it different dates."""
+    [schedule] = map(SchedulePast, service.schedules())
+    changes = (each for each in service.changes(instant, PAGE_ROWS) if each["Index"] <= service.listed_at())
+    undo_changes([schedule], changes, restores=())
+    span = schedule.span_at(instant)
+    if span.recurrence == schedule.present.recurrence or not span.is_added:
+        return None, False
+    former = timetable_of(span.recurrence)
+    present = timetable_of(schedule.present.recurrence)
+    if not former.has(instant):
+        return None if present.has(instant) else span.recurrence, False
+    return span.recurrence, former.date_of(instant) != present.date_of(instant)

@@ -1,0 +1,164 @@
+"""Both forms of the make-up command, and `--for`, after a schedule's times were edited. 2030-01-01 is a Tuesday."""
+
+import json
+
+import pytest
+
+from slimjobs.client import RequestRefused
+from tests.deploy.cli.support.customers import DAY, HOUR, configuration, starting_services
+
+pytestmark = pytest.mark.slow
+
+both_forms = pytest.mark.parametrize("name", ["report", "report/acme"])
+WEST = {"TimeZone": "America/Los_Angeles", "NotBefore": "2030-01-01"}
+
+
+@pytest.fixture
+def start(monkeypatch, capfd):
+    with starting_services(monkeypatch, capfd) as started:
+        yield started
+
+
+def make_up(app, name, first, last, flags="--yes", code=0):
+    """The time, without its year and month, and the state of each line."""
+    app.printed = app.command(
+        f"schedule run {name} --from 2030-01-{first:02} --to 2030-01-{last:02} {flags}", code=code
+    )
+    app.advance(600)
+    return [" ".join(line[8:].split()[:2]) for line in app.printed.out.splitlines()]
+
+
+def dates(app):
+    """The day of each successful attempt, as its program was told."""
+    app.advance(600)
+    days = {event.run_id: event.raw["ScheduledDate"] for event in app.client.events() if event.type == "RunEnqueued"}
+    return sorted(int(days[each.run_id][-2:]) for each in app.simulation.attempts if each.exit_code == 0)
+
+
+@both_forms
+@pytest.mark.parametrize("token", ["ops", "web"])
+def test_failed_and_skipped_days_keep_their_dates_after_a_change_of_zone(start, monkeypatch, name, token):
+    app = start()
+    monkeypatch.setenv("SLIMJOBS_TOKEN", app.simulation.tokens[token])
+    app.subscribe("acme", "0 18 * * *", **WEST)
+    app.fail("acme")
+    app.advance(DAY + 9 * HOUR)
+    app.fail()
+    app.outage(3 * DAY)
+    app.subscribe("acme", "0 18 * * *", TimeZone="Europe/Paris", NotAfter="2030-01-04")
+    assert [each.split()[0] for each in make_up(app, name, 1, 9)] == [f"0{day}T18:00-08:00" for day in (1, 2, 3, 4)]
+    assert make_up(app, name, 1, 9) == []
+    assert dates(app) == [1, 2, 3, 4]
+    app.command("status")
+
+
+@both_forms
+def test_old_time_is_left_out_until_the_new_one_fails_and_then_only_that_is_made_up(start, name):
+    app = start()
+    app.subscribe("acme", "0 6 * * TUE")
+    app.outage(DAY)
+    app.subscribe("acme", "0 6 * * FRI")
+    assert make_up(app, name, 1, 1) == []
+    assert "left out 1 time that a move has replaced" in app.printed.err
+    app.fail("acme")
+    app.advance(3 * DAY)
+    app.fail()
+    assert make_up(app, name, 1, 1) == ["04T06:00+00:00 failed"]
+    assert make_up(app, name, 1, 6) == []
+    assert dates(app) == [4]
+    app.command("status")
+
+
+@both_forms
+def test_new_time_within_a_pause_does_not_replace_the_old_one(start, name):
+    app = start()
+    app.subscribe("acme")
+    app.outage(7 * HOUR)
+    app.subscribe("acme", "0 9 * * *", Paused=True)
+    app.advance(3 * HOUR)
+    app.client.resume_schedule("report", "acme")
+    assert make_up(app, name, 1, 1) == ["01T06:00+00:00 missed"]
+
+
+@both_forms
+def test_without_a_common_period_each_time_stands_alone(start, name):
+    app = start()
+    app.subscribe("acme", "0 1,2,3 * * *")
+    app.advance(1.5 * HOUR)
+    app.outage(2 * HOUR)
+    app.subscribe("acme", "10 1,2,3,4 * * *")
+    app.outage(HOUR)
+    assert make_up(app, name, 1, 1) == [f"01T{time}+00:00 missed" for time in ("02:00", "03:00", "04:10")]
+
+
+@both_forms
+def test_day_that_somebody_has_made_up_at_the_new_time_is_done(start, name):
+    app = start()
+    app.subscribe("acme")
+    app.outage(DAY)
+    app.subscribe("acme", "0 9 * * *")
+    app.command("schedule run report/acme --for 2030-01-01T09:00")
+    app.advance(600)
+    assert make_up(app, name, 1, 1) == []
+    assert dates(app) == [1]
+
+
+def test_days_from_before_the_addition_are_not_repeated_after_a_move(start):
+    app = start()
+    app.advance(4 * DAY)
+    app.subscribe("acme")
+    make_up(app, "report/acme", 1, 2)
+    app.subscribe("acme", "0 22 * * *")
+    assert make_up(app, "report/acme", 1, 3) == ["03T22:00+00:00 missed"]
+    assert dates(app) == [1, 2, 3]
+
+
+def test_for_takes_a_former_time_that_is_no_longer_owed(start):
+    app = start()
+    app.subscribe("acme", "0 18 * * *", **WEST)
+    app.outage(DAY + 9 * HOUR)
+    app.subscribe("acme", "0 9 * * *", TimeZone="Europe/Paris")
+    app.command("dismiss report")
+    hint = (
+        app.command("schedule run report/acme --for 2030-01-01T18:00", code=2)
+        .err.partition("that day is ")[2]
+        .split()[0]
+    )
+    assert hint == "2030-01-01T18:00-08:00"
+    for _ in range(2):
+        app.command(f"schedule run report/acme --for {hint}")
+    assert dates(app) == [1]
+
+
+@pytest.mark.parametrize(
+    ("exit_code", "states", "inputs"), [(0, [], ["old"] * 3), (1, ["Missed"], [*["old"] * 3, "new"])]
+)
+def test_tries_from_after_an_edit_belong_to_their_first_run(start, exit_code, states, inputs):
+    def declared(to):
+        return [{"Schedule": "0 6 * * *", "Parameters": {"CUSTOMER": "acme", "TO": to}}]
+
+    requeue = {"Times": 2, "DelaySeconds": HOUR}
+    app = start(declared("old"), BackoffLimit=None, Requeue=requeue)
+    app.simulation.job("report", exit_codes=[1, 1, exit_code, 0])
+    app.advance(6 * HOUR + 300)
+    app.simulation.reload(configuration(declared("new"), BackoffLimit=None, Requeue=requeue))
+    app.advance(12 * HOUR)
+    assert [json.loads(line)["State"] for line in app.make_up("--yes --json").out.splitlines()] == states
+    assert dates(app) == [1]
+    assert [each.parameters["TO"] for each in app.simulation.attempts] == inputs
+
+
+@pytest.mark.parametrize(
+    ("query", "message"),
+    [
+        ("formerSchedule=@daily&formerTimeZone=UTC", "need each other, and 'for'"),
+        ("for=0&formerTimeZone=UTC", "need each other"),
+        ("for=0&formerSchedule=@daily&formerTimeZone=Mars", "an unknown time zone"),
+        ("for=0&formerSchedule=often&formerTimeZone=UTC", "an invalid expression"),
+    ],
+)
+def test_wrong_former_plan_is_refused(start, query, message):
+    app = start()
+    app.subscribe("acme")
+    with pytest.raises(RequestRefused, match=message):
+        app.client.request("POST", f"/job-schedules/report/acme/run?{query}")

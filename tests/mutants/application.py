@@ -37,8 +37,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "application-double-click-starts-two-retries",
         "http/routes/runs/retry_requests.py",
-        "selected_at=selected_at)",
-        "selected_at=None)",
+        "selected_at=selected_at,",
+        "selected_at=None,",
         MODEL,
     ),
     Mutant(

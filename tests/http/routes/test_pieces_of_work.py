@@ -358,7 +358,7 @@ async def test_retry_that_races_with_a_requeue_is_refused(operator, monkeypatch)
         return found
 
     monkeypatch.setattr(operator.node.history, "read", overtaken)
-    assert "is waiting" in (await operator.post(f"/runs/{first}/retry")).json["detail"]
+    assert f"{third} has started" in (await operator.post(f"/runs/{first}/retry")).json["detail"]
 
 
 @pytest.mark.slow

@@ -438,6 +438,19 @@ async def test_skip_retried_refuses_a_retry_that_was_overtaken(node, client, mon
     assert [each["RetryOf"] for each in (await client.get("/runs")).json] == [run, ""]
 
 
+@pytest.mark.parametrize(("exit_code", "status"), [(0, 409), (1, 202)])
+async def test_skip_retried_refuses_a_failure_unless_its_make_up_fails(client, orchestrator, exit_code, status):
+    schedule = (await client.post("/job-schedules/slow", {"Schedule": "@yearly", "BackoffLimit": 0})).json["Id"]
+    for_new_year = f"/job-schedules/slow/{schedule}/run?for=2020-01-01T00:00:00Z"
+    failed = (await client.post(for_new_year)).json["Id"]
+    await ended(client, orchestrator, failed, 1)
+    make_up = (await client.post(f"{for_new_year}&insteadOf={failed}")).json["Id"]
+    assert (await client.post(f"/runs/{failed}/retry?skipRetried=true")).status == 409
+    await ended(client, orchestrator, make_up, exit_code)
+    assert (await client.post(f"/runs/{failed}/retry?skipRetried=true")).status == status
+    assert (await client.post(f"/runs/{failed}/retry")).status == 202
+
+
 async def test_bulk_retry_gives_up_if_it_is_always_overtaken(node, client, monkeypatch):
     await cancelled(client)
     refused = []

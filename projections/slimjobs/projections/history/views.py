@@ -175,9 +175,9 @@ class RetrySource(msgspec.Struct, frozen=True, gc=False):
 class RetrySkips(msgspec.Struct, frozen=True):
     """Selects the matching runs that a retry leaves out.
 
-    `retried` leaves out unsuccessful runs that were retried before, and `cancelled` the cancelled ones. `by_group`
-    leaves out groups without failed items, and items whose group is retried too. Runs that `by_group` leaves out are
-    not counted.
+    `retried` leaves out unsuccessful runs that were retried or made up for, and `cancelled` the cancelled ones.
+    `by_group` leaves out groups without failed items, and items whose group is retried too. Runs that `by_group` leaves
+    out are not counted.
     """
 
     retried: bool = False
@@ -190,7 +190,7 @@ class RetrySkips(msgspec.Struct, frozen=True):
 
     @property
     def superseded(self) -> bool:
-        """Whether a failure counts as retried once a make-up or a newer run of its `ReplaceQueued` key has its work."""
+        """Whether a failure counts as retried once a newer run of its `ReplaceQueued` key has its work."""
         return self.retried and self.by_group
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 import trio
@@ -29,6 +29,7 @@ from slimjobs.core.decide.runs.delays import START_RULE
 from slimjobs.core.decide.runs.retries import ENDED, REPAIRED_LEVEL, refuse_group_retry, refuse_unfinished_work
 from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.node.history.api import HistoryQueries, HistoryTooLarge, HistoryUnavailable
+from slimjobs.core.node.history.work_status import FoundWork
 from slimjobs.core.node.service import Reply, SelectedRuns
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.roles import Right
@@ -76,7 +77,8 @@ DRY_RUN: Final = switch("dryRun", "Only count the runs.")
 INCLUDE_RETRIED: Final = switch("includeRetried", "Also retry unsuccessful runs that have a retry or a make-up.")
 SKIP_RETRIED: Final = switch(
     "skipRetried",
-    "Refuse an unsuccessful run that has a retry already, or whose work another run has taken over. "
+    "Refuse an unsuccessful run that has a retry already, or whose work another run has taken over, "
+    "such as a make-up that has succeeded or is unfinished. "
     "If the run was requeued, its last automatic try is retried, unless that has succeeded.",
 )
 
@@ -122,33 +124,59 @@ async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteAr
     if run is None:
         return invalid_id(arguments[RUN], context)
     _check_request(arguments, arguments[KEY])
-    found = await _find(api, context, run)
-    if isinstance(found, HttpResponse):
-        return found
+    candidate = await _read_candidate(api, context, run, skip_retried=arguments[SKIP_RETRIED])
+    if isinstance(candidate, HttpResponse):
+        return candidate
+    found = candidate.found
     [source] = found.value.sources
     if source.status in ENDED and not (caller.rights.has_role or source.external):
         refusal = errors.Forbidden("External callers may retry only runs that were triggered externally.")
         return refusal_response(refusal, context.path)
     key = idempotency_key(arguments[KEY], f"/runs/{arguments[RUN]}/retry", context, None)
     skips = views.RetrySkips(retried=arguments[SKIP_RETRIED], done_items=source.is_group)
-    chosen = await _run_to_retry(api, context, source, skip_retried=skips.retried)
+    chosen = _run_to_retry(api, source, candidate.work, skip_retried=skips.retried)
     if isinstance(chosen, errors.Refusal):
         return _retried(api, context, source, await replay_or_refuse(api, context, key, chosen))
     if skips == views.RetrySkips():
         reply = await send_retry(api, context, found, skips, key, leaves_room=arguments[LEAVE_ROOM])
         return _retried(api, context, source, reply)
     retry = partial(_retry_undone_work, api, context, chosen, skips, key, leaves_room=arguments[LEAVE_ROOM])
-    return await (one_at_a_time(api, context, retry) if source.is_group else retry())
+    if source.is_group:
+        return await one_at_a_time(api, context, retry)
+    return await retry(candidate if chosen == run else None)
 
 
-async def _run_to_retry(
-    api: ApiContext, context: RequestContext, source: views.RetrySource, *, skip_retried: bool
+class _Candidate(NamedTuple):
+    """What the history says about a run that is to be retried by its id."""
+
+    found: views.HistoryResult[views.RetrySelection]
+    work: FoundWork
+    is_skipped: bool
+    """`skipRetried` leaves it out."""
+
+
+# A make-up sends thousands of retries, and each read of the history asks the cluster and changes threads.
+async def _read_candidate(
+    api: ApiContext, context: RequestContext, run: RunId, *, skip_retried: bool
+) -> _Candidate | HttpResponse:
+    """The run in one read of the history, or the 404."""
+    where = views.RunFilter(ids=(run,))
+
+    def read(history: HistoryQueries) -> _Candidate | HttpResponse:
+        found = history.retry_sources(where, views.RetrySkips(), 1, 0)
+        works = history.work_statuses((run,)).value if found.value.sources else []
+        if not works:
+            return no_such_run(run, found.start, found.index, context)
+        is_skipped = skip_retried and not history.retry_counts(where, views.RetrySkips(retried=True)).value.taken
+        return _Candidate(found, works[0], is_skipped)
+
+    return await api.read_history(context, read)
+
+
+def _run_to_retry(
+    api: ApiContext, source: views.RetrySource, work: FoundWork, *, skip_retried: bool
 ) -> RunId | errors.Refusal:
     """The run that a retry by id repeats. With `skip_retried` it is the last try: earlier ones count as retried."""
-    found = await api.read_history(context, lambda history: history.work_statuses((source.id,)))
-    if not found.value:  # the history has dropped it just now
-        return errors.UnknownRun("", source.id)
-    [work] = found.value
     # After a snapshot was installed, only the state knows that a deleted run still has its slot.
     holds_slot = work.current.holds_slot or api.service.is_being_deleted(work.current.id)
     latest = msgspec.structs.replace(work.current, holds_slot=holds_slot)
@@ -169,6 +197,7 @@ async def _retry_undone_work(
     run: RunId,
     skips: views.RetrySkips,
     key: IdempotencyKey | None,
+    known: _Candidate | None = None,
     *,
     leaves_room: bool,
 ) -> HttpResponse:
@@ -176,27 +205,22 @@ async def _retry_undone_work(
     selections = 0
     while True:
         selections += 1
-        if isinstance(found := await _find(api, context, run), HttpResponse):
-            return found
+        candidate = known or await _read_candidate(api, context, run, skip_retried=skips.retried)
+        known = None
+        if isinstance(candidate, HttpResponse):
+            return candidate
+        found = candidate.found
         [source] = found.value.sources
         refusal = refuse_group_retry(source)
-        if refusal is None and skips.retried:
-            refusal = await _refuse_second_retry(api, context, source)
+        if refusal is None and candidate.is_skipped:
+            rule = "it has a retry already, or another run has taken over its work"
+            refusal = errors.WrongState(source.id, source.status, source.reason, rule)
         if refusal is not None:
             reply = await replay_or_refuse(api, context, key, refusal)
         else:
             reply = await send_retry(api, context, found, skips, key, leaves_room=leaves_room)
         if not errors.is_selection_outdated(reply.value) or selections == MAX_SELECTIONS:
             return _retried(api, context, source, reply)
-
-
-async def _refuse_second_retry(
-    api: ApiContext, context: RequestContext, source: views.RetrySource
-) -> errors.WrongState | None:
-    where, skips = views.RunFilter(ids=(source.id,)), views.RetrySkips(retried=True)
-    counts = (await api.read_history(context, lambda history: history.retry_counts(where, skips))).value
-    rule = "it has a retry already, or another run has taken over its work"
-    return None if counts.taken else errors.WrongState(source.id, source.status, source.reason, rule)
 
 
 def _retried(api: ApiContext, context: RequestContext, source: views.RetrySource, reply: Reply) -> HttpResponse:

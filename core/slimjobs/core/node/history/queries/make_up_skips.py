@@ -12,7 +12,7 @@ after that edit then counts as C, so that no work is done twice.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from slimjobs.core.node.history.queries.groups import ITEMS
@@ -31,24 +31,27 @@ _UNCLEAR_EDIT: Final = f"""(SELECT min(+seq) FROM edits INDEXED BY edits_by_old
 
 
 def select_made_up(tables: Tables, failures: str, parameters: Sequence[Value]) -> str:
-    """SQL that selects those of `failures` whose work another tree has taken over. It is valid within the transaction.
+    """SQL for IN, with those of `failures` whose work another tree has taken over. It is valid within the transaction.
 
     `failures` follows FROM, and ends with conditions. It has the failures that would otherwise be retried.
     Raises `HistoryTooLarge`.
     """
+    timed = f"SELECT seq FROM {failures} AND (schedule IS NOT NULL OR retry_of IS NOT NULL)"
+    first_seqs = [seq for (seq,) in tables.tuples(tuple[int], "seq", f"{timed} LIMIT 2", parameters)]
+    if len(first_seqs) < 2:  # a new table makes SQLite prepare all statements again, which a retry by id cannot afford
+        return ", ".join(map(str, _made_up_among(tables, first_seqs, "()")))
     execute = tables.connection.execute
     execute("CREATE TEMP TABLE made_up (seq INTEGER PRIMARY KEY)")
-    may_have_time = "(schedule IS NOT NULL OR retry_of IS NOT NULL)"
-    create_table_of_failures(tables, "timed_failures", f"SELECT seq FROM {failures} AND {may_have_time}", parameters)
+    create_table_of_failures(tables, "timed_failures", timed, parameters)
     for seqs in pages_of(tables, "timed_failures CROSS JOIN runs USING (seq) WHERE 1", ()):
-        taken_over = made_up_among(tables, tables.at(StoredRun, "runs", seqs), "timed_failures")
+        taken_over = _made_up_among(tables, seqs, "timed_failures")
         execute(f"INSERT INTO made_up SELECT value FROM {EACH}", (json_array(taken_over),))
     return "SELECT seq FROM made_up"
 
 
-def made_up_among(tables: Tables, failures: Iterable[StoredRun], selected: str = "()") -> list[int]:
+def _made_up_among(tables: Tables, failures: list[int], selected: str) -> list[int]:
     """The `seq` of the failures whose work another tree has. `selected` is SQL for the runs that are retried too."""
-    origins = origins_of(tables, failures)
+    origins = origins_of(tables, tables.at(StoredRun, "runs", failures))
     # A run without success has the work if it is about to be retried, or may have done some, as a group's item can.
     has_work = f"""run.seq IN {selected} OR run.reason = '{OUTCOME_UNKNOWN}' OR EXISTS (
         SELECT 1 FROM {ITEMS.format("run.id")} AND (NOT {NOT_SUCCEEDED} OR seq IN {selected}

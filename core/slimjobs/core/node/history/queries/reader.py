@@ -431,6 +431,9 @@ class HistoryReader:
     ) -> Iterator[list[int]]:
         """The `seq` of all matching runs in pages, oldest first. Raises `HistoryTooLarge` before the first page."""
         select = f"SELECT seq FROM runs {index} WHERE {where.sql} AND {condition} LIMIT {limit + 1}"
+        if limit == 1 and len(found := self.tables.tuples(tuple[int], "seq", select, where.parameters)) == 1:
+            yield list(found[0])  # a new table would make SQLite prepare all statements again
+            return
         # A table in SQLite's memory takes a dozen bytes per run, and a list of Python's integers forty.
         connection = self.tables.connection
         connection.execute("CREATE TEMP TABLE matches (seq INTEGER PRIMARY KEY)")  # gone with the transaction

@@ -1,7 +1,7 @@
 """Selects the runs to repeat when failures or a group are retried. Work that has succeeded or is under way is skipped.
 
 `slimjobs.core.work.pieces` defines a piece of work and its first run. They are found here by the column `retry_of`.
-A bulk retry also skips a failure whose scheduled time was made up for (see `make_up_skips`).
+A failure also counts as retried if its scheduled time was made up for (see `make_up_skips`).
 Runs count whether or not the caller may see them. `RecentRetries` notices the retries that come after the selection.
 """
 
@@ -115,7 +115,7 @@ class RetryQuery:
         self._tables, self._index, self._where = tables, index, where
         # Decoding a row is slow, so it is done only where the definition makes that necessary.
         groups, keyed, replacing = [], [], []
-        for each in self._definitions():
+        for each in self._definitions() if skips.retried or skips.by_group else ():
             if each.definition.group_of:
                 groups.append(str(each.number))
             elif each.definition.replace_queued:
@@ -128,8 +128,7 @@ class RetryQuery:
             self._retried = f"""{NOT_SUCCEEDED} AND ({has_retry("runs")}
                 OR (reason = '{CANCELLED}' OR definition IN ({", ".join(replacing)})) AND is_replaced(body)
                 OR {_work_state("runs")} != {PieceState.UNDONE})"""
-        if skips.superseded:
-            # A node that never retries in bulk saves the memory of this module.
+            # A node that never retries saves the memory of this module.
             from slimjobs.core.node.history.queries.make_up_skips import select_made_up
 
             undone = f"{self._matching} AND {NOT_SUCCEEDED} AND {self.is_taken}"

@@ -3,6 +3,7 @@
 import json
 import sqlite3
 from contextlib import closing
+from itertools import pairwise
 
 import pytest
 
@@ -10,7 +11,7 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.next_level import build_above
 from tests.compatibility.public_surface import assert_history, assert_prints, open_archive, single_node
 from tests.compatibility.releases import ARCHIVES, RELEASE_OF, Archive, expectations, release_cases
-from tests.support.builds import CURRENT, FIFTH_CODE, RELEASED_CODE, extract_release
+from tests.support.builds import CURRENT, FIFTH_CODE, NINTH_CODE, RELEASED_CODE, extract_release
 from tests.support.nodes import Node, configuration
 
 pytestmark = pytest.mark.slow
@@ -91,3 +92,31 @@ def test_release_goes_on_with_a_store_that_has_got_the_name_index(tmp_path):
 
     assert run_new_version(old) == []
     assert [run_new_version(build) for build in (CURRENT, old, CURRENT)] == [["definitions_by_name"]] * 3
+
+
+def test_edits_and_retries_during_a_rollback_are_linked_afterwards(tmp_path):
+    old = extract_release(tmp_path / "released", release=NINTH_CODE)
+    ids, runs = [], []
+    for number, build in enumerate((old, CURRENT, old, CURRENT)):
+        schedule = {"Schedule": "@yearly", "Args": [str(number)]}
+        settings = {
+            "SlimData__Directory": tmp_path / "data",
+            "SlimData__HoldEventLevel": "true" if number else None,
+            "SlimFaas__JobsConfiguration": json.dumps(
+                {"Configurations": {"report": {"Command": ["true"]}}, "Schedules": {"report": [schedule]}}
+            ),
+        }
+        with Node(settings, build=build) as node:
+            ids.extend(each["Id"] for each in node.get("/job-schedules/report"))
+            target = f"/runs/{runs[-1]}/retry" if runs else f"/job-schedules/report/{ids[0]}/run"
+            runs.append(node.request("POST", target).body["Id"])
+            node.until_status("report", runs[-1], "Succeeded")
+            assert [run["Id"] for run in node.get(f"/runs?schedule={ids[0]}")] == runs[::-1]
+            if build is CURRENT:
+                node.until(lambda: successors(node) == dict(pairwise(ids)), "the successors")
+            node.stop()
+    assert list((tmp_path / "data").glob("unreadable-history-*")) == []
+
+
+def successors(node):
+    return {row["Name"]: row.get("Successor") for row in node.get("/changes") if row["Action"] == "Removed"}

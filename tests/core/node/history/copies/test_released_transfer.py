@@ -7,6 +7,8 @@ from contextlib import closing
 import pytest
 
 from slimjobs.core.node.history.copies.transfer import PeerCopy, export_chunk
+from slimjobs.eventlog.events import schedules
+from slimjobs.eventlog.events.definitions import Source
 from slimjobs.projections.history.views import HistoryStart, RunFilter
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.node.history.support.logs import LoggedDirectory
@@ -53,7 +55,7 @@ def tree(tmp_path_factory):
 
 @pytest.fixture
 def log(tmp_path):
-    """Its store has a gap, in which one run has ended and others were triggered."""
+    """Its store has a gap, in which one run has ended, others were triggered, and a time was skipped."""
     builder = LogBuilder()
     builder.configure({"fib": FIB})
     with closing(LoggedDirectory(tmp_path, builder)) as log:
@@ -62,6 +64,9 @@ def log(tmp_path):
         log.store.catch_up(log.write())
         builder.delete("fib", builder.enqueue("fib"))
         builder.delete("fib", ends_in_gap)
+        schedule, plan = b"schedule-1", schedules.Plan("@daily", "UTC")
+        builder.append((schedules.ScheduleAdded(schedule, "fib", Source.API, plan, 0),))
+        builder.append((schedules.ScheduleSkipped(schedule, 0, 0, 1, schedules.SkipReason.DEADLINE, -1, "", "fib"),))
         builder.enqueue("fib")
         log.drop_before(log.snapshot() + 1)
         log.store.catch_up(log.write())

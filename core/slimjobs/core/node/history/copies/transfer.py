@@ -292,4 +292,5 @@ def _add_rows(tables: Tables, chunk: _Chunk, since: int) -> None:
         chunk.changes = tables.at(rows.StoredChange, table, seqs)
     else:
         chunk.dependencies = tables.at(rows.StoredDependency, table, seqs)
-        chunk.skips = tuple(tables.at(rows.StoredSkip, "skips", seqs))
+        if request.revision is not None:  # below `REVISION_LEVEL`, a chunk has no added field
+            chunk.skips = tuple(tables.at(rows.StoredSkip, "skips", seqs))

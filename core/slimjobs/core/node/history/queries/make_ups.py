@@ -47,7 +47,7 @@ class ScheduledTime(NamedTuple):
 
 def origins_of(tables: Tables, rows: Iterable[StoredRun]) -> dict[int, Origin]:
     """By the `seq` of those of these runs that have one. An item, or a retry of one, has the origin of its group."""
-    origins = {}
+    origins: dict[int, Origin] = {}
     select = f"SELECT * FROM origins WHERE seq IN {EACH}"
     standing_for = {row.seq: row for row in rows if row.instant >= 0}
     while standing_for:

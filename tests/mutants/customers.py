@@ -11,6 +11,7 @@ MODEL: Final = tuple(
     f"simulation/test_customers.py::test_model_agrees_with_log_audit_and_what_if[{seed}]" for seed in (269, 259, 119)
 )
 INCIDENTS: Final = ("simulation/test_incidents.py::test_each_due_time_is_done_once_after_the_incidents",)
+REPAIRS: Final = ("simulation/repairs/test_repairs.py::test_each_due_day_is_done_once_with_its_date",)
 ADDITION: Final = "core/decide/schedules/addition.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -90,6 +91,48 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "if not timetable.first_ms <= time.instant <= timetable.last_ms:",
         "if not timetable.first_ms <= time.instant:",
         INCIDENTS,
+    ),
+    Mutant(
+        "make-up-has-the-date-of-the-present-zone",
+        "core/decide/schedules/make_up.py",
+        "timetable.date_of(instant)",
+        "calendar(schedule.plan).date_of(instant)",
+        REPAIRS,
+    ),
+    Mutant(
+        "moved-day-is-made-up-twice",
+        "core/work/due_times.py",
+        "        if not others:",
+        "        if True:",
+        REPAIRS,
+    ),
+    Mutant(
+        "time-that-was-not-due-replaces-the-old-one",
+        "core/work/due_times.py",
+        "(self._has_run(other) or self._counts(other))",
+        "True",
+        REPAIRS,
+    ),
+    Mutant(
+        "times-that-forbid-skipped-are-made-up",
+        "core/work/due_times.py",
+        '== "Overlap"',
+        '== ""',
+        REPAIRS,
+    ),
+    Mutant(
+        "edit-during-the-command-loses-its-times",
+        "core/work/job_make_up.py",
+        "        if not outdated:",
+        "        if True:",
+        REPAIRS,
+    ),
+    Mutant(
+        "advice-omits-settled-failures",
+        "core/machine/attention/extent.py",
+        "if since < last and first <= until:",
+        "if False:",
+        REPAIRS,
     ),
     Mutant(
         "second-person-gets-a-second-run",

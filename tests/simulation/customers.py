@@ -60,6 +60,7 @@ class Customers:
 
     aliases = ALIASES
     choices = CHOICES
+    edited = EDITED
     longest_rest_ms = 16_000
     acting_when_due = 2
     weights = (5, 2, 2, 1, 2)
@@ -145,7 +146,7 @@ class Customers:
 
     def _edit(self, customer, host):
         new, random = self._new_report(customer), self._random
-        changed = random.sample(EDITED, random.randint(1, len(EDITED)))
+        changed = random.sample(self.edited, random.randint(1, len(self.edited)))
         report = self._wanted.get(customer, new)._replace(**{name: getattr(new, name) for name in changed})
         report = self._with_trouble(customer, report)
         self._wanted[customer] = report

@@ -3,8 +3,9 @@
 Sixteen `customers` have a report every few minutes, across a midnight in Paris. The cluster has outages, full queues,
 failing runs and wrong deployments. Operators cancel runs, dismiss the job, send reports by hand, and make up for the
 whole job, alone or two at once. After the incidents, they repeat that command until it has nothing left to do.
+Customers change their times, zones and bounds throughout. `repairs` does that with daily, weekly and monthly reports.
 
-The model judges each plan, each run, each second that a refused time waits, and each `LastOutcome`.
+The model judges each plan, each run and its date, each second that a refused time waits, and each `LastOutcome`.
 """
 
 import argparse
@@ -24,7 +25,7 @@ from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.runs import parse_run_id
 from tests.simulation.checkers.customer_checker import Request
 from tests.simulation.checkers.customer_reports import check_all_done, check_plan, last_outcome
-from tests.simulation.customers import CASE_PREFIX, JOB, Customers, report_job
+from tests.simulation.customers import CASE_PREFIX, EDITED, JOB, Customers, report_job
 from tests.simulation.engine import chaos
 from tests.simulation.engine.cluster_world import ClusterWorld
 from tests.simulation.engine.committed_history import CommittedHistory
@@ -42,7 +43,7 @@ MAX_COMMANDS = 5
 
 
 class ManyCustomers(Customers):
-    """Each acts only a few times, so that the plan knows what most times need."""
+    """Each acts only a few times, and seldom leaves, so that most times stay in the plan."""
 
     aliases = tuple((JOB, f"customer-{number}") for number in range(16))
     choices = {  # noqa: RUF012 - it is never changed
@@ -51,6 +52,7 @@ class ManyCustomers(Customers):
         "deadline_seconds": (30, 200, 3600),
         "zone": ("UTC", "Europe/Paris"),
     }
+    edited = (*EDITED, "zone")
     longest_rest_ms = 60_000
     acting_when_due = 1
     weights = (6, 1, 3, 0.3, 0.3)

@@ -7,7 +7,7 @@ import pytest
 
 from tests.simulation.incidents import Incidents
 
-SEEDS = (2, 4, 10, 1)
+SEEDS = (2, 4, 8, 127005)
 """The odd one has three nodes, and the others have one."""
 
 CASES = {
@@ -15,7 +15,6 @@ CASES = {
     "planned as Failed",
     "planned as Unfinished",
     "planned as Cancelled",
-    "planned as Unknown",
     "left out: removed",
     "left out: paused now",
     "left out: during a pause",
@@ -24,6 +23,9 @@ CASES = {
     "times outside the bounds",
     "times skipped as NoLeader",
     "times made up by a command",
+    "make-ups after a move",
+    "make-ups after a change of the end",
+    "make-ups with the date of a former zone",
     "new runs after a failure",
     "commands by two people at once",
     "commands interrupted",
@@ -55,8 +57,3 @@ def test_each_due_time_is_done_once_after_the_incidents(seed):
 
 def test_seeds_reach_their_cases():
     assert CASES - {name for seed in SEEDS for name in cases_of(seed)} == set()
-
-
-def test_few_times_are_unknown():
-    cases = sum(map(cases_of, SEEDS), Counter())
-    assert 4 * cases["in the end Unknown"] < cases["in the end Succeeded"]

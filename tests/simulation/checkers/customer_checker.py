@@ -10,7 +10,7 @@ from slimjobs.core.decide import commands, errors
 from slimjobs.eventlog.events import runs, schedules
 from slimjobs.eventlog.events.cluster import ClockReset
 from tests.simulation.checkers.client_checker import NOT_APPLIED
-from tests.simulation.checkers.customer_model import Customer, Report, Run, Subscription
+from tests.simulation.checkers.customer_model import Customer, Report, Run, Subscription, day_of
 from tests.simulation.checkers.customer_waits import WaitChecker
 from tests.simulation.checkers.invariants import Invariant
 
@@ -152,13 +152,22 @@ class CustomerChecker:
         assert customer.outcomes[event.instant] != "Overlap", f"{event} is for a time that Forbid skipped"
         assert time.state in ("Missed", "Failed"), f"{event} is for a time that is {time.state}"
         assert event.after_failure == bool(time.runs), f"{event} is for a time with the runs {time.runs}"
-        assert customer.subscription.report.includes(event.instant), f"{event} is outside the bounds of {customer}"
+        assert customer.still_wants(time), f"{event} is outside the bounds of {customer}"
         if _is_by_schedule(record):
             self.waits.check_make_up(customer, event.instant, record.at)
         else:
             self._count_case("new runs after a failure" if time.runs else "times made up by a command")
+        self._count_former_plan(time, customer.subscription.report)
         customer.made_up.append((event.instant, event.run))
         self._read_new_run(customer, event, record, customer.subscription.report)
+
+    def _count_former_plan(self, time, present):
+        if not present.matches(time.instant):
+            self._count_case("make-ups after a move")
+        if time.day != day_of(time.instant, present.zone):
+            self._count_case("make-ups with the date of a former zone")
+        if time.subscription.report.not_after != present.not_after:
+            self._count_case("make-ups after a change of the end")
 
     def _read_new_run(self, customer, event, record, report):
         [run] = (each for each in record.events if isinstance(each, runs.RunEnqueued))
@@ -166,10 +175,13 @@ class CustomerChecker:
         assert (run.run, run.job, run.overrides.args, run.scheduled_at) == expected, f"{run} is not {report}"
         assert run.run not in self._owners, f"{run} has the id of an earlier run"
         assert bool(run.overrides.parameters) == report.has_format, f"{run} is not {report}"
-        self._own(customer, Run(run.run, customer.times[event.instant], record.at, _is_by_schedule(record)))
+        time = customer.times[event.instant]
+        assert run.scheduled_date == time.day, f"{run} does not have the date {time.day}"
+        self._own(customer, Run(run.run, time, record.at, _is_by_schedule(record)))
 
     def _read_retry(self, event):
         original = self._runs[event.retry_of]
+        assert event.scheduled_date == original.time.day, f"{event} does not have the date {original.time.day}"
         is_by_schedule = original.is_by_schedule and bool(event.requeues)
         self._own(self._owners[event.retry_of], Run(event.run, original.time, original.input_at, is_by_schedule))
 

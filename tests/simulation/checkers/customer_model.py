@@ -88,6 +88,10 @@ class DueTime:
     """Oldest first, with tries and retries."""
 
     @property
+    def day(self):
+        return day_of(self.instant, self.subscription.report.zone)
+
+    @property
     def deciding_run(self):
         """The run that has succeeded, or else one that is unfinished, or else the latest. None if it has no run."""
         for state in ("Succeeded", "Unfinished"):
@@ -152,6 +156,10 @@ class Customer:
 
     def subscriptions_since(self, time):
         return [each for _, each in self.history[time.version :]]
+
+    def still_wants(self, time):
+        """Whether the time is within the present bounds, whose days count in the zone that the schedule had then."""
+        return self.subscription.report._replace(zone=time.subscription.report.zone).includes(time.instant)
 
     def advance(self, at):
         """Note the times that have come by now."""

@@ -1,9 +1,5 @@
 """Compares what an operator is told with the model: the plan for a whole job, and each schedule's last outcome."""
 
-from tests.simulation.checkers.customer_model import day_of
-
-REMEMBERED_OUTCOMES = 32
-
 
 def reason_to_leave_out(customer, time):
     """Why the make-up of a whole job must not concern itself with this time; empty if it must."""
@@ -11,38 +7,20 @@ def reason_to_leave_out(customer, time):
         return "removed"
     if customer.subscription.is_paused:
         return "paused now"
-    if not customer.subscription.report.includes(time.instant):
+    if not customer.still_wants(time):
         return "outside the present bounds"
     if time.subscription.is_paused:
         return "during a pause"
     return "skipped by Forbid" if customer.outcomes.get(time.instant) == "Overlap" else ""
 
 
-def allowed_states(customer, time):
-    """The states that a plan may give this time. None stands for not listing it."""
-    reason = reason_to_leave_out(customer, time)
-    if reason not in ("", "skipped by Forbid") or time.state == "Succeeded":
-        return {None}
-    report = time.subscription.report
-    is_retimed = any(each.report.timing != report.timing for each in customer.subscriptions_since(time))
-    if reason:
-        states = {None}
-    elif is_retimed:
-        states = {"Unknown"}
-    elif time.state == "Failed":
-        has_present_input = time.deciding_run.input_at > customer.input_changed_at
-        states = {"Failed" if has_present_input else "Missed"}
-    else:
-        states = {time.state}
-    if report.policy == "Forbid" and not time.runs and _may_have_forgotten_skip(customer, time):
-        states.add("Unknown")
-    return states
-
-
-def _may_have_forgotten_skip(customer, time):
-    """Whether the schedule cannot say why it skipped this time: too much has happened since, or nothing yet."""
-    later = [each for each in customer.outcomes if each > time.instant]
-    return time.instant in customer.due or len(later) + len(customer.made_up) >= REMEMBERED_OUTCOMES
+def planned_state(customer, time):
+    """The state that a plan must give this time. None stands for not listing it."""
+    if reason_to_leave_out(customer, time) or time.state == "Succeeded":
+        return None
+    if time.state == "Failed" and time.deciding_run.input_at <= customer.input_changed_at:
+        return "Missed"
+    return time.state
 
 
 def check_plan(customers, listed, succeeded, days, count_case):
@@ -51,11 +29,11 @@ def check_plan(customers, listed, succeeded, days, count_case):
     successes = 0
     for customer in customers:
         for time in customer.times.values():
-            if day_of(time.instant, time.subscription.report.zone) not in days:
+            if time.day not in days:
                 continue
             state = unexpected.pop((customer.alias, time.instant), None)
-            allowed = allowed_states(customer, time)
-            assert state in allowed, f"the plan has {time} of {customer} as {state}, not {allowed}"
+            expected = planned_state(customer, time)
+            assert state == expected, f"the plan has {time} of {customer} as {state}, not {expected}"
             reason = reason_to_leave_out(customer, time)
             successes += not reason and time.state == "Succeeded"
             count_case(f"planned as {state or 'Succeeded'}" if state or not reason else f"left out: {reason}")
@@ -64,7 +42,7 @@ def check_plan(customers, listed, succeeded, days, count_case):
 
 
 def check_all_done(customers, listed, until, count_case):
-    """Each due time that is not left out has exactly one success, or the last plan lists it as cancelled or unknown."""
+    """Each due time that is not left out has exactly one success, or the last plan lists it as cancelled."""
     for customer in customers:
         for time in customer.times.values():
             successes = [run for run in time.runs if run.state == "Succeeded"]
@@ -72,7 +50,7 @@ def check_all_done(customers, listed, until, count_case):
             if time.instant > until or reason_to_leave_out(customer, time):
                 continue
             state = listed.get((customer.alias, time.instant))
-            assert successes or state in ("Cancelled", "Unknown"), f"{time} of {customer} is {state}"
+            assert successes or state == "Cancelled", f"{time} of {customer} is {state}"
             count_case(f"in the end {state or 'Succeeded'}")
 
 

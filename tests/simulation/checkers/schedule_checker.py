@@ -265,7 +265,7 @@ class ScheduleChecker:
         assert event.last <= at, "it is skipped before its time"
         instants = list(expected.timetable.upto(event.first - 1, event.last))
         assert (instants[-1], len(instants)) == (event.last, event.count), f"{event} is miscounted"
-        if event.reason is not schedules.SkipReason.PAUSED:
+        if not expected.paused:  # a pause also skips what was due just before it
             self._were_due[event.schedule].update(instants)
         late_ms = at - event.last
         if event.reason in (schedules.SkipReason.DEADLINE, schedules.SkipReason.NO_LEADER):

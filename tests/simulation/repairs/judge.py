@@ -1,0 +1,208 @@
+"""Works out which times a repair must run, from the customers' plans and the job's ledger.
+
+Ada's report of Monday 09:00 fails, and at 10:00 she moves it to 18:00. Monday needs one success. So a repair at noon
+must run nothing. If 18:00 fails too, a repair in the evening must run only 18:00.
+
+This imports nothing from slimjobs.
+"""
+
+from collections import Counter
+from dataclasses import dataclass, field
+from datetime import UTC, date, datetime, time, timedelta
+from typing import NamedTuple
+from zoneinfo import ZoneInfo
+
+DAY = timedelta(days=1)
+LONGEST_PERIOD = 33 * DAY
+
+
+class Time(NamedTuple):
+    at: datetime
+    day: date
+    """In the zone of its plan."""
+    period: tuple
+    """Equal for the times that need only one success together."""
+
+    def __repr__(self):
+        return f"{self.at:%m-%d %H:%M}Z for {self.day}"
+
+
+class Plan(NamedTuple):
+    """What a customer has chosen. No `hour` is one at which clocks change."""
+
+    every: str
+    """`half day`, `day`, `week` or `month`."""
+    on: date
+    """Gives a weekly plan its weekday, and a monthly one its day."""
+    hour: int
+    zone: str
+    first_day: date | None = None
+    last_day: date | None = None
+    address: int = 0
+    is_paused: bool = False
+
+    @property
+    def hours(self):
+        return (self.hour % 12, self.hour % 12 + 12) if self.every == "half day" else (self.hour,)
+
+    @property
+    def expression(self):
+        days = {"week": f"* * {self.on.isoweekday()}", "month": f"{self.on.day} * *"}.get(self.every, "* * *")
+        return f"0 {','.join(map(str, self.hours))} {days}"
+
+    def includes(self, day):
+        return (self.first_day or day) <= day <= (self.last_day or day)
+
+    def times(self, after, until):
+        for ordinal in range(after.toordinal() - 1, until.toordinal() + 2):
+            day = date.fromordinal(ordinal)
+            matches = {"week": day.weekday() == self.on.weekday(), "month": day.day == self.on.day}
+            if not matches.get(self.every, True) or not self.includes(day):
+                continue
+            periods = {"day": day, "week": day - day.weekday() * DAY, "month": day.replace(day=1)}
+            for hour in self.hours:
+                at = datetime.combine(day, time(hour), ZoneInfo(self.zone)).astimezone(UTC)
+                if after < at <= until:
+                    yield Time(at, day, (self.every, periods.get(self.every, at)))
+
+
+class Work(NamedTuple):
+    """An attempt in the ledger. `at` and `day` are the scheduled time and date that it got."""
+
+    at: datetime
+    day: date
+    address: int
+    started: datetime
+    finished: datetime
+    has_succeeded: bool
+
+
+@dataclass(eq=False)
+class Customer:
+    name: str
+    is_declared: bool
+    forbids_overlap: bool
+    plans: list = field(default_factory=list)
+    """Each plan after the time from which it was in force."""
+    ledger: list = field(default_factory=list)
+    cancelled: set = field(default_factory=set)
+
+    @property
+    def plan(self):
+        return self.plans[-1][1]
+
+    @property
+    def successes(self):
+        return Counter(work.at for work in self.ledger if work.has_succeeded)
+
+    def plans_since(self, at):
+        """The plan that was in force then, and the later ones."""
+        earlier = [plan for since, plan in self.plans if since < at]
+        return earlier[-1:] + [plan for since, plan in self.plans if since >= at]
+
+    def due_times(self, until):
+        """Oldest first. Without those in a pause, those that `Forbid` skipped, and those outside the present bounds."""
+        ends = [since for since, _ in self.plans[1:]]
+        for (since, plan), end in zip(self.plans, [*ends, until], strict=True):
+            for due in plan.times(since, end):
+                if not plan.is_paused and self.plan.includes(due.day) and not self.has_overlap(due.at):
+                    yield due
+
+    def times_with_work(self):
+        """Including those that were never due."""
+        for work in self.ledger:
+            for _, plan in self.plans:
+                yield from (each for each in plan.times(work.at - DAY, work.at) if each[:2] == (work.at, work.day))
+
+    def has_overlap(self, at):
+        return self.forbids_overlap and any(work.started < at < work.finished for work in self.ledger)
+
+    def lacks(self, due):
+        return due.at not in self.successes and due.at not in self.cancelled
+
+    def __str__(self):
+        lines = [f"{self.name}: declared {self.is_declared}, Forbid {self.forbids_overlap}"]
+        diary = [(since, f"sets {plan.expression!r} {' '.join(map(str, plan[3:]))}") for since, plan in self.plans]
+        for work in self.ledger:
+            outcome = "succeeds" if work.has_succeeded else "is cancelled" if work.at in self.cancelled else "fails"
+            diary.append((work.started, f"{Time(work.at, work.day, ())} {outcome}"))
+        return "\n  ".join(lines + [f"{at:%a %m-%d %H:%M:%S} {text}" for at, text in sorted(diary)])
+
+
+class Selection(NamedTuple):
+    """The times that a command must run, and further ones that it may run."""
+
+    required: frozenset = frozenset()
+    optional: frozenset = frozenset()
+
+
+def _missing_times(customer, now, first, last, further_periods=()):
+    """The last due time of each period that these days touch, if that time has come and lacks its work."""
+    times = list(customer.due_times(now + LONGEST_PERIOD))
+    last_of = {due.period: due for due in times}
+    chosen = {last_of[due.period] for due in times if first <= due.day <= last or due.period in further_periods}
+    return {due for due in chosen if due.at <= now and customer.lacks(due)}
+
+
+def times_for_job(customer, now, first=date.min, last=date.max):
+    """For the command with `JOB`."""
+    return Selection() if customer.plan.is_paused else Selection(_missing_times(customer, now, first, last))
+
+
+def times_for_schedule(customer, now, first, last):
+    """For the command with `JOB/ID`: also each time of the present plan, or the former time that stands for it.
+
+    The manual does not say for which time a former one stands if they have no common period. Such times are optional.
+    """
+    plan = customer.plan
+    start = datetime.combine(first - DAY, time(), UTC)
+    present = {each for each in plan.times(start, now) if first <= each.day <= last}
+    missing = _missing_times(customer, now, first, last, {each.period for each in present})
+    taken = {key for due in (*customer.due_times(now), *customer.times_with_work()) for key in (due.at, due.period)}
+    extra = {each for each in present if customer.lacks(each) and taken.isdisjoint([each.at, each.period])}
+    former = {each.every for _, each in customer.plans if (each.expression, each.zone) != (plan.expression, plan.zone)}
+    has_common_period = former <= {plan.every} - {"half day"}
+    return Selection(missing | extra) if has_common_period else Selection(missing, extra)
+
+
+def is_owed(customer, due):
+    """Whether nothing can have settled a missing time: no later success or cancellation, no pause, and no bound."""
+    if any(at > due.at for at in (*customer.successes, *customer.cancelled)):
+        return False
+    return all(plan.includes(due.day) and not plan.is_paused for plan in customer.plans_since(due.at))
+
+
+def check_advice(customers, now, days):
+    """If several customers are owed a time, the advised days have all that is missing from a day before the oldest."""
+    missing = [(customer, due) for customer in customers for due in times_for_job(customer, now).required]
+    owed = [(customer, due) for customer, due in missing if is_owed(customer, due)]
+    if len({customer for customer, _ in owed}) < 2:
+        return
+    assert days is not None, "status advises no command"
+    oldest = min(due.at for _, due in owed)
+    for customer, due in missing:
+        if due.at > oldest - DAY:
+            covered = times_for_job(customer, now, *days).required
+            assert due in covered, f"the advice {days} omits {due} of {customer}"
+
+
+def check_runs(customer, since, before, after):
+    """The command has run the right times. `before` and `after` differ if the customer has made an edit meanwhile."""
+    works = [work for work in customer.ledger if work.started >= since]
+    found = {Time(work.at, work.day, ()) for work in works}
+    required = {due._replace(period=()) for due in before.required & after.required}
+    allowed = {due._replace(period=()) for times in (*before, *after) for due in times}
+    assert found <= allowed, f"the command has run {found - allowed}, and may run only {allowed}, of {customer}"
+    assert required <= found, f"the command has not run {required - found} of {customer}"
+    addresses = {plan.address for plan in customer.plans_since(since)}
+    assert {work.address for work in works} <= addresses, f"a report goes to a former address of {customer}"
+
+
+def check_all_done(customer, now):
+    """No time was done twice, and each past period that was due has a success with its date, or a cancellation."""
+    assert set(customer.successes.values()) <= {1}, f"a time was done twice for {customer}"
+    done = {(work.at, work.day) for work in customer.ledger if work.has_succeeded}
+    times = list(customer.due_times(now + LONGEST_PERIOD))
+    fine = {due.period for due in times if (due.at, due.day) in done or due.at in customer.cancelled or due.at > now}
+    lost = [due for due in times if due.period not in fine]
+    assert not lost, f"{lost} was never done for {customer}"

@@ -137,10 +137,11 @@ class Selection(NamedTuple):
 
 
 def _missing_times(customer, now, first, last, further_periods=()):
-    """The last due time of each period that these days touch, if that time has come and lacks its work."""
+    """For each time of these days that lacks its work: the last of its period, if that has come and lacks it too."""
     times = list(customer.due_times(now + LONGEST_PERIOD))
     last_of = {due.period: due for due in times}
-    chosen = {last_of[due.period] for due in times if first <= due.day <= last or due.period in further_periods}
+    asked = (due for due in times if first <= due.day <= last or due.period in further_periods)
+    chosen = {last_of[due.period] for due in asked if customer.lacks(due)}
     return {due for due in chosen if due.at <= now and customer.lacks(due)}
 
 

@@ -16,6 +16,7 @@ import enum
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 from slimjobs.core.configuration.cron import Timetable
@@ -131,7 +132,15 @@ class DueTimes:
         others = list(self._counterparts(time))
         if not others:
             return time
-        return max(time, *others, key=lambda each: (not self._is_regular(each), each.instant))
+        return max(time, *others, key=self._wanted_since)
+
+    def _wanted_since(self, time: DueTime) -> int:
+        """When the time was due. For one that never was, this is when the schedule got its plan."""
+        if self._is_regular(time):
+            return time.instant
+        spans = pairwise(self._schedule.spans)
+        starts = (earlier.until + 1 for span, earlier in spans if span.recurrence == time.recurrence)
+        return min((start for start in starts if start > time.instant), default=time.instant)
 
     def doubt(self, time: DueTime) -> Doubt | None:
         """Why it is not certain that this time was due."""

@@ -103,6 +103,19 @@ def test_day_that_somebody_has_made_up_at_the_new_time_is_done(start, name):
     assert dates(app) == [1]
 
 
+@both_forms
+def test_made_up_passed_over_time_does_not_replace_the_time_of_a_later_move(start, name):
+    app = start()
+    app.subscribe("acme", "0 12 * * *")
+    app.advance(10 * HOUR)
+    app.subscribe("acme", "0 9 * * *")
+    assert make_up(app, "report/acme", 1, 1) == ["01T09:00+00:00 missed"]
+    app.subscribe("acme", "0 18 * * *")
+    app.outage(10 * HOUR)
+    assert make_up(app, name, 1, 1) == ["01T18:00+00:00 missed"]
+    app.command("status")
+
+
 def test_days_from_before_the_addition_are_not_repeated_after_a_move(start):
     app = start()
     app.advance(4 * DAY)

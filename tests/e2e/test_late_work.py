@@ -19,7 +19,7 @@ JOBS = {
     "limited": JOB,
 }
 CAUSES = {
-    "secretive": 'secret "db" not found',
+    "secretive": "failed to sync secret cache",  # a missing Secret would be the fault `RunBlocked`
     "homeless": "0/1 nodes are available",
     "meshed": "proxy",
     "limited": "exceeded quota: none, requested: pods=1",

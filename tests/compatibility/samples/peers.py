@@ -668,6 +668,7 @@ VIEWS = {
     "Measures/faults": Gauges((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, faults=2),
     "RunDetail/stuck": RunDetail(FAILED, "fib", "", "", Definition(), (), (Why(WhyKind.STUCK, "a"),)),
     "AttentionList": AttentionList(ATTENTION),
+    "AttentionList/message": AttentionList((replace(ATTENTION[1], orchestrator_message="message"),)),
     "AttentionList/extent": AttentionList((ATTENTION_WITH_EXTENT,)),
     "ClusterView/findings": ClusterView("c1", "node-1", 3, (), "node-2", findings=ATTENTION),
     "ClusterView/holdups": ClusterView("c1", "node-1", 3, (), "node-2", holdups=HOLDUPS),

@@ -6,7 +6,7 @@ Take a job whose Secret is missing, and whose schedule replaces its run every mi
     09:01:00  A ends without a start     A leaves that time to its job
     09:01:02  run B has the obstacle     it counts from 09:00:01
 
-A run that starts leaves nothing. So runs that each wait briefly for a Secret of their own never add up.
+A run that starts discards that time. So runs that each wait briefly for a Secret of their own never add up.
 """
 
 from __future__ import annotations
@@ -32,6 +32,8 @@ class BlockedRun(NamedTuple):
     job: str
     obstacle: Obstacle
     since: int
+    """It includes the time that earlier runs have left to the job."""
+    own_since: int
     gone_at: int | None
     """When the obstacle has gone, or will count as gone. None while it lasts until further notice."""
 
@@ -56,15 +58,14 @@ class ObstacleTimes:
         known = self._by_run.pop(run, None)
         if observed is not None and observed.phase in (Phase.RUNNING, Phase.SUCCEEDED):
             if started := known or active:
-                self._ended_by_job.pop(started.job, None)
+                self._note_start(started.job)
         elif active is None or active.stop is not None:
             if known is not None and known.is_recent(now_ms):
                 self._note_end(known, now_ms)
         elif observed is not None and observed.obstacle is not None:
             obstacle = observed.obstacle
             if not _may_be_strangers_doing(state, active, obstacle.kind):
-                since = self._since(active, obstacle, known, now_ms)
-                self._by_run[run] = BlockedRun(run, active.job, obstacle, since, obstacle.expires_at_ms)
+                self._by_run[run] = self._timed(active, obstacle, known, now_ms)
         elif known is not None:  # a pod also loses its reason when it is deleted at its deadline
             self._by_run[run] = known._replace(gone_at=min(known.gone_at or now_ms, now_ms))
 
@@ -72,13 +73,24 @@ class ObstacleTimes:
         """The runs that have an obstacle now."""
         return (each for each in self._by_run.values() if each.gone_at is None or now_ms < each.gone_at)
 
-    def _since(self, run: Run, obstacle: Obstacle, known: BlockedRun | None, now_ms: int) -> int:
-        earlier = (known, self._ended_by_job.get(run.job))
-        times = [now_ms, *(each.since for each in earlier if each is not None and each.is_recent(now_ms))]
-        # The orchestrator's time may be too early. Take it only if this leader could not see the beginning itself.
-        if obstacle.since_ms < (self._watching_since or 0) or (obstacle.confirmed_at_ms is not None and known is None):
-            times.append(max(obstacle.since_ms, run.admitted_at))
-        return min(times)
+    def _timed(self, run: Run, obstacle: Obstacle, known: BlockedRun | None, now_ms: int) -> BlockedRun:
+        if known is not None and known.is_recent(now_ms):
+            return known._replace(obstacle=obstacle, gone_at=obstacle.expires_at_ms)
+        own_since = now_ms
+        # The orchestrator's time may be too early. It serves if this leader may have missed the beginning: that was
+        # before its election, or the obstacle is reported only from time to time.
+        if obstacle.since_ms < (self._watching_since or 0) or obstacle.confirmed_at_ms is not None:
+            own_since = min(now_ms, max(obstacle.since_ms, run.admitted_at))
+        ended = self._ended_by_job.get(run.job)
+        since = min(own_since, ended.since) if ended is not None and ended.is_recent(now_ms) else own_since
+        return BlockedRun(run.run, run.job, obstacle, since, own_since, obstacle.expires_at_ms)
+
+    def _note_start(self, job: str) -> None:
+        if self._ended_by_job.pop(job, None) is None:
+            return
+        for run, blocked in self._by_run.items():
+            if blocked.job == job:
+                self._by_run[run] = blocked._replace(since=blocked.own_since)
 
     def _note_end(self, ended: BlockedRun, now_ms: int) -> None:
         self._ended_by_job = {job: each for job, each in self._ended_by_job.items() if each.is_recent(now_ms)}

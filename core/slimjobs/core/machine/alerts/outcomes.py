@@ -44,6 +44,7 @@ _KINDS_ABOUT_WORK: Final = frozenset(
         AttentionKind.JOB_OVERDUE,
         AttentionKind.IMAGE_NOT_PULLED,
         AttentionKind.RUN_STUCK,
+        AttentionKind.RUN_BLOCKED,
     }
 )
 """The kinds that only a success resolves. A pause or a condition of the service is resolved when it is gone."""

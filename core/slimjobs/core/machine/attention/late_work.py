@@ -31,7 +31,12 @@ from slimjobs.projections.state import State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus, Why, WhyKind
 from slimjobs.projections.work.owed import Cause
 
-_KINDS_THAT_EXPLAIN_LATENESS: Final = AttentionKind.JOB_OVERDUE, AttentionKind.IMAGE_NOT_PULLED, AttentionKind.RUN_STUCK
+_KINDS_THAT_EXPLAIN_LATENESS: Final = (
+    AttentionKind.JOB_OVERDUE,
+    AttentionKind.IMAGE_NOT_PULLED,
+    AttentionKind.RUN_STUCK,
+    AttentionKind.RUN_BLOCKED,
+)
 """A job with one of these entries gets no `WorkLate` as well."""
 
 _WAITS_FOR_SLOTS: Final = WhyKind.CAP, WhyKind.KEY, WhyKind.POOL
@@ -75,7 +80,7 @@ class LateEntries:
         self, others: Iterable[AttentionEntry], budget: StepBudget
     ) -> Steps[tuple[Collection[Late], dict[str, list[RunId]]]]:
         """Returns the most serious late work of each job, and by job all active runs whose lateness is a fault."""
-        explained = {each.job for each in others if each.kind in _KINDS_THAT_EXPLAIN_LATENESS}
+        explained = {each.job for each in others if each.is_fault and each.kind in _KINDS_THAT_EXPLAIN_LATENESS}
         worst: dict[str, Late] = {}
         late_runs: dict[str, list[RunId]] = {}
         for late in find_late(self._moment, budget):

@@ -65,6 +65,8 @@ class _Search:
         self._queue = state.queue_of(blocked.definition)
         self._named: list[RunId] = []
         """Runs outside groups, and whole groups."""
+        self._superseded: list[RunId] = []
+        """`ReplaceQueued` has given their work to a newer run, whose data a retry would overwrite."""
         self._has_more = False
         self._seen_groups: set[RunId] = set()
         self._mixed_group: RunId | None = None
@@ -75,8 +77,12 @@ class _Search:
         """When the first queued run that no filter may take was triggered."""
         for run in filter(None, map(state.active.get, self._queue.holders)):
             is_waiting = run.job == self._job and not run.attempt and run.stop is None
-            if is_waiting and _is_outdated(state, run.job, run.definition):
+            if not is_waiting or not _is_outdated(state, run.job, run.definition):
+                continue
+            if run.newer_run is None or run.group is not None:
                 self._add(run.run, run.group)
+            elif access.may_use_run(state, viewer, Right.SEE, run.run):
+                self._superseded.append(run.run)
         self._named_holders = list(self._named)
 
     def read_queue(self, budget: StepBudget, limit: float) -> Steps[None]:
@@ -132,16 +138,17 @@ class _Search:
 
     def advice(self) -> str:
         lead = "its waiting runs still have an old definition"
-        if not self._named and self._mixed_group is not None:
+        if not self._named and not self._superseded:
+            if self._mixed_group is None:
+                return ""
             return (
                 f"{lead}. Repeating their group also takes its running, delayed, failed and cancelled items. "
                 f"If you want that: {self._by_id([self._mixed_group])}"
             )
-        if not self._named:
-            return ""
+        commands = [f"slimjobs cancel {run_id_text(run)}" for run in self._superseded[:MAX_NAMED]]
         by_filters = self._by_filters()
-        commands = [by_filters, self._by_id(self._named_holders)] if by_filters else [self._by_id(self._named)]
-        if self._has_more or self._mixed_group is not None:
+        commands += [by_filters, self._by_id(self._named_holders)] if by_filters else [self._by_id(self._named)]
+        if self._has_more or len(self._superseded) > MAX_NAMED or self._mixed_group is not None:
             lead += ", and 'slimjobs status' will name any that these commands leave"
         return f"{lead}. To repeat them with the new one: {' && '.join(filter(None, commands))}"
 

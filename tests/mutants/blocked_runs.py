@@ -1,0 +1,66 @@
+"""Mutants that hide a run which cannot start, raise an alarm for a healthy one, or give harmful advice."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from tests.mutants.mutant import Mutant
+
+FAULT: Final = "core/machine/attention/blocked_runs.py"
+TIMES: Final = "core/supervisor/obstacle_times.py"
+ADVICE: Final = "core/machine/attention/outdated_runs.py"
+TESTS: Final = "core/machine/test_blocked_runs.py"
+ADVICE_TESTS: Final = "core/machine/test_outdated_runs.py"
+
+MUTANTS: Final[Sequence[Mutant]] = (
+    Mutant(
+        "blocked-run-is-listed-late",
+        FAULT,
+        "= 60_000",
+        "= 70_000",
+        (f"{TESTS}::test_status_has_the_fault_after_a_minute_and_webhooks_after_five",),
+    ),
+    Mutant(
+        "blocked-run-is-sent-early",
+        FAULT,
+        "= 300_000",
+        "= 280_000",
+        (f"{TESTS}::test_status_has_the_fault_after_a_minute_and_webhooks_after_five",),
+    ),
+    Mutant(
+        "failed-mount-counts-unrepeated",
+        FAULT,
+        "(blocked.obstacle.confirmed_at_ms or now_ms)",
+        "now_ms",
+        (f"{TESTS}::test_large_image_after_a_late_volume_is_silent",),
+    ),
+    Mutant(
+        "obstacle-is-quoted-to-everybody",
+        FAULT,
+        " and redacted(message, viewer) == message",
+        "",
+        (f"{TESTS}::test_message_is_shown_to_those_who_may_read_it",),
+    ),
+    Mutant(
+        "obstacle-is-timed-for-each-run",
+        TIMES,
+        "self._note_end(known, now_ms)",
+        "pass",
+        (f"{TESTS}::test_obstacle_is_timed_across_runs_that_replace_each_other",),
+    ),
+    Mutant(
+        "stranger-blocks-a-job",
+        TIMES,
+        "not _may_be_strangers_doing(state, active, obstacle.kind)",
+        "True",
+        (f"{TESTS}::test_overrides_of_an_external_caller_cause_no_fault",),
+    ),
+    Mutant(
+        "advice-starts-a-delayed-run",
+        ADVICE,
+        "not queued.is_delayed and ",
+        "",
+        (f"{ADVICE_TESTS}::test_only_due_runs_with_the_old_definition_that_never_started_are_named",),
+    ),
+)

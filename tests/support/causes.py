@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from slimjobs.core.redaction import WITHHELD
 from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, describe_exhausted, without_only_attempt
 
 
@@ -65,6 +66,10 @@ CASES = [
     Case(timeout(9_000_000), "timed out after 2 h 30 min"),
     Case({**timeout(9000), "StartTimestamp": -1}, "timed out"),
     Case({"Reason": "DeadlineExceeded"}, "timed out"),
+    Case(
+        {**timeout(36_000), "Failure": "DeadlineExceeded: late; it never started: why"}, "timed out before it started"
+    ),
+    Case({**timeout(36_000), "Failure": WITHHELD}, "timed out before it started"),
     Case(group(1, 1), "1 of 1 item failed"),
     Case(group(1200, 10_000), "1,200 of 10,000 items failed"),
     Case({"Reason": "ItemsFailed"}, "items failed"),

@@ -43,23 +43,27 @@ class LoadCounter:
         self._viewer = viewer
         self.oldest_active: list[DatedRun] = []
         self.oldest_queued: list[DatedRun] = []
+        self.oldest_unstarted: list[DatedRun] = []
+        """At most one of each definition, since its runs mostly wait for the same reason."""
         self.waiting_since: int | None = None
         """When the longest wait of a due run began."""
 
     def count(self, queue: Queue) -> Generator[None, None, Load]:
         """Count the runs of a definition that the caller may see."""
-        occupied = self._count_active(queue)
+        active = [run for run in map(self._state.active.get, queue.holders) if run is not None and self.may_see(run)]
+        occupied = self._count_active(queue, active)
+        unstarted = self._count_unstarted(active)
         if not queue.order.length:
-            return Load(occupied)
+            return Load(occupied, 0, unstarted)
         if self._viewer.only_owner is not None or self._has_hidden_names(queue):
-            return Load(occupied, (yield from self._search(queue)))
+            return Load(occupied, (yield from self._search(queue)), unstarted)
         hidden = self._private_places(queue)
         for place in islice(places_outside(queue.order, -1, hidden), OLDEST_RUNS):
             run = queue.order.run_at(place)
             packed = self._state.queued[run]
             self._note_queued(run, queued_numbers(packed), unpack_queued(packed))
         self._note_waits(wait_starts(self._state, queue, hidden))
-        return Load(occupied, queue.order.length - count_runs(queue, hidden))
+        return Load(occupied, queue.order.length - count_runs(queue, hidden), unstarted)
 
     def may_see(self, run: Run) -> bool:
         """Whether the caller may see a run that has left its queue."""
@@ -70,9 +74,14 @@ class LoadCounter:
     def _may_see_job(self, job: str) -> bool:
         return access.may_use_job(self._state, self._viewer, Right.SEE, job)
 
-    def _count_active(self, queue: Queue) -> int:
+    def _count_unstarted(self, active: Sequence[Run]) -> int:
+        dated = [(run.admitted_at, run.run) for run in active if not run.attempt and run.run not in self._state.groups]
+        if dated:
+            self.oldest_unstarted = heapq.nsmallest(OLDEST_RUNS, [*self.oldest_unstarted, min(dated)])
+        return len(dated)
+
+    def _count_active(self, queue: Queue, active: Sequence[Run]) -> int:
         state = self._state
-        active = [run for run in map(state.active.get, queue.holders) if run is not None and self.may_see(run)]
         dated = [(run.admitted_at, run.run) for run in active]
         self.oldest_active = heapq.nsmallest(OLDEST_RUNS, self.oldest_active + dated)
         # A deleted run holds its slot until it has stopped, but the state has forgotten its owner and its visibility.

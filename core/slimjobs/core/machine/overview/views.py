@@ -45,6 +45,8 @@ class Load(NamedTuple):
 
     occupied: int = 0
     queued: int = 0
+    unstarted: int = 0
+    """Those of the `occupied` that wait for their first attempt."""
 
 
 class RunOfJob(NamedTuple):
@@ -76,6 +78,7 @@ class OverviewTotals(msgspec.Struct, frozen=True, rename="pascal"):
     Beside other jobs, active groups are counted in `Groups` and not in `Occupied`, since their items hold the slots.
     `Slots` is how many runs can be active at once, within limits and the pools that the caller may see.
     `OldestQueuedTimestamp` is when the longest wait of a due run began.
+    `Unstarted` counts those of the `Occupied` that wait for their first attempt.
     """
 
     jobs: int
@@ -84,6 +87,7 @@ class OverviewTotals(msgspec.Struct, frozen=True, rename="pascal"):
     groups: int
     queued: int
     oldest_queued_timestamp: int | None
+    unstarted: int
 
 
 class JobPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,3 +96,4 @@ class JobPage(msgspec.Struct, frozen=True, kw_only=True):
     totals: OverviewTotals
     oldest_active: Sequence[RunOfJob]
     oldest_queued: Sequence[RunOfJob]
+    oldest_unstarted: Sequence[RunOfJob]

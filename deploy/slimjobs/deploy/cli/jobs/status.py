@@ -20,6 +20,13 @@ from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, with_local_times
 from slimjobs.deploy.cli.reports.failures import error_lines
 from slimjobs.deploy.cli.reports.further_failures import further_failure_lines, read_further_failures
+from slimjobs.deploy.cli.reports.unstarted_runs import (
+    ACTIVE_IN_STATUS,
+    Unstarted,
+    read_unstarted,
+    unstarted_among,
+    unstarted_lines,
+)
 from slimjobs.deploy.cli.sources.older_attention import derive_attention
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.cli.sources.service_status import read_jobs
@@ -46,7 +53,8 @@ def status(url: str, as_json: bool) -> None:
     change the exit code. In a pipe and with --json, they go to stderr.
 
     A terminal also shows up to three failures of the last 24 hours that nobody has retried or dismissed, even if
-    the job has succeeded since with another input. They do not change the exit code either.
+    the job has succeeded since with another input. They do not change the exit code either. Nor do runs that
+    wait for a machine or a quota, which a terminal counts as not started, and shows with their cause.
 
     Also exits with 1 if the private jobs are hidden because a token was refused, or because the service that is
     installed on this machine needs sudo.
@@ -59,15 +67,17 @@ def status(url: str, as_json: bool) -> None:
     is_for_people = is_for_terminal() and not as_json
     lines = list(_terminal_lines(client, faults)) if is_for_people else [_line(each, _text(each)) for each in faults]
     further = _further_lines(client, faults) if is_for_people else []
-    if further:
-        lines = [*(lines or ["no open faults"]), *further]
-    running, queued = _count_runs(client)
+    running, queued, unstarted = _count_runs(client, with_unstarted=is_for_people)
     external = _external_caller(client)
     needs_sudo = external is not None and default_installation(url) is not None
     if as_json:
         click.echo(json.dumps({"Running": running, "Queued": queued, **_faults_json(faults)}))
-    elif lines or not needs_sudo:
-        for line in (*(lines or ["nothing needs attention"]), f"{running:,} running, {queued:,} queued"):
+    elif lines or further or not needs_sudo:
+        if not lines and not any(each.is_long for each in unstarted):
+            lines = ["no open faults" if further else "nothing needs attention"]
+        blocked = {each.job for each in faults if each.kind == AttentionKind.RUN_BLOCKED}
+        waits = unstarted_lines(client, unstarted, blocked)
+        for line in (*lines, *further, *waits, _counts_line(running, queued, unstarted)):
             print_line(line)
     if is_for_people:
         for folded in fold(notices):
@@ -138,12 +148,28 @@ def _errors(client: Client, entries: list[AttentionItem]) -> dict[str, str]:
         return {}
 
 
-def _count_runs(client: Client) -> tuple[int, int]:
+def _count_runs(client: Client, *, with_unstarted: bool) -> tuple[int, int, list[Unstarted]]:
+    """The numbers of active and of queued runs, and those of the active ones that have not started."""
     running = queued = 0
+    unstarted: list[Unstarted] = []
+    shortened: dict[str, list[Unstarted]] = {}
     with read_json(client, "/jobs/status") as reader:
         for job in read_jobs(reader, []):
             running, queued = running + job["Occupied"], queued + job["Queued"]
-    return running, queued
+            listed = unstarted_among(job["Name"], job["Active"]) if with_unstarted else []
+            if with_unstarted and job["Occupied"] > ACTIVE_IN_STATUS:
+                shortened[job["Name"]] = listed
+            else:
+                unstarted += listed
+    for name, listed in shortened.items():
+        unstarted += read_unstarted(client, name) or listed  # the runs of `Default` have names of their own
+    return running, queued, unstarted
+
+
+def _counts_line(active: int, queued: int, unstarted: list[Unstarted]) -> str:
+    waiting = sum(each.total for each in unstarted)
+    not_started = f"{waiting:,} not started, " if waiting else ""
+    return f"{max(0, active - waiting):,} running, {not_started}{queued:,} queued"
 
 
 def _external_caller(client: Client) -> Row | None:

@@ -66,6 +66,9 @@ _LAST_ATTEMPT: Final = re.compile(
 _ATTEMPT_COUNT: Final = re.compile(r"(\d+) attempts failed, the last: ")
 _TRY: Final = re.compile(r"(?P<number>try \d+ of \d+) failed(?P<remark>[^:]*)(?:: )?")
 
+_NEVER_STARTED: Final = re.compile(r"(?:; it never started: |^(?=the cause is shown))(?P<cause>.+)", re.DOTALL)
+"""In the failure of a timeout. Only this cause can name a Secret, for which the whole text is withheld."""
+
 
 def cause_text(run: Row) -> str:
     """The cause of a failed run of `GET /runs`. A reason that has no words here stays as it is.
@@ -73,6 +76,8 @@ def cause_text(run: Row) -> str:
     Only `Failure`, which comes with the parameter `tail`, tells why the last attempt ended.
     """
     reason: str = run["Reason"]
+    if reason == "DeadlineExceeded" and cause_detail(run):
+        return "timed out before it started"
     start = run.get("StartTimestamp", -1)
     seconds = (run.get("FinishTimestamp", -1) - start) // 1000
     if reason == "DeadlineExceeded" and start >= 0 and seconds > 0:
@@ -105,6 +110,8 @@ def cause_detail(run: Row) -> str:
     """What the service has recorded beyond `cause_text`, such as why an image could not be pulled. It may be empty."""
     reason = run["Reason"]
     failure: str = run.get("Failure", "")
+    if reason == "DeadlineExceeded" and (never_started := _NEVER_STARTED.search(failure)):
+        return never_started["cause"]
     if reason in ("DeadlineExceeded", "ItemsFailed"):
         return ""
     if reason == "BackoffLimitExceeded" and (last_attempt := _LAST_ATTEMPT.search(failure)):
@@ -125,7 +132,7 @@ def attempt_words(reason: str) -> str:
 
 def depends_on_attempt(run: Row) -> bool:
     """Whether `cause_text` needs the run's `Failure` and `ExitCode`, which some lists lack."""
-    return run["Reason"] in _ENDED_BY_ATTEMPT
+    return run["Reason"] in _ENDED_BY_ATTEMPT or (run["Reason"] == "DeadlineExceeded" and not run.get("Attempts"))
 
 
 def run_reason_for(words: str) -> str | None:

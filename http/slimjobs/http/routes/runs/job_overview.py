@@ -87,6 +87,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A definition. Names without one belong to `default`. A long `Description` is shortened.
 
     `CanTrigger`: it has something to run, and is not removed. The caller may still lack the right.
+    `Unstarted` counts those of the `Occupied` that wait for their first attempt.
     `UsualMilliseconds` is the median of up to 20 successes before `LastRun`: those of its schedule, or else those with
     its concurrency key, or else any of its job. It and `Lane` are null if the history cannot answer.
     `Schedule` is present if there is exactly one. It is `Shortened`, and lacks its overrides.
@@ -109,6 +110,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     schedule: rendering.ScheduleJson | None
     next_timestamp: int | None
     lane: Sequence[Mark] | None
+    unstarted: int
 
 
 @schema_name("Overview")
@@ -116,6 +118,7 @@ class OverviewJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A page of the `Total` jobs that match.
 
     The other keys cover all jobs: `Active` and `Queue` have up to eight of their oldest runs.
+    `Unstarted` has, for up to eight jobs, the active run that has waited longest for its first attempt.
     """
 
     total: int
@@ -123,6 +126,7 @@ class OverviewJson(msgspec.Struct, frozen=True, rename="pascal"):
     totals: OverviewTotals
     active: Sequence[OverviewRunJson]
     queue: Sequence[OverviewRunJson]
+    unstarted: Sequence[OverviewRunJson]
 
 
 _EXAMPLE_JOB: Final = OverviewJobJson(
@@ -141,13 +145,17 @@ _EXAMPLE_JOB: Final = OverviewJobJson(
     schedule=without_overrides(examples.SCHEDULE),
     next_timestamp=examples.SCHEDULE.next_execution_timestamp,
     lane=[Mark(MarkKind.SUCCEEDED, examples.AT, examples.AT + 900, 1, examples.ID)],
+    unstarted=0,
 )
 _EXAMPLE: Final = OverviewJson(
     total=1,
     jobs=[_EXAMPLE_JOB],
-    totals=OverviewTotals(jobs=1, occupied=0, slots=2, groups=0, queued=1, oldest_queued_timestamp=examples.AT),
+    totals=OverviewTotals(
+        jobs=1, occupied=0, slots=2, groups=0, queued=1, oldest_queued_timestamp=examples.AT, unstarted=0
+    ),
     active=[],
     queue=[OverviewRunJson(**asdict(examples.ROW), job="fibonacci")],
+    unstarted=[],
 )
 
 group: Final = RouteGroup("history", right=Right.SEE)
@@ -206,6 +214,7 @@ async def show_overview(api: ApiContext, context: RequestContext, arguments: par
         totals=page.totals,
         active=[_run_json(run, viewer) for run in page.oldest_active],
         queue=[_run_json(run, viewer) for run in page.oldest_queued],
+        unstarted=[_run_json(run, viewer) for run in page.oldest_unstarted],
     )
     start = HistoryStart(at=axis.now_ms) if past is None else past.start  # without the history, no past is covered
     return json_response(200, overview, index, start_headers(start))
@@ -250,6 +259,7 @@ def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> 
         limit=rendering.limit_json(row.limit, viewer),
         occupied=row.load.occupied,
         queued=row.load.queued,
+        unstarted=row.load.unstarted,
         last_run=(None if past is None else past.last_run) or _last_run_json(row.last_run),
         usual_milliseconds=None if past is None else past.usual_ms,
         schedule_count=row.schedule_count,

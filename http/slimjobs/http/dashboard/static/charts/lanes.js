@@ -18,6 +18,7 @@ import { SIGN_SIZE, sign } from "./due-times.js";
  * @property {number} Count how many runs or times it stands for
  * @property {string} [Id] the run, or the schedule of a skipped or coming time; a band has none
  * @property {boolean} [isLong] set by the page, for a run that took unusually long
+ * @property {boolean} [isUnstarted] set by the page, for active runs of a job none of which has started
  * @property {string} [remark] set by the page, if the mark leads to more than it stands for
  */
 
@@ -60,7 +61,7 @@ function describe(mark) {
   if (!mark.Id) return `${count(mark.Count, KINDS[mark.Kind].noun)} from ${start} to ${shortTime(mark.To)}`;
   if (mark.Kind === "Coming") return `Coming at ${start}`;
   if (mark.Kind === "Skipped") return `Skipped at ${start}`;
-  if (mark.Kind === "Running") return `Running since ${start}`;
+  if (mark.Kind === "Running") return `${mark.isUnstarted ? "Not started" : "Running"} since ${start}`;
   return `${mark.Kind} after ${duration(mark.To - mark.From)}, started at ${start}`;
 }
 
@@ -75,11 +76,11 @@ const at = (position, ...shapes) => svg("svg", { x: percentage(position) }, shap
 /**
  * The sign of a kind, centred on the origin. A success has none.
  *
- * @param {Kind} kind
+ * @param {Kind | "Unstarted"} kind
  */
 function signOf(kind) {
   if (kind === "Coming") return svg("circle", { class: "coming", r: 3 });
-  const name = KINDS[kind].sign;
+  const name = kind === "Unstarted" ? "Late" : KINDS[kind].sign; // a clock
   return name && svg("g", { transform: `translate(0 ${-SIGN_SIZE / 2})` }, sign(name, -SIGN_SIZE / 2));
 }
 
@@ -96,7 +97,7 @@ const bar = (x, width) => svg("rect", { class: "mark", x, y: -BAR_HEIGHT / 2, wi
 const band = (x1, x2) => svg("line", { class: "band", x1, x2 });
 
 /** @param {Mark} mark */
-const toneOf = (mark) => (mark.isLong ? "waiting" : KINDS[mark.Kind].tone);
+const toneOf = (mark) => (mark.isLong || mark.isUnstarted ? "waiting" : KINDS[mark.Kind].tone);
 
 /**
  * A band has a sign at its first and its last time. A single run has it at its end.
@@ -110,12 +111,13 @@ function shapesOf(axis, mark) {
   const ends = { x1: percentage(left), x2: percentage(right) };
   const reach = [svg("line", { class: "reach", ...ends }), at(left, svg("rect", { class: "reach", ...REACH }))];
   const stub = !isScheduledTime(mark) && right - left < THIN && at(left, bar(0, MIN_BAR_WIDTH));
+  const kind = mark.isUnstarted ? "Unstarted" : mark.Kind;
   if (mark.Id) {
     const run = !isScheduledTime(mark) && bar(ends.x1, percentage(right - left));
-    return [reach, run, stub, at(right, signOf(mark.Kind))];
+    return [reach, run, stub, at(right, signOf(kind))];
   }
-  const lastSign = mark.Kind !== "Coming" && at(right, signOf(mark.Kind));
-  return [reach, band(ends.x1, ends.x2), stub, at(left, signOf(mark.Kind)), lastSign];
+  const lastSign = mark.Kind !== "Coming" && at(right, signOf(kind));
+  return [reach, band(ends.x1, ends.x2), stub, at(left, signOf(kind)), lastSign];
 }
 
 /**
@@ -182,7 +184,7 @@ export function laneAxis(axis) {
 /**
  * The entries of the legend, each with a test for the marks that it explains.
  *
- * @type {[string, Kind | "Long" | "Band", (mark: Mark) => unknown][]}
+ * @type {[string, Kind | "Long" | "Band" | "Unstarted", (mark: Mark) => unknown][]}
  */
 const LEGEND = [
   ["Succeeded", "Succeeded", (mark) => mark.Kind === "Succeeded"],
@@ -191,14 +193,16 @@ const LEGEND = [
   ["Failed", "Failed", (mark) => mark.Kind === "Failed"],
   ["Cancelled", "Cancelled", (mark) => mark.Kind === "Cancelled"],
   ["Skipped", "Skipped", (mark) => mark.Kind === "Skipped"],
-  ["Running", "Running", (mark) => mark.Kind === "Running"],
+  ["Running", "Running", (mark) => mark.Kind === "Running" && !mark.isUnstarted],
+  ["Not started", "Unstarted", (mark) => mark.isUnstarted],
   ["Coming up", "Coming", (mark) => mark.Kind === "Coming"],
 ];
 
-/** @param {Kind | "Long" | "Band"} name */
+/** @param {Kind | "Long" | "Band" | "Unstarted"} name */
 function sample(name) {
   if (name === "Succeeded") return svg("g", { class: "good" }, bar(0, 4));
   if (name === "Band") return svg("g", { class: "good" }, band(-7, 7));
+  if (name === "Unstarted") return svg("g", { class: "waiting" }, signOf(name));
   if (name === "Long") return svg("g", { class: "waiting" }, bar(-7, 14));
   return svg("g", { class: KINDS[name].tone }, signOf(name));
 }

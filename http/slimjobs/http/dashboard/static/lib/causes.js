@@ -58,6 +58,9 @@ const PLAIN_EXITS = ["", "Error", "Completed"];
 const LAST_ATTEMPT =
   /(?:attempt(?: \d+)? failed|attempts failed, the last|try \d+ of \d+ failed[^:]*(?=: [A-Z])): ([\w:]+)(?: with exit code -?\d+)?(?: \((.*)\))?/s;
 
+/** In the failure of a timeout. Only this cause can name a Secret, for which the whole text is withheld. */
+const NEVER_STARTED = /(?:; it never started: |^(?=the cause is shown))(.+)/s;
+
 /** @param {FailedRun} run */
 const attemptReason = (run) => run.Failure?.match(LAST_ATTEMPT)?.[1] ?? "";
 
@@ -81,6 +84,7 @@ function roundedDown(ms) {
 export function causeText(run) {
   const { Reason: reason, ExitCode: code, Progress: items } = run;
   const { StartTimestamp: start = -1, FinishTimestamp: end = -1 } = run;
+  if (reason === "DeadlineExceeded" && causeDetail(run)) return "timed out before it started";
   if (reason === "DeadlineExceeded" && start >= 0 && end - start >= SECOND)
     return `timed out after ${roundedDown(end - start)}`;
   if (reason === "ItemsFailed" && items?.Failed)
@@ -108,7 +112,8 @@ export const outputHasError = (run) =>
  * @param {FailedRun} run
  */
 export function causeDetail({ Reason: reason, Failure: failure = "" }) {
-  if (reason === "DeadlineExceeded" || reason === "ItemsFailed") return "";
+  if (reason === "DeadlineExceeded") return failure.match(NEVER_STARTED)?.[1] ?? "";
+  if (reason === "ItemsFailed") return "";
   if (reason === "BackoffLimitExceeded") return failure.match(LAST_ATTEMPT)?.[2] ?? "";
   return failure.slice(`${reason}: `.length);
 }

@@ -13,7 +13,7 @@ import { withLinks } from "./description.js";
 import { MAX_SEARCH_LENGTH, ORDERS, PAGE_SIZE, choiceInUrl } from "./job-rows.js";
 import { DEFAULT_JOB, jobBadges } from "./jobs.js";
 import { changeQuery, pageButtons } from "./paging.js";
-import { ACTIVE } from "./runs.js";
+import { ACTIVE, WITHOUT_ATTEMPT } from "./runs.js";
 import {
   ago,
   badge,
@@ -78,10 +78,11 @@ function nameCell(job) {
     const href = runsUrl({ job: ownName(job), status: statuses });
     return total > 0 && h("a", { class: `badge ${tone}`, href }, `${number(total)} ${word}`);
   };
-  const running = counter(job.Occupied, "running", "busy", ACTIVE);
+  const running = counter(job.Occupied - (job.Unstarted ?? 0), "running", "busy", ACTIVE);
+  const unstarted = counter(job.Unstarted, "not started", "waiting", WITHOUT_ATTEMPT);
   const queued = counter(job.Queued, "queued", "neutral", "Queued");
   return [
-    h("div", { class: "job-name" }, jobLink(job.Name), jobBadges(job), running, queued),
+    h("div", { class: "job-name" }, jobLink(job.Name), jobBadges(job), running, unstarted, queued),
     job.Description && secondLine("job-summary", withLinks(job.Description)),
   ];
 }
@@ -171,6 +172,7 @@ function marksOf(job) {
   const marks = job.Lane ?? [];
   return marks.map((mark) => ({
     ...mark,
+    isUnstarted: mark.Kind === "Running" && job.Unstarted > 0 && job.Unstarted === job.Occupied,
     isLong: tookLong(job) && mark.Id === job.LastRun.Id,
     remark: remarkOf(job, mark),
   }));

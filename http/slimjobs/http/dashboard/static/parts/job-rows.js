@@ -6,6 +6,7 @@ import { redraw, service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { currentUrl } from "../lib/urls.js";
 import { loadErrors } from "./errors.js";
+import { explainWaits } from "./unstarted.js";
 
 /**
  * @typedef {import("../charts/lanes.js").Axis} Axis
@@ -17,6 +18,7 @@ import { loadErrors } from "./errors.js";
  * @property {number} page the chosen page, or the last one if there are fewer
  * @property {{from: number, to: number}[]} gaps the periods that the history lacks
  * @property {{Id: string}[]} inputs the runs in `Active` and `Queue`, with their arguments
+ * @property {import("./unstarted.js").Run[]} unstarted runs of `Unstarted`, with their causes
  */
 
 export const PAGE_SIZE = 20;
@@ -77,15 +79,18 @@ async function loadInputs(runs, known) {
 /** Exit codes from this one on mean that a program was killed or could not start. */
 const FIRST_SPECIAL_EXIT_CODE = 126;
 
+const UNCLEAR_REASONS = ["BackoffLimitExceeded", "DeadlineExceeded"];
+
 /**
  * Adds the `cause` to each last run whose exit code may mislead. Only its error tells "out of memory" from "exit 137".
+ * Likewise, only the error of a timeout tells whether the run had started.
  *
  * @param {any} overview
  */
 async function withCauses(overview) {
   /** @type {any[]} */
   const jobs = overview.Jobs;
-  const failed = jobs.map((job) => job.LastRun).filter((run) => run?.Reason === "BackoffLimitExceeded");
+  const failed = jobs.map((job) => job.LastRun).filter((run) => UNCLEAR_REASONS.includes(run?.Reason));
   const unclear = failed.filter((run) => !run.ExitCode || run.ExitCode >= FIRST_SPECIAL_EXIT_CODE);
   const errors = await loadErrors(unclear.map((run) => run.Id));
   return { ...overview, Jobs: jobs.map((job) => ({ ...job, cause: errors.get(job.LastRun?.Id)?.cause })) };
@@ -123,7 +128,8 @@ export function jobRowsSource(period) {
     asked = wanted;
     const rows = await loadPage(asked, axisOf(period));
     const oldest = [...rows.overview.Active, ...rows.overview.Queue];
-    return { ...rows, inputs: await loadInputs(oldest, source.value?.inputs ?? []) };
+    const unstarted = await explainWaits(rows.overview.Unstarted ?? []);
+    return { ...rows, unstarted, inputs: await loadInputs(oldest, source.value?.inputs ?? []) };
   });
 
   async function followUrl() {

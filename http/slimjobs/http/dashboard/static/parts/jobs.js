@@ -71,6 +71,7 @@ export const describeLapse = ({ OverdueSinceTimestamp: since, LastSuccessTimesta
 /** What one job has of the `Totals` of `GET /jobs/overview`. */
 export const loadOf = (job, pools) => ({
   Occupied: job.Occupied,
+  Unstarted: job.Unstarted,
   Slots: usableSlots(job, pools),
   Groups: 0,
   Queued: job.Queued,
@@ -87,12 +88,14 @@ export function summary(load, stats, period, name) {
   const { succeeded, failed } = totals(stats?.rows ?? []);
   const list = (status, from) => runsUrl({ job: name, status, from });
   const slots = `of ${atMost(load.Slots)}${count(load.Slots, "slot")}`;
+  const unstarted = load.Unstarted ?? 0; // an older node does not count them
+  // Groups are counted separately, since their items hold the slots.
+  const others = [unstarted && `${number(unstarted)} not started`, load.Groups && count(load.Groups, "group")];
   return figures([
     {
       label: "Running",
-      value: number(load.Occupied),
-      // Groups are counted separately, since their items hold the slots.
-      detail: load.Groups ? `${slots}, and ${count(load.Groups, "group")}` : slots,
+      value: number(Math.max(0, load.Occupied - unstarted)),
+      detail: [slots, ...others].filter(Boolean).join(", and "),
       href: list(ACTIVE),
     },
     { label: "Queued", value: number(load.Queued), detail: queueDetail(load), href: list("Queued") },

@@ -121,7 +121,7 @@ const lostNode = (name) =>
   item(`node ${name}`, "bad", `The node ${name} is unreachable.`, opens(changesUrl({ kind: "Member" }), "Changes"));
 
 function plainControl(entry, remedy) {
-  if (entry.Kind === "RunStuck" && entry.Subject) return opensRun(entry.Job, entry.Subject);
+  if (["RunStuck", "RunBlocked"].includes(entry.Kind) && entry.Subject) return opensRun(entry.Job, entry.Subject);
   return entry.Remedy ? remedy.control : opens(changesUrl(), "Changes");
 }
 

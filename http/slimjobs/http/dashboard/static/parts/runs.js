@@ -10,6 +10,7 @@ import { inputOf } from "./parameters.js";
 import {
   badge,
   callerName,
+  isUnstarted,
   jobLink,
   joined,
   link,
@@ -23,6 +24,9 @@ import {
 
 /** The statuses of a run that holds a slot, as a filter. */
 export const ACTIVE = "Pending,Running,ImagePullBackOff";
+
+/** Those of them in which no attempt runs. */
+export const WITHOUT_ATTEMPT = "Pending,ImagePullBackOff";
 
 const MAX_ARGUMENT_CHARACTERS = 120;
 
@@ -40,7 +44,7 @@ export function waitedFor(run) {
   return wasNeverDue ? "" : between(dueAt(run), end);
 }
 
-export const ranFor = (run) => between(run.StartTimestamp, run.FinishTimestamp);
+export const ranFor = (run) => (isUnstarted(run) ? "" : between(run.StartTimestamp, run.FinishTimestamp));
 
 function progressText({ Total: total, Succeeded: succeeded, Failed: failed }) {
   if (succeeded + failed === total) return `${failed ? `${number(failed)} of ` : ""}${count(total, "item")}`;
@@ -56,6 +60,7 @@ function statusDetail(run) {
   if (statusOf(run) === "Retrying") return `after attempt ${run.Attempts}`;
   if (statusOf(run) !== run.Status) return "";
   if (run.Status === "ImagePullBackOff") return "cannot pull its image";
+  if (isUnstarted(run)) return "not started";
   return shorten(run.Status === "Failed" ? (run.error?.cause ?? causeText(run)) : run.Reason, 40);
 }
 

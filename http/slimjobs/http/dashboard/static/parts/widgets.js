@@ -20,7 +20,7 @@ const TONES = {
   Failed: "bad",
   ImagePullBackOff: "bad",
   Running: "busy",
-  Pending: "busy",
+  Pending: "waiting",
   Finishing: "busy",
   Queued: "waiting",
   Retrying: "waiting",
@@ -36,6 +36,10 @@ export function statusOf({ Status: word, Reason: reason, Attempts: attempts }) {
   if (word === "Pending" && attempts > 0) return reason === "Completed" ? "Finishing" : "Retrying";
   return word;
 }
+
+/** Whether a run holds a slot, but still waits for its first attempt. A group makes none. */
+export const isUnstarted = (run) =>
+  ["Pending", "ImagePullBackOff"].includes(run.Status) && !run.Attempts && !run.Progress;
 
 export const toneOf = (word) => TONES[word] ?? "neutral";
 export const hasEnded = (run) => ["Succeeded", "Failed", "Deleted"].includes(run.Status);

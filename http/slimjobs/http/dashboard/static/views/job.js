@@ -21,6 +21,7 @@ import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { schedulesTable, withDueTimes } from "../parts/schedules.js";
 import { startersCard } from "../parts/starters.js";
 import { loadOutcome, summaryCard } from "../parts/summary-card.js";
+import { loadUnstarted, unstartedNotice } from "../parts/unstarted.js";
 import {
   badge,
   button,
@@ -69,6 +70,11 @@ async function loadRuns(name) {
   return withErrors([...front.sort((one, other) => other.PositionInQueue - one.PositionInQueue), ...others]);
 }
 
+async function loadState(name) {
+  const state = await getJson("jobs/status", { job: name, rows: 0 });
+  return { ...state, unstarted: await loadUnstarted(state.Definitions[0]) };
+}
+
 async function loadSchedules(name) {
   const found = await getNewJson("jobs/schedules", { job: name, limit: MAX_SCHEDULES });
   return { total: found.Total, next: found.NextTimestamp, shown: await withDueTimes(found.Schedules) };
@@ -102,7 +108,7 @@ function defaultNotice(job, changes = []) {
 }
 
 export function jobView(query, name) {
-  const state = new Source(() => getJson("jobs/status", { job: name, rows: 0 }));
+  const state = new Source(() => loadState(name));
   const statistics = jobStatistics(name, query);
   const runs = new Source(() => loadRuns(name));
   const outcome = new Source(() => loadOutcome(name));
@@ -111,6 +117,7 @@ export function jobView(query, name) {
 
   function draw() {
     const [job] = state.value.Definitions;
+    const { unstarted } = state.value;
     const pausedPools = (state.value.Pools ?? []).filter((pool) => pool.Pause && pool.Jobs.includes(job.Name));
     const { run, status, error, args, caller, triggered, waited, ran } = RUN_COLUMNS;
     const runsCard = card(
@@ -137,10 +144,11 @@ export function jobView(query, name) {
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
       ...pausedPools.map((pool) => notice(`pool ${pool.Name}`, "waiting", describePoolPause(pool))),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
+      unstartedNotice(unstarted),
       summaryCard(job, schedules.value, runs.value, outcome),
       startersCard(state.value.StartedBy),
       schedules.value?.total ? cards : cards.toReversed(),
-      runs.value?.length !== 0 && statistics.draw(job, state.value.Pools),
+      runs.value?.length !== 0 && statistics.draw({ ...job, Unstarted: unstarted.total }, state.value.Pools),
       withAside(
         card("Changes", link(changesUrl({ job: name }), "All changes"), loaded(changes, changesTable)),
         card("Definition", quiet(`Source: ${job.Source}`), definitionFacts(job.Definition)),

@@ -15,12 +15,13 @@ import { periodChoice, periodOf, statsSource } from "../parts/period.js";
 import { poolsCard } from "../parts/pools.js";
 import { attentionCard, attentionHeading, attentionSources } from "../parts/problems.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
-import { card, columns, link, loaded, pageHeader } from "../parts/widgets.js";
+import { hasWaitedLong, unstartedCard } from "../parts/unstarted.js";
+import { card, columns, isUnstarted, link, loaded, pageHeader } from "../parts/widgets.js";
 
 const RUNNING = {
   title: "Running",
   rows: "Active",
-  total: (totals) => totals.Occupied + totals.Groups,
+  total: (totals) => totals.Occupied - (totals.Unstarted ?? 0) + totals.Groups,
   statuses: ACTIVE,
   column: RUN_COLUMNS.ran,
 };
@@ -34,7 +35,7 @@ const QUEUED = {
 
 /** The runs that have been active or queued for the longest time. */
 function oldestCard({ overview, inputs }, kind) {
-  const runs = overview[kind.rows];
+  const runs = overview[kind.rows].filter((run) => !overview.Unstarted || !isUnstarted(run));
   if (!runs.length) return null;
   const { job, args, status: state, run } = RUN_COLUMNS;
   const input = { ...args, cell: ({ Id: id }) => args.cell(inputs.find((each) => each.Id === id) ?? {}) };
@@ -61,15 +62,19 @@ export function overview(query) {
   const pools = new Source(async () => (may("read") && isCallerCurrent() ? getJson("pools") : []));
 
   function draw() {
-    const { overview: state, gaps, axis } = rows.value;
+    const { overview: state, gaps, axis, unstarted } = rows.value;
     const totals = state.Totals;
+    const waits = unstartedCard(unstarted, totals.Unstarted);
+    const isAnyLong = unstarted.some(hasWaitedLong);
     return [
-      pageHeader("Overview", attentionHeading(attention), periodChoice(period)),
+      pageHeader("Overview", !isAnyLong && attentionHeading(attention), periodChoice(period)),
       attentionCard(attention),
+      isAnyLong && waits,
       gapNotice(gaps, axis),
       jobsCard(rows.value),
       totals.Jobs > 0 && columns(summary(totals, stats.value, period), outcomesCard(stats)),
       oldestCard(rows.value, RUNNING),
+      !isAnyLong && waits,
       oldestCard(rows.value, QUEUED),
       poolsCard(pools.value),
     ];

@@ -1,0 +1,198 @@
+"""Pods that the real API server refuses, or that its scheduler cannot place. The tests move the node's clock."""
+
+import json
+import os
+import subprocess
+import sys
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from slimjobs.deploy.cli.reports import unstarted_runs
+from tests.e2e.support.any_cluster import Namespace, serving
+from tests.e2e.support.namespaces import temporary_namespace
+from tests.e2e.support.unstarted import JOB, blocked, status_in_terminal, why, with_pod
+from tests.support.clocks import MovableClock
+from tests.support.nodes import slimjobs
+from tests.support.processes import until
+
+HOMELESS = with_pod(nodeSelector={"disk": "none"})
+WITHOUT_ACCOUNT = with_pod(serviceAccountName="nobody")
+UNLIMITED = {**JOB, "Resources": {"Requests": {"cpu": "100m"}, "Limits": {"memory": "64Mi"}}}
+
+
+@pytest.fixture
+def namespace(plane, admin):
+    with temporary_namespace(admin) as name:
+        yield Namespace(plane.kubeconfig("admin"), admin, name)
+
+
+@pytest.fixture
+def clock(tmp_path):
+    return MovableClock(tmp_path)
+
+
+@pytest.fixture
+def start(namespace, clock, tmp_path):
+    return lambda jobs: serving(namespace, tmp_path / "data", jobs, no_proxy="127.0.0.1", **clock.environment)
+
+
+def quota(namespace, hard):
+    namespace.post("", "resourcequotas", {"metadata": {"name": "team"}, "spec": {"hard": hard}})
+    status = {"status": {"hard": hard, "used": dict.fromkeys(hard, "0")}}
+    assert namespace.api.request("PATCH", namespace.path("", "resourcequotas", "team/status"), status).status == 200
+
+
+def limit_range(namespace, **limit):
+    spec = {"limits": [{"type": "Container", **limit}]}
+    namespace.post("", "limitranges", {"metadata": {"name": "small"}, "spec": spec})
+
+
+def pod_security(namespace):
+    patch = {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}}
+    assert namespace.api.request("PATCH", f"/api/v1/namespaces/{namespace.name}", patch).status == 200
+
+
+@pytest.fixture
+def policy(namespace):
+    """Refuses every pod of the namespace."""
+    api = namespace.api
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+    check = {"expression": f"request.namespace != '{namespace.name}'", "message": "needs an owner"}
+    base = "/apis/admissionregistration.k8s.io/v1/validatingadmission"
+    specs = {
+        f"{base}policies": {"matchConstraints": {"resourceRules": [rule]}, "validations": [check]},
+        f"{base}policybindings": {"policyName": namespace.name, "validationActions": ["Deny"]},
+    }
+    for path, spec in specs.items():
+        assert api.post(path, {"metadata": {"name": namespace.name}, "spec": spec}).status == 201
+    pod = {"metadata": {"name": "probe"}, "spec": {"containers": [{"name": "main", "image": "none"}]}}
+    until(lambda: api.post(f"{namespace.path('', 'pods')}?dryRun=All", pod).status != 201, "the policy applies")
+    yield
+    for path in specs:
+        api.request("DELETE", f"{path}/{namespace.name}")
+
+
+def fault_of(served, clock, run):
+    served.until(lambda: "Error creating" in why(served, "work", run), "its pod is refused")
+    clock.shift(61)
+    return served.until(lambda: blocked(served).get("work"), "the job has the fault")
+
+
+@pytest.mark.parametrize(
+    ("job", "restrict", "words", "message"),
+    [
+        (WITHOUT_ACCOUNT, lambda _: None, "its service account is missing", '"nobody" not found'),
+        (JOB, pod_security, "Pod Security refuses", "runAsNonRoot != true"),
+        (UNLIMITED, lambda it: limit_range(it, max={"memory": "1Mi"}), "a LimitRange refuses", "maximum memory"),
+        (UNLIMITED, lambda it: limit_range(it, default={"cpu": "1m"}), "a LimitRange refuses", "cpu limit"),
+        (UNLIMITED, lambda it: quota(it, {"limits.cpu": "9"}), "a quota demands Resources", "must specify limits.cpu"),
+    ],
+)
+def test_refused_pod_fails_status(namespace, start, clock, job, restrict, words, message):
+    restrict(namespace)
+    with start({"work": job}) as served:
+        fault_of(served, clock, served.trigger("work"))
+        shown = status_in_terminal(served)
+    assert shown.returncode == 1
+    fault, counts = shown.stdout.splitlines()
+    assert f"because {words}" in fault
+    assert message in fault
+    assert counts == "0 running, 1 not started, 0 queued"
+
+
+@pytest.mark.usefixtures("policy")
+def test_policy_is_an_obstacle(start, clock):
+    with start({"work": JOB}) as served:
+        assert "an admission policy refuses its pod" in fault_of(served, clock, served.trigger("work"))["Text"]
+
+
+def test_wait_for_a_machine_or_a_quota_is_shown_only_in_a_terminal(namespace, start, clock, monkeypatch):
+    with start({"homeless": HOMELESS, "limited": JOB}) as served:
+        homeless = served.trigger("homeless")
+        served.until(lambda: "nodes are available" in why(served, "homeless", homeless), "no machine fits")
+        quota(namespace, {"pods": "0"})
+        limited = served.trigger("limited")
+        served.until(lambda: "exceeded quota" in why(served, "limited", limited), "the quota is full")
+        clock.shift(600)
+        monkeypatch.setattr(unstarted_runs, "LONG_WAIT_MS", 0)
+        shown = status_in_terminal(served)
+        piped = slimjobs("status", "--url", served.url)
+        as_json = slimjobs("status", "--json", "--url", served.url)
+    assert shown.returncode == 0
+    first, machine, _, room, counts = shown.stdout.splitlines()
+    assert first.startswith("homeless: 1 run has not started for ")
+    assert "0/1 nodes are available" in machine
+    assert "exceeded quota" in room
+    assert counts == "0 running, 2 not started, 0 queued"
+    assert piped.stdout == "nothing needs attention\n2 running, 0 queued\n"
+    assert piped.stderr == ""
+    assert json.loads(as_json.stdout) == {"Running": 2, "Queued": 0, "Problems": [], "Jobs": {}}
+
+
+def test_more_runs_are_counted_than_the_status_lists(namespace, start):
+    quota(namespace, {"pods": "0"})
+    with start({"work": {**JOB, "NumberParallelJob": 101}}) as served:
+        for _ in range(102):
+            served.trigger("work")
+        assert status_in_terminal(served).stdout.endswith("0 running, 101 not started, 1 queued\n")
+
+
+def test_failed_mount_is_forgotten_unless_it_is_repeated(namespace, start, clock):
+    with start({"work": with_pod(schedulerName="nobody")}) as served:  # the test reports in place of a kubelet
+        run = served.trigger("work")
+        (pod,) = served.until(lambda: namespace.api.get(namespace.path("", "pods")).body["items"], "it has a pod")
+        now = datetime.now(UTC)
+        event = {
+            "metadata": {"generateName": "e-"},
+            "involvedObject": {"kind": "Pod", **{key: pod["metadata"][key] for key in ("name", "namespace", "uid")}},
+            "reason": "FailedMount",
+            "message": 'MountVolume.SetUp failed for volume "v" : secret "db" not found',
+            "firstTimestamp": now.isoformat(),
+            "lastTimestamp": (now + timedelta(seconds=127)).isoformat(),
+        }
+        clock.shift(127)
+        served.until(lambda: namespace.post("", "events", event) or blocked(served), "the job has the fault")
+        clock.shift(290)
+        served.until(lambda: not why(served, "work", run), "the text is gone")
+        served.until(lambda: not blocked(served), "the fault is gone")
+
+
+def test_timeout_says_why_the_run_never_started(start):
+    jobs = {"homeless": HOMELESS, "work": WITHOUT_ACCOUNT}
+    with start({name: {**job, "ActiveDeadlineSeconds": 10} for name, job in jobs.items()}) as served:
+        for job, run in {job: served.trigger(job) for job in jobs}.items():
+            assert served.until_status(job, run, "Failed")["Reason"] == "DeadlineExceeded"
+        shown = status_in_terminal(served).stdout
+    assert "timed out before it started: Unschedulable: 0/1 nodes are available" in shown
+    assert "timed out before it started: FailedCreate: Error creating" in shown
+
+
+@pytest.mark.parametrize("queued", [2, 55], ids=["by id", "by filters"])
+def test_advice_gets_the_corrected_job_going(start, clock, queued):
+    album = {"GroupOf": ["work"]}
+    with start({"work": WITHOUT_ACCOUNT, "album": album}) as served:
+        waiting = [served.trigger("work") for _ in range(1 + queued)]
+        served.client.cancel(served.trigger("work"))
+        delayed = served.trigger("work", NotBefore=(datetime.now(UTC) + timedelta(hours=1)).isoformat())
+        group = served.client.trigger("album", items=["a", "b"]).id
+        served.until(lambda: why(served, "work", waiting[0]), "its pod is refused")
+    with start({"work": JOB, "album": album}) as served:
+        follow(served, fault_of(served, clock, waiting[0])["Remedy"])
+        for item in served.get(f"/runs?group={group}&status=Pending"):  # filters leave the group for a second round
+            served.until(lambda item=item: why(served, "work", item["Id"]), "its pod is refused")
+            clock.shift(122)
+            served.until(lambda: group in blocked(served).get("work", {}).get("Remedy", ""), "the group is named")
+            follow(served, blocked(served)["work"]["Remedy"])
+        retries = [run for run in served.get("/runs?limit=1000") if run.get("RetryOf") and not run.get("Group")]
+        assert sorted(run["RetryOf"] for run in retries) == sorted([*waiting, group])
+        for run in reversed(retries):
+            served.until_status(run["Job"], run["Id"], "Succeeded")
+        assert served.row("work", delayed)["Status"] == "Queued"
+        assert slimjobs("status", "--url", served.url).returncode == 0
+
+
+def follow(served, remedy):
+    environment = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "SLIMJOBS_URL": served.url}
+    subprocess.run(["sh", "-c", remedy.rpartition(": ")[2]], env=environment, check=True)

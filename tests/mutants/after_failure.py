@@ -67,7 +67,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "make-up-races-bulk-retry",
         "core/machine/requests/executor.py",
-        "self._retries.add_make_up(command.instead_of, position.index)",
+        "self._retries.add_make_up(made_up, position.index)",
         "pass",
         (f"{_TESTS}::test_make_up_after_the_selection_makes_a_bulk_retry_select_again",),
     ),

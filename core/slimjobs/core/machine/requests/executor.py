@@ -39,7 +39,7 @@ from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.pending import PendingRequest, Value
 from slimjobs.core.machine.requests.queries import CheckTrigger
-from slimjobs.core.machine.requests.recent_retries import RecentRetries
+from slimjobs.core.machine.requests.recent_retries import RecentRetries, failures_made_up_by
 from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.requests.waiters import RunWaiters
 from slimjobs.core.machine.settings import MachineSettings
@@ -192,6 +192,7 @@ class CommandExecutor:
         command = message.command
         new_work, actors = COMMANDS[type(command)].is_new_work, _actors_of(message)
         stopping = self._unconfirmed_stop(command, decision)  # the events may remove the link to it
+        made_up = failures_made_up_by(command, self._journal.state) if type(command) is RunSchedule else []
         position = self._journal.append(decision.events, message.cause, now.wall_ms, new_work=new_work, actors=actors)
         if position is None and self._may_wait_for_disk(request, now):
             self._waiting_for_disk = request.token
@@ -201,8 +202,8 @@ class CommandExecutor:
             return True
         if type(command) is Trigger:
             self._retries.add(command, decision.events, position.index)
-        elif type(command) is RunSchedule and command.instead_of is not None:
-            self._retries.add_make_up(command.instead_of, position.index)
+        elif made_up:
+            self._retries.add_make_up(made_up, position.index)
         if stopping is not None:
             self._wait_for_deletion(request, stopping, position.index)
         else:

@@ -7,7 +7,8 @@ cannot tell, because the index lies before its election or before the retries th
 needs to be stored.
 
 A trigger with a `ReplaceQueued` key is remembered too, since it may supersede the selected runs of that key.
-A make-up counts as a retry of the failed run that it names. A schedule's firing is not remembered.
+A make-up counts as a retry of the failed run that it names, and of the last run of its owed time.
+A schedule's firing is not remembered.
 """
 
 from __future__ import annotations
@@ -19,10 +20,11 @@ from hashlib import blake2b
 from itertools import chain
 from typing import Final
 
-from slimjobs.core.decide.commands import Trigger
+from slimjobs.core.decide.commands import RunSchedule, Trigger
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunEnqueued, RunId, split_ids
+from slimjobs.projections.state import State
 
 RETRIES_KEPT: Final = 10_000
 
@@ -43,9 +45,9 @@ class RecentRetries:
         """Remember the retries and the replacing runs of a trigger that was accepted at this index."""
         self._remember(chain(_repeated_runs(trigger), _new_keys(events)), index)
 
-    def add_make_up(self, failed: RunId, index: int) -> None:
-        """Remember that a run for the scheduled time of this failure was accepted at this index."""
-        self._remember((failed,), index)
+    def add_make_up(self, failures: Iterable[RunId], index: int) -> None:
+        """Remember that a run for the scheduled time of these failures was accepted at this index."""
+        self._remember(failures, index)
 
     def _remember(self, originals: Iterable[bytes], index: int) -> None:
         for run in originals:
@@ -63,6 +65,13 @@ class RecentRetries:
             return True
         later = bytes(self._originals[bisect_right(self._indexes, trigger.selected_at) * RUN_ID_BYTES :])
         return not set(split_ids(later)).isdisjoint(chain(_repeated_runs(trigger), _repeated_keys(trigger)))
+
+
+def failures_made_up_by(command: RunSchedule, state: State) -> list[RunId]:
+    """The runs whose work a make-up takes over. `state` must not have the make-up yet."""
+    owed = state.owed.by_id.get(command.schedule)
+    last_runs = [] if owed is None else [unmet.run for unmet in owed.unmet() if unmet.instant == command.instant]
+    return sorted(run for run in {command.instead_of, *last_runs} if run is not None)
 
 
 def _repeated_runs(trigger: Trigger) -> Iterator[RunId]:

@@ -327,6 +327,15 @@ def test_make_up_after_the_selection_makes_a_bulk_retry_select_again():
     assert is_selection_outdated(scene.world.request(selected))
 
 
+def test_make_up_that_names_no_run_also_makes_a_retry_select_again():
+    scene, failed, instant = failed_time()
+    scene.declare([plan(HOURLY, "corrected")])
+    retry = commands.RunRequest(scene.new_id(), "dump", retry_of=failed, scheduled_at=instant)
+    selected = commands.Trigger((retry,), internal=True, selected_at=scene.state.index)
+    assert make_up(scene, instant, None) != failed
+    assert is_selection_outdated(scene.world.request(selected))
+
+
 def test_schedule_that_returns_beside_its_successor_is_another_schedule(tmp_path):
     scene = Scene([plan(HOURLY, "a")], {"dump": replace(JOB, number_parallel_job=1)})
     scene.declare([plan(HOURLY, "b")])

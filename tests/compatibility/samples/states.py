@@ -87,6 +87,7 @@ from slimjobs.eventlog.events.schedules import (
     BackupRestored,
     JobDismissed,
     MakeUpGivenUp,
+    Plan,
     ScheduleAdded,
     ScheduleFired,
     ScheduleId,
@@ -535,6 +536,12 @@ SMALL_LOGS = {
         [ScheduleAdded(schedule(n), "fib", Source.API, DAILY, AT) for n in (1, 2)],
         [ScheduleSkipped(schedule(n), AT, AT, 1, SkipReason.REFUSED, AT + 86_400_000) for n in (1, 2)],
         [MakeUpGivenUp(schedule(1), AT, "fib")],
+    ],
+    "former-zone": [
+        *FOUNDING,
+        [LevelRaised(10), ScheduleAdded(schedule(1), "fib", Source.API, Plan("@daily", "Asia/Tokyo"), AT)],
+        [ScheduleSkipped(schedule(1), AT, AT, 1, SkipReason.NO_LEADER, AT + 86_400_000)],
+        [ScheduleAdded(schedule(1), "fib", Source.API, Plan("@daily", "UTC"), AT + 86_400_000, replaces=True)],
     ],
     "requested-times": [
         *FOUNDING,

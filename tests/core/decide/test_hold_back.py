@@ -3,7 +3,6 @@
 import pytest
 
 from slimjobs.core.decide.recovery import PAUSE_NOTE, hold_back
-from slimjobs.core.decide.schedules.waiting import blocked_instant
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset, ClusterFounded, DefinitionDeclared, LevelRaised
@@ -99,7 +98,7 @@ def test_blocked_instant_is_not_made_up_for():
     plan = schedules.Plan("0 * * * *", "UTC", concurrency=schedules.ConcurrencyPolicy.FORBID, catches_up=True)
     added = schedules.ScheduleAdded(ID, "idle", Source.ANNOTATION, plan, NOON, NOON - HOUR)
     state = cluster(added, schedules.ScheduleSkipped(ID, NOON, NOON, 1, schedules.SkipReason.OVERLAP, NOON + HOUR))
-    assert blocked_instant(state.schedules.by_id[ID]) == NOON
+    assert state.schedules.by_id[ID].blocked_instant == NOON
     recover_at(state, NOON + 1)
     schedule = state.schedules.by_id[ID]
-    assert (blocked_instant(schedule), schedule.next_due, schedule.last_fired) == (None, NOON + HOUR, NOON - HOUR)
+    assert (schedule.blocked_instant, schedule.next_due, schedule.last_fired) == (None, NOON + HOUR, NOON - HOUR)

@@ -109,6 +109,21 @@ def test_command_keeps_the_time_after_an_edit_of_the_input():
     assert ends_by_next_success(scene)["RunFailed"]["Remedy"] == expected
 
 
+def test_after_a_move_the_remedy_is_the_command_that_checks_the_whole_day():
+    scene, [run] = after_outage(1)
+    scene.fail(run)
+    scene.declare([plan("1 1 * * *")])
+    assert "run --from 2023-11-15 --to 2023-11-15" in ends_by_next_success(scene)["RunFailed"]["Remedy"]
+
+
+def test_callers_make_up_counts_also_in_a_schedule_that_catches_up():
+    scene = AlertScene([replace(DAILY, catches_up=True)], {"dump": WIDE})
+    scene.outage(DAY)
+    scene.wait(5 * MINUTE)
+    scene.fail(make_up(scene, 0))
+    assert ends_by_next_success(scene)["RunFailed"]["Outcome"] == "Closed"
+
+
 def test_level_9_keeps_its_rule():
     scene, [run] = after_outage(1, event_level=9)
     scene.fail(run)

@@ -12,7 +12,6 @@ from typing import Final
 from slimjobs.core.decide.runs.follow_ups import due_follow_ups
 from slimjobs.core.decide.schedules.management import Calendar, next_instant
 from slimjobs.core.decide.schedules.restore import skip_until_restore
-from slimjobs.core.decide.schedules.waiting import blocked_instant
 from slimjobs.eventlog.events.archives import ArchiveForgotten
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised, MemberDropped, MemberNamed
 from slimjobs.eventlog.events.definitions import Source
@@ -99,7 +98,7 @@ def _past_instants(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[
         yield ScheduleRetimed(schedule.schedule, due, schedule.job)
     if due != NEVER and due <= at:
         yield skip_until_restore(schedule.schedule, schedule.job, timetable, due, at)
-    elif blocked_instant(schedule) is not None:
+    elif schedule.blocked_instant is not None:
         # The old cluster may have made up for the blocked instant. Adding the schedule again clears that instant.
         progress = schedule.last_fired, schedule.paused_since, schedule.unfinished, schedule.author
         yield ScheduleAdded(

@@ -20,7 +20,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from slimjobs.core.configuration.cron import Timetable
-from slimjobs.core.configuration.cron.passed_over import counterpart, period_days
+from slimjobs.core.configuration.cron.passed_over import counterpart
 from slimjobs.core.work.period import Period, timetable_of
 from slimjobs.core.work.schedule_past import Doubt, Recurrence, SchedulePast, Span
 
@@ -157,13 +157,12 @@ class DueTimes:
         Otherwise a move would make all earlier work look missed. `around` has those former times.
         """
         present = self._schedule.present.recurrence
-        days = period_days(timetable_of(present).expression)
         taken: set[int] = set()
         if len(self._recurrences) > 1:
             for former in {*self.in_period(around, Counter()), *filter(None, map(self.time_at, self._with_runs))}:
                 if former.recurrence != present:
-                    has_common_period = days and days == period_days(timetable_of(former.recurrence).expression)
-                    taken.update([former.instant] if has_common_period else nearest(neighbours, former.instant))
+                    other = counterpart(former.instant, timetable_of(former.recurrence), timetable_of(present))
+                    taken.update(nearest(neighbours, former.instant) if other is None else [former.instant])
         for instant in instants:
             time = DueTime(instant, present)
             if self._has_run(time) or self._counts(time):

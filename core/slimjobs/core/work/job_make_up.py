@@ -50,7 +50,8 @@ def make_up_job(service: JobService, plan: JobPlan) -> Iterator[tuple[OpenTime, 
         plan = plan.renew()
         renewed = {(each, time.planned.instant): time for time in plan.open_times for each in time.schedule.ids()}
         for old in outdated:
-            time = renewed.get((old.schedule.id, old.planned.instant))
+            instant = plan.replacements.get((old.schedule.id, old.planned.instant), old.planned.instant)
+            time = renewed.pop((old.schedule.id, instant), None)
             if time is None:
                 yield old, _outcome_after(news.changes[old.schedule.id])
             elif time.planned.needs_run:

@@ -67,6 +67,8 @@ class JobPlan:
     open_times: list[OpenTime] = field(default_factory=list)
     """The times without a success, oldest first. The plan for one schedule also has those with a success."""
     left_out: Counter[LeftOut] = field(default_factory=Counter)
+    replacements: dict[tuple[str, int], int] = field(default_factory=dict)
+    """For each time that was left out as `MOVED`, by its schedule's ids: the instant that has replaced it."""
     unreadable: dict[str, str] = field(default_factory=dict)
     """The schedules whose times this program cannot compute, each with the reason."""
     policies: set[str] = field(default_factory=set)
@@ -114,6 +116,7 @@ def plan_schedule(service: JobService, first: date, last: date) -> JobPlan:
     [schedule] = planner.listed
     if not planner.can_read(schedule):
         return plan
+    period = period.narrowed_to(schedule.present.bounds)
     instants, neighbours = _present_instants(schedule.present, period)
     around = period.widened(period_days(timetable_of(schedule.present.recurrence).expression) or 1)
     plan.since = min([around.since, *neighbours])
@@ -262,6 +265,7 @@ class _Planner:
                 yield judged
                 continue
             self._plan.left_out[LeftOut.MOVED] += 1
+            self._plan.replacements |= {(each, time.instant): replacement.instant for each in schedule.ids()}
             if replacement not in selected and replacement.instant <= self._period.now:
                 selected.add(replacement)
                 waiting.append(replacement)

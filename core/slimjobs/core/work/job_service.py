@@ -66,7 +66,7 @@ class JobService(Protocol):
         """The outcomes that a schedule remembers, and the times that it owes."""
 
     def is_any_queued(self, runs: Sequence[str]) -> bool:
-        """Whether one of these runs, or one of their items, takes a place in the queue."""
+        """Whether one of these runs, of their items or of their tries takes a place in the queue."""
 
     def send(self, orders: Sequence[RunOrder], *, leaves_room: bool) -> Iterator[tuple[RunOrder, OrderResult]]:
         """Request these runs, in any order. Each gets a result, unless an error that concerns all of them is raised.

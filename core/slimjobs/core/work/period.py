@@ -15,6 +15,7 @@ from slimjobs.core.work.schedule_past import Bounds, Recurrence, Span
 
 MAX_TIMES: Final = 1_000_000
 _LARGEST_OFFSET_MS: Final = 15 * 3_600_000
+_LARGEST_SHIFT: Final = timedelta(days=2)
 _BEFORE_ALL: Final = -1
 
 
@@ -56,6 +57,13 @@ class Period:
 
     def widened(self, days: int) -> Period:
         return Period(self._first - timedelta(days=days), self._last + timedelta(days=days), self.now)
+
+    def narrowed_to(self, bounds: Bounds) -> Period:
+        """Without the days that are outside these bounds in every zone."""
+        start, end = (None if bound is None else date.fromisoformat(bound[:10]) for bound in bounds)
+        first = self._first if start is None else max(self._first, min(start, self._last) - _LARGEST_SHIFT)
+        last = self._last if end is None else min(self._last, min(end, self._last) + _LARGEST_SHIFT)
+        return Period(first, max(first, last), self.now)
 
     def extent(self, zone: tzinfo) -> tuple[int, int]:
         """Its first and its last past millisecond in this zone."""

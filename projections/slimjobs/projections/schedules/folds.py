@@ -113,10 +113,11 @@ def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     schedule, late_ms = state.schedules.by_id[event.schedule], state.at - event.instant
     for run in event.replaced:
         state.schedules.record_replacement(schedule, run)
+    is_by_leader = event.was_refused or event.instant == schedule.blocked_instant
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
     claim = Claim.REFUSED if event.was_refused else Claim.REPEAT
     work.mark_pending(state, event.schedule, Pending(event.instant, claim, event.run))
-    if event.after_failure or not (event.was_refused or schedule.plan.catches_up):  # it is not the leader's
+    if not is_by_leader:
         note_requested(state, event.run)
     tracks_runs = schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
     if schedule.plan.catches_up or (event.was_refused and tracks_runs):

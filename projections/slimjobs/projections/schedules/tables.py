@@ -103,6 +103,12 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
         return self.next_due == NEVER and self.plan.not_after is not None
 
     @property
+    def blocked_instant(self) -> int | None:
+        """The latest instant of a schedule that catches up, if it was skipped because an earlier run was active."""
+        row = next(self.rows(), None) if self.plan.catches_up else None
+        return row.last if row is not None and row.outcome is LedgerOutcome.OVERLAP else None
+
+    @property
     def latest_outcome(self) -> LedgerOutcome | None:
         """What happened at the latest instant; None if the ledger does not have it."""
         return ledger.latest(self.ledger)[0]

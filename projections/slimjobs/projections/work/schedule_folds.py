@@ -19,7 +19,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.work import intended, last_outcomes
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcomes import WORK_LEVEL
-from slimjobs.projections.work.owed import Cause, Claim, Pending, Unmet
+from slimjobs.projections.work.owed import FORMER_ZONES_LEVEL, Cause, Claim, Pending, Unmet
 
 
 def mark_pending(state: State, schedule_id: ScheduleId, pending: Pending) -> None:
@@ -104,6 +104,8 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
     if owed is not None and former.plan.time_zone != event.plan.time_zone:  # the times keep their former dates
         instants = [each.instant for each in owed.pending()] + [each.instant for each in owed.unmet()]
         note_incident(state, former, min(instants), max(instants))
+        if state.level >= FORMER_ZONES_LEVEL:
+            owed.note_former_zone(max(instants), former.plan.time_zone)
     if owed is not None and input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
         state.undone.mark_outdated(event.job, event.schedule)

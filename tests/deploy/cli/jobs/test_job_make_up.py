@@ -303,18 +303,38 @@ def test_command_repeats_each_read_that_gets_503(app, name):
     assert app.served() == [("acme", 1), ("acme", 2)]
 
 
-@pytest.mark.parametrize(("line", "days"), [(-2, [1]), (-1, [1, 2, 3])])
-def test_last_lines_say_how_to_run_cancelled_times(app, line, days):
+def test_waiting_tries_of_the_commands_own_runs_are_no_other_work(start, monkeypatch):
+    requeue = {"Times": 3, "DelaySeconds": HOUR}
+    app = start(settings={"SlimFaas__MaxQueuedJobs": 20}, NumberParallelJob=1, BackoffLimit=None, Requeue=requeue)
+    for number in range(20):
+        app.subscribe(f"customer-{number}")
+    app.outage(7 * HOUR)
+    app.simulation.job("report", exit_codes=[1])
+    lengths = []
+
+    def sleep(_):
+        app.advance(HOUR / 2)
+        lengths.append(len(list(app.client.runs(status="Queued"))))
+        if len(lengths) == 4:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(job_make_up_requests, "time", SimpleNamespace(sleep=sleep))
+    app.make_up(code=130)
+    assert max(lengths) == 10 + 1  # one run had the slot while the command filled its half
+
+
+@pytest.mark.parametrize("end", ["cancel", "delete"])
+def test_last_lines_say_how_to_run_cancelled_times(app, end):
     app.subscribe("acme")
     app.outage(3 * DAY)
     app.client.pause_queue("report")
     app.make_up(last=3)
     for run in list(app.client.runs()):
-        app.client.cancel(run)
+        getattr(app.client, end)(run)
     app.client.resume_queue("report")
-    advice = app.make_up(last=3).err.splitlines()[line].rpartition(": slimjobs ")[2]
-    app.command(advice + (" --yes" if len(days) > 1 else ""))
-    assert app.served() == [("acme", day) for day in days]
+    for advice in app.make_up(last=3).err.splitlines()[-3:]:
+        app.command(advice.rpartition(" slimjobs ")[2])
+    assert app.served() == [("acme", day) for day in (1, 2, 3)]
 
 
 @pytest.mark.parametrize("has_failed", [False, True])

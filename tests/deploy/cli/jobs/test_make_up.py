@@ -83,7 +83,7 @@ def test_only_missed_and_failed_times_run_and_a_repetition_runs_nothing(service,
     assert states(command(f"{days(schedule, 8)} --dry-run --json")) == [(each, False) for each in expected]
     out, err = command(f"{days(schedule, 8)} --yes")
     assert "ignore ConcurrencyPolicy Forbid" in err
-    assert "slimjobs: 3 runs queued\nslimjobs: to run a cancelled time anyway" in err
+    assert "slimjobs: 3 runs queued\nslimjobs: to run the cancelled times anyway" in err
     missed, retry, _ = client.runs(job="report", limit=3)
     assert retry.retry_of == failed_again.id
     assert f"2029-11-05T03:00+00:00  missed  queued as {missed.ref}\n2029-11-06T03:00+00:00  cancelled" in out

@@ -1,10 +1,14 @@
 """Both forms of the make-up command, and `--for`, after a schedule's times were edited. 2030-01-01 is a Tuesday."""
 
 import json
+from datetime import date
 
 import pytest
 
 from slimjobs.client import RequestRefused
+from slimjobs.core.work.job_make_up import make_up_job
+from slimjobs.core.work.job_plan import plan_job
+from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob
 from tests.deploy.cli.support.customers import DAY, HOUR, configuration, starting_services
 
 pytestmark = pytest.mark.slow
@@ -60,6 +64,7 @@ def test_old_time_is_left_out_until_the_new_one_fails_and_then_only_that_is_made
     app.subscribe("acme", "0 6 * * FRI")
     assert make_up(app, name, 1, 1) == []
     assert "left out 1 time that a move has replaced" in app.printed.err
+    assert app.printed.err.endswith("slimjobs dismiss report\n")
     app.fail("acme")
     app.advance(3 * DAY)
     app.fail()
@@ -114,6 +119,54 @@ def test_made_up_passed_over_time_does_not_replace_the_time_of_a_later_move(star
     app.outage(10 * HOUR)
     assert make_up(app, name, 1, 1) == ["01T18:00+00:00 missed"]
     app.command("status")
+
+
+def test_owed_time_keeps_its_date_for_a_caller_that_names_no_former_plan(start):
+    app = start()
+    app.subscribe("acme", "0 18 * * *", **WEST)
+    app.outage(DAY + 9 * HOUR)
+    for zone in ("Europe/Paris", "Europe/London"):
+        app.subscribe("acme", "0 18 * * *", TimeZone=zone, NotAfter="2030-01-01")
+    app.command("status", code=1)
+    app.client.request("POST", "/job-schedules/report/acme/run?for=2030-01-02T02:00Z")
+    assert dates(app) == [1]
+
+
+@both_forms
+def test_move_to_other_weekdays_repeats_no_work(start, name):
+    app = start()
+    app.subscribe("acme", "0 6 * * TUE,FRI")
+    app.advance(6 * DAY)
+    app.subscribe("acme", "0 6 * * WED,SAT")
+    assert make_up(app, name, 1, 6) == []
+
+
+def test_time_that_replaces_a_planned_one_meanwhile_is_made_up(start):
+    app = start()
+    app.subscribe("acme")
+    app.outage(7 * HOUR)
+    job = RemoteJob(app.client, "report", {})
+    plan = plan_job(job, date(2030, 1, 1), date(2030, 1, 1))
+    app.subscribe("acme", "0 9 * * *")
+    app.outage(3 * HOUR)
+    list(make_up_job(job, plan))
+    assert dates(app) == [1]
+    app.command("status")
+
+
+def test_long_period_costs_only_the_times_within_the_bounds(start):
+    app = start()
+    app.subscribe("acme", "* * * * *", NotBefore="2029-12-31T23:58Z", NotAfter="2029-12-31")
+    assert "2 missed" in app.command("schedule run report/acme --from 2020-01-01 --to 2040-01-01 --dry-run").err
+
+
+def test_for_does_not_repeat_a_success_from_before_a_declared_move(start):
+    app = start([{"Schedule": "0 6 * * *"}])
+    app.advance(2 * DAY)
+    app.simulation.reload(configuration([{"Schedule": "0 9 * * *"}]))
+    [schedule] = app.client.schedules("report")
+    assert "has a run already" in app.command(f"schedule run report/{schedule.id} --for 2030-01-01T06:00", code=2).err
+    assert dates(app) == [1, 2]
 
 
 def test_days_from_before_the_addition_are_not_repeated_after_a_move(start):

@@ -16,6 +16,7 @@ from slimjobs.core.configuration.cron.passed_over import passed_over_time
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp, Plan, ScheduleAdded
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.refusals import is_notification_deferred
 
 PASSED_OVER_LEVEL: Final = 9
@@ -35,10 +36,14 @@ def with_past_times(
     if edited.plan.timing == former.plan.timing:
         return replace(edited, passed_over=former.passed_over)
     timetable = calendar(edited.plan)
+    # A bound may be a day, and an owed time has the date of the zone in which it was due.
+    zones = {former.plan.time_zone, *(zone for _, zone in state.owed.by_id.get(former.schedule, Owed()).former_zones)}
+    in_zones = [calendar(replace(edited.plan, time_zone=zone)) for zone in sorted(zones)]
     if edited.plan.not_before is not None:
-        edited = replace(edited, owed_from=timetable.first_ms)
+        edited = replace(edited, owed_from=min(each.first_ms for each in in_zones))
     if edited.plan.not_after is not None:
-        edited = replace(edited, owed_until=_last_time_until(state, former, calendar, timetable.last_ms, at))
+        end = max(each.last_ms for each in in_zones)
+        edited = replace(edited, owed_until=_last_time_until(state, former, calendar, end, at))
     if is_paused or state.level < PASSED_OVER_LEVEL:
         return edited
     passed_over = passed_over_time(

@@ -7,8 +7,8 @@
     owed, and no retry can settle it                    a new run, even if it fired or an edit has removed it
     the caller names its latest run, which has failed   a new run, which has the schedule's present input
 
-The state has only a schedule's present plan. For an instant from before an edit, the caller names the expression and
-the zone of that time. They decide whether it is an instant, and which date its run gets.
+The state has only a schedule's present plan, and the zones of its owed times. For another instant from before an edit,
+the caller names the former expression and zone. They decide whether it is an instant, and which date its run gets.
 
 A schedule remembers only a limited number of outcomes, and many requests in a row push out the earlier ones. So each
 instant that was made up for is also recorded as an idempotency key, together with the failed run if one was named.
@@ -65,11 +65,12 @@ def decide_make_up(
     request = command.schedule + instant.to_bytes(8) + (command.instead_of or b"")
     digest = hashlib.blake2b(request, digest_size=DIGEST_BYTES).digest()
     key = IdempotencyKey(digest, digest)
-    expression, zone = command.recurrence or schedule.plan.recurrence
+    unmet = _unmet_without_other_remedy(state, schedule, instant, kept_since)
+    owed_in = None if unmet is None else state.owed.by_id[command.schedule].former_zone(instant)
+    expression, zone = command.recurrence or (schedule.plan.expression, owed_in or schedule.plan.time_zone)
     plan = replace(schedule.plan, expression=expression, time_zone=zone)
     timetable = calendar(plan)
     remembered, decision = previous_result(state, key, at), previous_outcome(state, trigger, at)
-    unmet = _unmet_without_other_remedy(state, schedule, instant, kept_since)
     if decision is None and isinstance(remembered, bytes):
         decision = _earlier_run(state, schedule, instant, remembered)
     elif decision is None and command.instead_of is not None:
@@ -141,21 +142,26 @@ def _invalid_instant(plan: Plan, timetable: Timetable, instant: int, at: int) ->
         bound = f"NotBefore {plan.not_before}" if instant < timetable.first_ms else f"NotAfter {plan.not_after}"
         return Invalid((FieldError("", f"{utc_seconds(instant)} was never due: the schedule has {bound}"),))
     detail = f"'for' must be an instant of '{plan.expression}' in {plan.time_zone}"
-    nearest = _nearest_of_day(timetable, instant)
-    if nearest is not None:
-        local = utc_datetime(nearest).astimezone(timetable.zone)
-        detail += f"; the nearest on that day is {local.isoformat(timespec='minutes')}"
+    candidates = filter(None, (_nearest_of_day(timetable, meant) for meant in _meant_times(timetable, instant)))
+    local = (utc_datetime(each).astimezone(timetable.zone).isoformat(timespec="minutes") for each in candidates)
+    if nearest := ", or on the day in UTC ".join(local):
+        detail += f"; the nearest on that day is {nearest}"
     elif following is not None:
         detail += f"; that day has none, and the first after {utc_seconds(instant)} is {utc_seconds(following)}"
     return Invalid((FieldError("", detail),))
 
 
-def _nearest_of_day(timetable: Timetable, wrong: int) -> int | None:
-    """The instant that a caller has probably meant; None if that day has none in the schedule's zone."""
-    # A time without an offset is read as UTC, and so is a bare day. In the schedule's zone, that may be another day.
-    meant = utc_datetime(wrong).replace(tzinfo=timetable.zone)
-    if meant.time() != time() and not timetable.has(_ms(meant)):
-        meant = utc_datetime(wrong).astimezone(timetable.zone)
+def _meant_times(timetable: Timetable, wrong: int) -> list[datetime]:
+    """The local times that a caller may have meant. A time without an offset is read as UTC, and so is a bare day."""
+    as_given = utc_datetime(wrong).astimezone(timetable.zone)
+    without_offset = utc_datetime(wrong).replace(tzinfo=timetable.zone)
+    if timetable.has(_ms(without_offset)):
+        return [without_offset]
+    may_be_other_day = without_offset.time() == time() and without_offset.date() != as_given.date()
+    return [as_given, without_offset] if may_be_other_day else [as_given]
+
+
+def _nearest_of_day(timetable: Timetable, meant: datetime) -> int | None:
     first = timetable.next_after(_ms(meant - timedelta(days=1)))
     if first is None:
         return None

@@ -16,7 +16,6 @@ from typing import NamedTuple
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.schedules.firing import is_too_late
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp
-from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.refusals import awaits_make_up, is_notification_deferred
@@ -31,23 +30,17 @@ class WaitingTime(NamedTuple):
 def may_wait(schedule: Schedule, at: int) -> bool:
     """A fast test that is true for every schedule with a `waiting_time`, and for few others."""
     is_in_time = schedule.missed_at != NEVER and not is_too_late(schedule, schedule.missed_at, at)
-    return is_in_time or blocked_instant(schedule) is not None
+    return is_in_time or schedule.blocked_instant is not None
 
 
 def waiting_time(state: State, schedule: Schedule, at: int) -> WaitingTime | None:
     """The time of this schedule that waits for its run."""
     was_refused = awaits_make_up(state, schedule)
-    instant = schedule.missed_at if was_refused else blocked_instant(schedule)
+    instant = schedule.missed_at if was_refused else schedule.blocked_instant
     if instant is None or instant > at or schedule.is_paused or is_too_late(schedule, instant, at):
         return None
     is_superseded = NEVER != schedule.next_due <= at
     return None if is_superseded else WaitingTime(instant, was_refused)
-
-
-def blocked_instant(schedule: Schedule) -> int | None:
-    """The latest instant of a schedule that catches up, if it was skipped because an earlier run was active."""
-    row = next(schedule.rows(), None) if schedule.plan.catches_up else None
-    return row.last if row is not None and row.outcome is LedgerOutcome.OVERLAP else None
 
 
 def give_up(state: State, schedule: Schedule) -> tuple[MakeUpGivenUp, ...]:

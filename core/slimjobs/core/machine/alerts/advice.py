@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
+from slimjobs.core.configuration.cron import Timetable, is_time_zone, parse_cron
 from slimjobs.core.machine.attention.remedies import make_up
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.notifications.undone import Undone, UndoneList
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 MAX_COMMANDS: Final = 3
@@ -35,9 +37,11 @@ def for_undone(state: State, job: str, work: UndoneList, undone: list[Undone], k
 
 
 def _command(state: State, undone: Undone, is_kept: bool) -> str:
-    if (run := undone.next_run or undone.run) is not None and is_kept and not undone.is_outdated:
+    run = undone.next_run or undone.run
+    schedule = None if undone.schedule is None else state.schedules.by_id.get(undone.schedule)
+    if run is not None and is_kept and not undone.is_outdated and not _has_moved(undone, schedule):
         return f"slimjobs retry {undone.job}/{run_id_text(run)}"
-    if undone.schedule is None or (schedule := state.schedules.by_id.get(undone.schedule)) is None:
+    if undone.schedule is None or schedule is None:
         return f"slimjobs run {undone.job}"
     target = f"{schedule.job}/{schedule_id_text(undone.schedule)}"
     if undone.requested_date:
@@ -46,6 +50,13 @@ def _command(state: State, undone: Undone, is_kept: bool) -> str:
     if undone.scheduled_at is not None and (undone.run is None or state.owed.latest_unmet(undone.schedule)):
         return make_up(schedule, undone.scheduled_at)
     return f"slimjobs schedule run {target}"
+
+
+def _has_moved(undone: Undone, schedule: Schedule | None) -> bool:
+    """Whether the schedule no longer has this requested time. Its new time may then have done that day's work."""
+    if schedule is None or not undone.requested_date or not is_time_zone(schedule.plan.time_zone):
+        return False
+    return not Timetable(parse_cron(schedule.plan.expression), schedule.plan.time_zone).has(undone.scheduled_at or 0)
 
 
 def for_removed_job(undone: Undone) -> str:

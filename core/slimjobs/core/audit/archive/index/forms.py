@@ -103,7 +103,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters "
     "aliases",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
-    "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification",
+    "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification former_zones",
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "

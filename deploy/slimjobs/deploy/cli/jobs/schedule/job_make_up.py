@@ -53,7 +53,7 @@ def make_up_for_job(job: RemoteJob, first: date, last: date, *, dry_run: bool, y
     for time in listed:
         _print(time, None, as_json)
     print_warning(f"{counted(needed)} would be queued" if dry_run else f"{counted(queued)} queued")
-    make_up.finish(listed, list(_problems(job, plan, listed, refused)))
+    make_up.finish(job.job, plan, listed, list(_problems(job, plan, listed, refused)))
 
 
 def _check_caller(job: RemoteJob, dry_run: bool) -> None:
@@ -79,7 +79,8 @@ def _plan(job: RemoteJob, first: date, last: date) -> JobPlan:
 def _totals(job: RemoteJob, plan: JobPlan) -> Iterator[str]:
     states = Counter(time.planned.state for time in plan.open_times)
     states[PieceOutcome.SUCCEEDED] = plan.succeeded
-    totals = make_up.summary(states) if states.total() else "no time of the period was due"
+    nothing = "no time of the period needs a run" if plan.replacements else "no time of the period was due"
+    totals = make_up.summary(states) if states.total() else nothing
     yield f"{counted(plan.selected, 'schedule')}, {totals}"
     counts = plan.left_out.copy()
     if job.parameters:  # the history cannot tell which of the removed schedules had these values

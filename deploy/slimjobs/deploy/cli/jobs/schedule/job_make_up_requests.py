@@ -118,8 +118,12 @@ class RemoteJob:
         return fires
 
     def is_any_queued(self, runs: Sequence[str]) -> bool:
-        rows = self._client.request("GET", with_query("/runs", {"id": ",".join(runs)})).body if runs else []
-        return any(row["Status"] == "Queued" or (row.get("Progress") or {}).get("Queued") for row in rows)
+        while runs:
+            rows = self._client.request("GET", with_query("/runs", {"id": ",".join(runs)})).body
+            if any(row["Status"] == "Queued" or (row.get("Progress") or {}).get("Queued") for row in rows):
+                return True
+            runs = [row["RequeuedAs"] for row in rows if row.get("RequeuedAs")]
+        return False
 
     def send(self, orders: Sequence[RunOrder], *, leaves_room: bool) -> Iterator[tuple[RunOrder, OrderResult]]:
         """After a full queue or an error, the remaining orders are not sent. All results come before the error."""

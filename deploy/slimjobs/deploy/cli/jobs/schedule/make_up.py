@@ -24,7 +24,6 @@ from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteJob, Re
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, printable
-from slimjobs.eventlog.utc import utc_seconds
 
 DOUBTS: Final = {
     Doubt.LOST_OUTCOME: "the outcome of the run was lost",
@@ -34,6 +33,7 @@ DOUBTS: Final = {
     Doubt.REMOVED: "a schedule that was edited or removed has a run at a nearby time",
     Doubt.FORMER_TIMES: "the schedule's times were changed afterwards, and former times need event level 10",
 }
+MAX_ADVISED_RUNS: Final = 10
 MOVED: Final = " that a move has replaced with another time of the same day, week or month"
 
 
@@ -80,29 +80,29 @@ def make_up_period(
         elif not _is_own_success(time):
             print_line(printable("  ".join(_words(time, outcome))))
     print_warning(f"{counted(needed)} would be queued" if dry_run else f"{counted(queued)} queued")
-    finish(listed, list(_problems(schedule, listed, refused)))
+    finish(schedule.job, plan, listed, list(_problems(schedule, listed, refused)))
 
 
-def finish(times: Sequence[OpenTime], problems: Sequence[str]) -> None:
-    """Say how to go on with cancelled and unknown times. Raises `CommandError` with 1 if there are problems."""
-    advice = list(_advice(times))
+def finish(job: str, plan: JobPlan, times: Sequence[OpenTime], problems: Sequence[str]) -> None:
+    """Say how to go on with the times that got no run. Raises `CommandError` with 1 if there are problems."""
+    advice = list(_advice(job, plan, times))
     if problems:
         raise CommandError(ExitCode.FAILED, *problems, *advice)
     for line in advice:
         print_warning(line)
 
 
-def _advice(times: Sequence[OpenTime]) -> Iterator[str]:
-    job = times[0].schedule.job if times else ""
-    planned = [time.planned for time in times]
-    cancelled = [run for _, state, run in planned if run is not None and state is PieceOutcome.CANCELLED]
-    if cancelled:
-        yield f"to run a cancelled time anyway, retry its run: slimjobs retry {job}/{cancelled[0].id}"
-    if len(cancelled) > 1:
-        since = utc_seconds(min(run.ended_at for run in cancelled))
-        command = f"slimjobs retry {job} --reason Cancelled --since {since}"
-        yield f"to retry every run of the job that was cancelled since the first of them: {command}"
-    if any(time.doubt is not None for time in times):
+def _advice(job: str, plan: JobPlan, times: Sequence[OpenTime]) -> Iterator[str]:
+    planned = (time.planned for time in times)
+    cancelled = [run.id for _, state, run in planned if run is not None and state is PieceOutcome.CANCELLED]
+    if cancelled:  # `retry --reason Cancelled` would take other runs too, and no deleted ones
+        yield "to run the cancelled times anyway, with the input that they had, retry their runs:"
+        yield from (f"  slimjobs retry {job}/{run}" for run in cancelled[:MAX_ADVISED_RUNS])
+    if len(cancelled) > MAX_ADVISED_RUNS:
+        yield f"  and {len(cancelled) - MAX_ADVISED_RUNS:,} more; with --json, each cancelled time has its run as Id"
+    if plan.replacements:
+        yield "if `status` still reports a replaced time, the next success of its schedule ends that"
+    if plan.replacements or any(time.doubt is not None for time in times):
         yield f"to end the job's faults without that work: slimjobs dismiss {job}"
 
 

@@ -6,14 +6,19 @@ the history still has the former zone, so the command reads it there and passes 
 
 from __future__ import annotations
 
+from typing import Final
 from zoneinfo import ZoneInfoNotFoundError
+
+import click
 
 from slimjobs.client import Client, RequestRefused, ServerTooOld, UnexpectedServer
 from slimjobs.client.schedule_arguments import schedule_path
 from slimjobs.client.transport import ClientResponse
 from slimjobs.core.configuration.cron import CronError
 from slimjobs.core.work.job_plan import PAGE_ROWS
+from slimjobs.core.work.make_up import runs_of_schedules
 from slimjobs.core.work.period import timetable_of
+from slimjobs.core.work.pieces import PieceOutcome
 from slimjobs.core.work.schedule_past import Recurrence, SchedulePast, undo_changes
 from slimjobs.deploy.cli.client import print_warning
 from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import (
@@ -23,6 +28,8 @@ from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import (
     unsupported_parameters,
 )
 from slimjobs.deploy.exits import CommandError
+
+_DONE: Final = (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED)
 
 
 def make_up_time(client: Client, job: str, schedule: str, instant: int) -> ClientResponse:
@@ -57,4 +64,10 @@ def _former_plan(service: RemoteSchedule, instant: int) -> tuple[Recurrence | No
     present = timetable_of(schedule.present.recurrence)
     if not former.has(instant):
         return None if present.has(instant) else span.recurrence, False
+    if schedule.former_ids and not present.has(instant):  # under its new id, the service remembers no earlier run
+        for _, run in runs_of_schedules([schedule], service.runs(instant, PAGE_ROWS)):
+            if run.instant == instant and run.schedule != schedule.id and run.state in _DONE:
+                raise click.UsageError(
+                    f"That time has a run already; `slimjobs retry {schedule.job}/{run.id}` repeats it."
+                )
     return span.recurrence, former.date_of(instant) != present.date_of(instant)

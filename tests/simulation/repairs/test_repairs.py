@@ -6,7 +6,7 @@ import pytest
 
 from tests.simulation.repairs.run import Repairs
 
-SEEDS = (0, 1, 2, 3, 5, 14)
+SEEDS = (0, 1, 2, 3, 5, 14, 1104)
 EDITED = ("expression", "zone", "last_day", "address")
 CASES = {
     *("outage", "failures", "refusals", "hanging runs", "wrong addresses"),

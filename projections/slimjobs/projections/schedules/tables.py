@@ -39,6 +39,8 @@ _MISSED: Final = frozenset(
     {schedules.SkipReason.NO_LEADER, schedules.SkipReason.DEADLINE, schedules.SkipReason.REFUSED}
 )
 _NO_OVERRIDES: Final = Overrides()
+FORMER_ZONES_LEVEL: Final = 10
+MAX_FORMER_ZONES: Final = 4
 _NO_DEFAULTS: Final = Definition()
 
 
@@ -49,6 +51,7 @@ _NO_DEFAULTS: Final = Definition()
 @added(SKIPS_LEVEL, "missed_at", "was_run_by_hand")
 @added(usual_time.USUAL_TIME_LEVEL, "successes")
 @added(8, "alias")
+@added(FORMER_ZONES_LEVEL, "former_zones")
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
@@ -88,6 +91,12 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     successes: bytes = b""
     """How long its runs take (see `usual_time`)."""
     alias: str = ""
+    former_zones: tuple[tuple[int, str], ...] = ()
+    """For each change of zone while it owed a time, oldest first: the last such time, and the zone before."""
+
+    def zone_of(self, owed_instant: int) -> str:
+        """The zone that gives an owed time its date."""
+        return next((zone for last, zone in self.former_zones if owed_instant <= last), self.plan.time_zone)
 
     @property
     def added_by(self) -> str:
@@ -459,6 +468,7 @@ class Schedules:
         self._due = []
         for schedule in self.by_id.values():
             schedule.added_at, schedule.paused_since = min(schedule.added_at, at), min(schedule.paused_since, at)
+            schedule.former_zones = tuple((min(last, at), zone) for last, zone in schedule.former_zones)
             if schedule.missed_at > at:
                 with self._changing(schedule):
                     schedule.missed_at = NEVER

@@ -38,9 +38,6 @@ ROW_BYTES: Final = 200
 DEFERRED_SKIP_LEVEL: Final = 10
 """From this event level on, webhooks are notified of a refused time only when the leader gives it up."""
 
-FORMER_ZONES_LEVEL: Final = 10
-MAX_FORMER_ZONES: Final = 4
-
 MIN_BACKLOG_LAG_MS: Final = HOUR_MS
 """A schedule has a backlog only if its runs start at least this long after their scheduled times."""
 
@@ -139,7 +136,6 @@ class Lag(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(WORK_LEVEL)
 @added(USUAL_TIME_LEVEL, "lag")
 @added(DEFERRED_SKIP_LEVEL, "skip_notification")
-@added(FORMER_ZONES_LEVEL, "former_zones")
 class Owed(msgspec.Struct, array_like=True, gc=False):
     """The times that one schedule owes."""
 
@@ -155,16 +151,6 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     """None unless the schedule has a backlog."""
     skip_notification: SkipNotification | None = None
     """Belongs to the schedule's last skip. None if its notification was not deferred."""
-    former_zones: tuple[tuple[int, str], ...] = ()
-    """For each change of zone, oldest first: the last time that was owed then, and the zone before the change."""
-
-    def former_zone(self, instant: int) -> str | None:
-        """The zone that gives an owed time its date; None if that is the schedule's present one."""
-        return next((zone for last, zone in self.former_zones if instant <= last), None)
-
-    def note_former_zone(self, last: int, zone: str) -> None:
-        if self.former_zone(last) is None:
-            self.former_zones = (*self.former_zones, (last, zone))[-MAX_FORMER_ZONES:]
 
     def note_lag(self, lag_ms: int, at: int) -> None:
         """Notes the lag of a run that has succeeded at the time `at`."""
@@ -368,7 +354,6 @@ class OwedTable:
             owed.packed_unmet = _pack_unmet(rows)
             owed.last_pause = clamped(owed.last_pause, at)
             owed.lag = None
-            owed.former_zones = tuple((min(last, at), zone) for last, zone in owed.former_zones)
             self.enter(schedule, owed)
             self._drop_if_empty(schedule)
 

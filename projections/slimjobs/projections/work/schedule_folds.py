@@ -14,12 +14,12 @@ from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.schedules.inputs import input_of
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules.tables import FORMER_ZONES_LEVEL, MAX_FORMER_ZONES, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work import intended, last_outcomes
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcomes import WORK_LEVEL
-from slimjobs.projections.work.owed import FORMER_ZONES_LEVEL, Cause, Claim, Pending, Unmet
+from slimjobs.projections.work.owed import Cause, Claim, Pending, Unmet
 
 
 def mark_pending(state: State, schedule_id: ScheduleId, pending: Pending) -> None:
@@ -88,6 +88,7 @@ def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
     successor = state.schedules.by_id[event.schedule]
     state.schedules.set_successes(successor, former.successes)
     state.schedules.set_last_outcome(successor, former.last_outcome)
+    successor.former_zones = former.former_zones
     note_edit(state, former, event)
 
 
@@ -104,8 +105,9 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
     if owed is not None and former.plan.time_zone != event.plan.time_zone:  # the times keep their former dates
         instants = [each.instant for each in owed.pending()] + [each.instant for each in owed.unmet()]
         note_incident(state, former, min(instants), max(instants))
-        if state.level >= FORMER_ZONES_LEVEL:
-            owed.note_former_zone(max(instants), former.plan.time_zone)
+        if state.level >= FORMER_ZONES_LEVEL and all(last < max(instants) for last, _ in former.former_zones):
+            zones = (*former.former_zones, (max(instants), former.plan.time_zone))
+            state.schedules.by_id[event.schedule].former_zones = zones[-MAX_FORMER_ZONES:]
     if owed is not None and input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
         state.undone.mark_outdated(event.job, event.schedule)

@@ -132,6 +132,15 @@ def test_owed_time_keeps_its_date_for_a_caller_that_names_no_former_plan(start):
     assert dates(app) == [1]
 
 
+def test_last_day_stays_owed_after_two_moves(start):
+    app = start()
+    app.subscribe("acme", "0 18 * * *", NotAfter="2030-01-02")
+    app.outage(3 * DAY)
+    for expression in ("0 9 * * *", "0 8 * * *"):
+        app.subscribe("acme", expression, NotAfter="2030-01-02")
+    assert "--for 2030-01-02T18:00" in app.command("status", code=1).out
+
+
 @both_forms
 def test_move_to_other_weekdays_repeats_no_work(start, name):
     app = start()

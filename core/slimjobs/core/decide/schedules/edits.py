@@ -16,7 +16,6 @@ from slimjobs.core.configuration.cron.passed_over import passed_over_time
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp, Plan, ScheduleAdded
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.refusals import is_notification_deferred
 
 PASSED_OVER_LEVEL: Final = 9
@@ -37,7 +36,9 @@ def with_past_times(
         return replace(edited, passed_over=former.passed_over)
     timetable = calendar(edited.plan)
     # A bound may be a day, and an owed time has the date of the zone in which it was due.
-    zones = {former.plan.time_zone, *(zone for _, zone in state.owed.by_id.get(former.schedule, Owed()).former_zones)}
+    owed = state.owed.by_id.get(former.schedule)
+    oldest = at if owed is None else owed.oldest
+    zones = {former.plan.time_zone, *(zone for last, zone in former.former_zones if last >= oldest)}
     in_zones = [calendar(replace(edited.plan, time_zone=zone)) for zone in sorted(zones)]
     if edited.plan.not_before is not None:
         edited = replace(edited, owed_from=min(each.first_ms for each in in_zones))
@@ -72,7 +73,9 @@ def _last_time_until(state: State, former: Schedule, calendar: Callable[[Plan], 
     oldest = former.next_due if owed is None else owed.oldest
     if oldest == NEVER or not oldest <= end < at:
         return end
-    return calendar(former.plan).latest(end, oldest)
+    # A time from before an earlier move is no instant of the former plan.
+    listed = [] if owed is None else [each.instant for each in owed.pending()] + [each.instant for each in owed.unmet()]
+    return max([calendar(former.plan).latest(end, oldest), *(each for each in listed if each <= end)])
 
 
 def _last_run_for(schedule: Schedule) -> int | None:

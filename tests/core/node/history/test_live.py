@@ -2,9 +2,11 @@
 
 import os
 import shutil
+import sqlite3
 import threading
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 
+import msgspec
 import pytest
 import trio
 
@@ -13,6 +15,8 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.node.history import live
 from slimjobs.core.node.history.api import HistoryTimeout, HistoryUnavailable
+from slimjobs.core.node.history.copies.transfer import request_before
+from slimjobs.core.node.history.store import upgrade
 from slimjobs.core.node.history.store.schema import STORE_NAME
 from slimjobs.core.node.history.store.writer import HistoryWriter
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
@@ -148,3 +152,46 @@ async def test_store_is_removed_only_if_the_log_needs_all_of_it(tmp_path, monkey
         assert await count_runs(node) == 4
         [problem] = node.problems()
         assert "dropped its oldest history" in problem
+
+
+async def leave_store_to_upgrade(directory):
+    async with serving(directory) as node:
+        await count_runs(node)
+    with closing(sqlite3.connect(directory / STORE_NAME)) as store, store:
+        meta = msgspec.msgpack.decode(store.execute("SELECT body FROM meta").fetchone()[0])
+        del meta["is_upgraded"]
+        store.execute("UPDATE meta SET body = ?", (msgspec.msgpack.encode(meta),))
+
+
+async def copy_for_peer(node):
+    return await node.history.export_chunk(request_before(2))
+
+
+async def copy_for_backup(node):
+    return [chunk async for chunk in node.history.export_before(2)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("copy", [copy_for_peer, copy_for_backup])
+async def test_copy_waits_for_the_skips_and_successors_of_an_upgrade(tmp_path, monkeypatch, copy):
+    await leave_store_to_upgrade(tmp_path)
+    finished = threading.Event()
+    monkeypatch.setattr(upgrade, "read_log_again", lambda *_: iter(lambda: not finished.is_set(), False))
+    monkeypatch.setattr(live, "CATCH_UP_SECONDS", HANG_SECONDS)
+    async with serving(tmp_path) as node:
+        assert await count_runs(node) == 2
+        with monkeypatch.context() as patched:
+            patched.setattr(live, "CATCH_UP_SECONDS", 0.05)
+            with pytest.raises(HistoryUnavailable, match="after an upgrade"):
+                await copy(node)
+        finished.set()
+        assert await copy(node)
+
+
+@pytest.mark.slow
+async def test_upgrade_that_lacks_space_does_not_prevent_a_backup(tmp_path, monkeypatch):
+    await leave_store_to_upgrade(tmp_path)
+    monkeypatch.setattr(Machine, "space_demand", SpaceDemand(is_tight=True))
+    async with serving(tmp_path) as node:
+        assert await count_runs(node) == 2
+        assert await copy_for_backup(node)

@@ -105,6 +105,7 @@ class LiveHistory:
         self._index = -1
         self._is_rebuilding = self._is_starting = True
         self._is_disposable = False
+        self._is_upgrading = False
         self._generation = 0
         self._damage = ""
         self._failure: Problem | None = None
@@ -248,8 +249,16 @@ class LiveHistory:
         def export(reader: HistoryReader) -> tuple[bytes, bytes | None]:
             return reader.transact(lambda: transfer.export_chunk(reader.tables, reader.progress, request))
 
+        # A copy is made only once, so it would never get the skips and successors that are still to be stored.
+        with trio.move_on_after(CATCH_UP_SECONDS):
+            while self._is_upgrading:
+                await self._advanced.park()
         if self._index < 0:
             raise api.HistoryUnavailable(self._why_behind(self._machine.settled))
+        if self._is_upgrading:
+            raise api.HistoryIncomplete(
+                "This node is still completing its history after an upgrade. Ask another one, or wait."
+            )
         return await self._query(export, ALL_ROWS, 0)
 
     def is_exhausted(self, peer: NodeId) -> bool:
@@ -469,6 +478,7 @@ class LiveHistory:
             raise
         finally:
             self._note_facts(writer)
+            self._is_upgrading = writer.is_upgrading(node)
         return writer.index, has_more
 
     def _open(self, node: NodeState) -> BoundedWriter:

@@ -85,6 +85,11 @@ def _spare_bytes(volume: Volume, reserves: float = 1) -> float:
     return volume.free - volume.allowance - reserves * min(volume.total // RESERVE_SHARE, 4 * SEGMENT_BYTES)
 
 
+def _may_grow(node: NodeState, volume: Volume) -> bool:
+    """Whether there is space for work that can wait."""
+    return not node.is_tight and _spare_bytes(volume) > 0
+
+
 class _Release(NamedTuple):
     """A period of shrinking for the log: its start, the store's size then, and the most bytes to give up."""
 
@@ -131,7 +136,7 @@ class BoundedWriter(HistoryWriter):
             return True
         if not node.demanded_bytes:
             self._keep_ballast(volume)
-        if not node.is_tight and _spare_bytes(volume) > 0:
+        if _may_grow(node, volume):
             if self._add_missing_index() or self._migrator.step(node.level) or self.continue_upgrade():
                 return True
             if self.progress.lacks_space and _spare_bytes(volume, 1.5) > 0:
@@ -143,6 +148,10 @@ class BoundedWriter(HistoryWriter):
                 return True
             self._aged_at = node.now_ms
         return self.make_space()
+
+    def is_upgrading(self, node: NodeState) -> bool:
+        """Whether `continue_upgrade` has steps left, and the space to take them."""
+        return not self._meta.is_upgraded and _may_grow(node, self._log.files.volume())
 
     def _add_missing_index(self) -> bool:
         """Add the name index if it is missing, at most once after each opening. Returns whether it tried."""

@@ -51,3 +51,10 @@ def test_names_of_jobs_programs_and_images_hide_nothing(name, message):
 )
 def test_only_administrators_see_what_may_name_a_secret(message):
     assert [redacted(message, each) for each in (ADMINISTRATOR, OPERATOR, EXTERNAL)] == [message, WITHHELD, WITHHELD]
+
+
+def test_timeout_loses_only_the_cause_that_was_appended():
+    timeout = "DeadlineExceeded: Job was active longer than specified deadline; it never started: "
+    assert redacted(f'{timeout}secret "db" not found', EXTERNAL) == timeout + WITHHELD
+    assert redacted(f"{timeout}Unschedulable", EXTERNAL) == f"{timeout}Unschedulable"
+    assert redacted(f'admission webhook "a" denied the argument {timeout}db', EXTERNAL) == WITHHELD

@@ -139,6 +139,20 @@ def test_more_runs_are_counted_than_the_status_lists(namespace, start):
         assert status_in_terminal(served).stdout.endswith("0 running, 101 not started, 1 queued\n")
 
 
+def test_group_starts_with_its_first_item(start):
+    jobs = {"work": HOMELESS, "sleep": {**JOB, "Command": ["sleep"]}}
+    with start({**jobs, "waiting": {"GroupOf": ["work"]}, "started": {"GroupOf": ["sleep"]}}) as served:
+        served.client.trigger("waiting", items=["a", "b"])
+        served.client.trigger("started", items=["600"])
+        served.until(lambda: served.get("/job/sleep?status=Running"), "an item runs")
+        assert status_in_terminal(served).stdout.endswith("2 running, 2 not started, 1 queued\n")
+        overview = served.get("/jobs/overview")
+    assert [job["Name"] for job in overview["Jobs"] if job["Unstarted"]] == ["waiting", "work"]
+    assert {run["Job"] for run in overview["Started"]} == {"started", "sleep"}
+    assert overview["Totals"]["Unstarted"] == 1
+    assert overview["Totals"]["Started"] == 2
+
+
 def test_failed_mount_is_forgotten_unless_it_is_repeated(namespace, start, clock):
     with start({"work": with_pod(schedulerName="nobody")}) as served:  # the test reports in place of a kubelet
         run = served.trigger("work")
@@ -169,8 +183,8 @@ def test_timeout_says_why_the_run_never_started(start):
     assert "timed out before it started: FailedCreate: Error creating" in shown
 
 
-@pytest.mark.parametrize("queued", [2, 55], ids=["by id", "by filters"])
-def test_advice_gets_the_corrected_job_going(start, clock, queued):
+@pytest.mark.parametrize(("queued", "rounds"), [(2, 1), (51, 2)])
+def test_advice_gets_the_corrected_job_going(start, clock, queued, rounds):
     album = {"GroupOf": ["work"]}
     with start({"work": WITHOUT_ACCOUNT, "album": album}) as served:
         waiting = [served.trigger("work") for _ in range(1 + queued)]
@@ -179,11 +193,8 @@ def test_advice_gets_the_corrected_job_going(start, clock, queued):
         group = served.client.trigger("album", items=["a", "b"]).id
         served.until(lambda: why(served, "work", waiting[0]), "its pod is refused")
     with start({"work": JOB, "album": album}) as served:
-        follow(served, fault_of(served, clock, waiting[0])["Remedy"])
-        for item in served.get(f"/runs?group={group}&status=Pending"):  # filters leave the group for a second round
-            served.until(lambda item=item: why(served, "work", item["Id"]), "its pod is refused")
-            clock.shift(122)
-            served.until(lambda: group in blocked(served).get("work", {}).get("Remedy", ""), "the group is named")
+        fault_of(served, clock, waiting[0])
+        for _ in range(rounds):
             follow(served, blocked(served)["work"]["Remedy"])
         retries = [run for run in served.get("/runs?limit=1000") if run.get("RetryOf") and not run.get("Group")]
         assert sorted(run["RetryOf"] for run in retries) == sorted([*waiting, group])
@@ -191,6 +202,18 @@ def test_advice_gets_the_corrected_job_going(start, clock, queued):
             served.until_status(run["Job"], run["Id"], "Succeeded")
         assert served.row("work", delayed)["Status"] == "Queued"
         assert slimjobs("status", "--url", served.url).returncode == 0
+
+
+def test_refused_retry_ends_the_advice_with_an_error(start, clock, capfd):
+    with start({"work": {**WITHOUT_ACCOUNT, "Parameters": {"A": {"Default": "x"}}}}) as served:
+        runs = [served.trigger("work"), served.trigger("work", Parameters={"A": "y"}), served.trigger("work")]
+    with start({"work": JOB}) as served:
+        remedy = fault_of(served, clock, runs[0])["Remedy"]
+        with pytest.raises(subprocess.CalledProcessError):
+            follow(served, remedy)
+        assert capfd.readouterr().out.endswith(f"{runs[1]} is cancelled\n")
+        assert [served.row("work", run)["Status"] for run in runs] == ["Pending", "Failed", "Queued"]
+        assert "work" in blocked(served)
 
 
 def follow(served, remedy):

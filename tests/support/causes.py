@@ -69,7 +69,7 @@ CASES = [
     Case(
         {**timeout(36_000), "Failure": "DeadlineExceeded: late; it never started: why"}, "timed out before it started"
     ),
-    Case({**timeout(36_000), "Failure": WITHHELD}, "timed out before it started"),
+    Case({**timeout(36_000), "Failure": WITHHELD}, "timed out after 36 s"),
     Case(group(1, 1), "1 of 1 item failed"),
     Case(group(1200, 10_000), "1,200 of 10,000 items failed"),
     Case({"Reason": "ItemsFailed"}, "items failed"),

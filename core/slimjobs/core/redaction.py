@@ -22,6 +22,9 @@ from slimjobs.projections.views import WhyKind
 
 WITHHELD: Final = "the cause is shown to administrators only"
 
+NEVER_STARTED: Final = "; it never started: "
+"""Joins a timeout and its cause. Scripts read the timeout, so the cause is withheld separately."""
+
 _KIND: Final = r"(?:[Ss]ecret|[Cc]onfig[ ]?[Mm]ap|secretproviderclass)s?"
 
 _CONFIDENTIAL: Final = re.compile(
@@ -38,7 +41,10 @@ _CONFIDENTIAL: Final = re.compile(
 
 def redacted(message: str, viewer: Rights) -> str:
     """The message as this caller may see it."""
-    return message if viewer.is_admin or _CONFIDENTIAL.search(message) is None else WITHHELD
+    if viewer.is_admin or _CONFIDENTIAL.search(message) is None:
+        return message
+    timeout, separator, _ = message.partition(NEVER_STARTED)
+    return WITHHELD if _CONFIDENTIAL.search(timeout) else timeout + separator + WITHHELD
 
 
 def wait_detail(kind: WhyKind, detail: str, viewer: Rights) -> str:

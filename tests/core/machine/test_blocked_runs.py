@@ -142,6 +142,18 @@ def test_new_leader_has_the_fault_at_once_and_does_not_repeat_it():
     assert scene.wait(10 * MINUTE) == []
 
 
+def test_new_leader_times_an_unreported_obstacle_itself():
+    scene = PodScene()
+    run = scene.show(scene.trigger(), PULLING)
+    scene.wait(10 * MINUTE)
+    scene.show(run, NO_SECRET)
+    scene.outage(1)
+    assert_silent(scene, 55)
+    assert scene.wait(4 * MINUTE) == []
+    assert scene.faults() == [BLOCKED]
+    assert summaries(scene.wait(20)) == [{"Began": [BLOCKED]}]
+
+
 def test_blocked_job_is_not_listed_as_late_too():
     scene = PodScene(webhooks=(), wakes_when_idle=False)
     scene.show(scene.trigger(), NO_SECRET)
@@ -175,6 +187,8 @@ def test_message_is_shown_to_those_who_may_read_it(status, is_public):
 
 
 REFERENCE = Overrides(environments=(EnvironmentVariable("A", value_from=b'{"secretKeyRef":{"name":"db","key":"a"}}'),))
+RESOURCES = Overrides(resources=Resources(requests={"cpu": "1m"}))
+OVERRIDABLE = replace(JOB, allow_reference_overrides=True, resources=Resources(requests={"cpu": "1"}))
 ARGUMENTS = Overrides(args=("a",))
 
 
@@ -182,7 +196,10 @@ ARGUMENTS = Overrides(args=("a",))
     ("overrides", "status", "visibility", "faults"),
     [
         (REFERENCE, NO_SECRET, Visibility.PUBLIC, []),
-        (Overrides(resources=Resources()), TOO_LARGE, Visibility.PUBLIC, []),
+        (RESOURCES, TOO_LARGE, Visibility.PUBLIC, []),
+        (RESOURCES, DENIED, Visibility.PUBLIC, []),
+        (Overrides(resources=Resources()), TOO_LARGE, Visibility.PUBLIC, [BLOCKED]),
+        (Overrides(priority=-1), DENIED, Visibility.PUBLIC, [BLOCKED]),
         (ARGUMENTS, DENIED, Visibility.PUBLIC, []),
         (ARGUMENTS, NO_SECRET, Visibility.PUBLIC, [BLOCKED]),
         (ARGUMENTS, TOO_LARGE, Visibility.PUBLIC, [BLOCKED]),
@@ -191,12 +208,20 @@ ARGUMENTS = Overrides(args=("a",))
     ],
 )
 def test_overrides_of_an_external_caller_cause_no_fault(overrides, status, visibility, faults):
-    allowed = ("Args", "Resources", "Environments/A")
-    job = replace(JOB, visibility=visibility, allow_reference_overrides=True, allowed_overrides=allowed)
+    allowed = ("Args", "Resources", "Environments/A", "Priority")
+    job = replace(OVERRIDABLE, visibility=visibility, allowed_overrides=allowed)
     scene = PodScene(jobs={"dump": job})
     scene.show(scene.trigger(overrides=overrides, internal=visibility is Visibility.PRIVATE), status)
     assert len(scene.wait(6 * MINUTE)) == len(faults)
     assert scene.faults() == faults
+
+
+@pytest.mark.parametrize(("overrides", "status"), [(ARGUMENTS, DENIED), (RESOURCES, TOO_LARGE), (REFERENCE, NO_SECRET)])
+def test_overrides_that_only_an_administrator_may_set_hide_no_fault(overrides, status):
+    scene = PodScene(jobs={"dump": replace(OVERRIDABLE, allowed_overrides=())})
+    scene.show(scene.trigger(overrides=overrides), status)
+    scene.wait(MINUTE)
+    assert scene.faults() == [BLOCKED]
 
 
 @pytest.mark.parametrize(("internal", "faults"), [(True, [BLOCKED]), (False, [])])

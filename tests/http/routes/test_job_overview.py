@@ -214,6 +214,8 @@ def test_orders_search_pages_and_totals():
         found = overview(sim, q="Y", offset=9)
         assert (found["Total"], found["Jobs"]) == (2, [])
         assert found["Totals"] == {
+            "Started": 2,
+            "Unstarted": 0,
             "Jobs": 6,
             "Occupied": 2,
             "Slots": 8,

@@ -245,7 +245,7 @@ class Obstacle(msgspec.Struct, frozen=True, gc=False):
 
     kind: ObstacleKind
     since_ms: int
-    """The earliest time at which it may have begun."""
+    """The earliest time at which it may have begun. With `confirmed_at_ms`, it is known to have existed then."""
     confirmed_at_ms: int | None = None
     """When it was last known to exist. None if the orchestrator will report its end, so that it exists until then."""
     expires_at_ms: int | None = None

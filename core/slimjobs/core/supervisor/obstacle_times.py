@@ -14,6 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from slimjobs.core.attention import AttentionKind
+from slimjobs.core.decide.overrides.external import external_pod_inputs
 from slimjobs.core.decide.overrides.references import reference_of
 from slimjobs.core.ports import ObservedJob, Obstacle, ObstacleKind, Phase
 from slimjobs.eventlog.events.roles import EXTERNAL_OWNER
@@ -65,7 +67,7 @@ class ObstacleTimes:
         elif observed is not None and observed.obstacle is not None:
             obstacle = observed.obstacle
             if not _may_be_strangers_doing(state, active, obstacle.kind):
-                self._by_run[run] = self._timed(active, obstacle, known, now_ms)
+                self._by_run[run] = self._timed(state, active, obstacle, known, now_ms)
         elif known is not None:  # a pod also loses its reason when it is deleted at its deadline
             self._by_run[run] = known._replace(gone_at=min(known.gone_at or now_ms, now_ms))
 
@@ -73,13 +75,13 @@ class ObstacleTimes:
         """The runs that have an obstacle now."""
         return (each for each in self._by_run.values() if each.gone_at is None or now_ms < each.gone_at)
 
-    def _timed(self, run: Run, obstacle: Obstacle, known: BlockedRun | None, now_ms: int) -> BlockedRun:
+    def _timed(self, state: State, run: Run, obstacle: Obstacle, known: BlockedRun | None, now_ms: int) -> BlockedRun:
         if known is not None and known.is_recent(now_ms):
             return known._replace(obstacle=obstacle, gone_at=obstacle.expires_at_ms)
         own_since = now_ms
-        # The orchestrator's time may be too early. It serves if this leader may have missed the beginning: that was
-        # before its election, or the obstacle is reported only from time to time.
-        if obstacle.since_ms < (self._watching_since or 0) or obstacle.confirmed_at_ms is not None:
+        # An unconfirmed time may be from before a long pull. It only carries a reported fault over an election.
+        is_inherited = obstacle.since_ms < (self._watching_since or 0) and _is_reported(state, run.job)
+        if is_inherited or obstacle.confirmed_at_ms is not None:
             own_since = min(now_ms, max(obstacle.since_ms, run.admitted_at))
         ended = self._ended_by_job.get(run.job)
         since = min(own_since, ended.since) if ended is not None and ended.is_recent(now_ms) else own_since
@@ -98,17 +100,23 @@ class ObstacleTimes:
         self._ended_by_job[ended.job] = ended._replace(since=since, gone_at=now_ms)
 
 
+def _is_reported(state: State, job: str) -> bool:
+    faults = state.faults.by_key.values()
+    return any(each.job == job and each.kind == AttentionKind.RUN_BLOCKED and each.awaits_end for each in faults)
+
+
 def _may_be_strangers_doing(state: State, run: Run, kind: ObstacleKind) -> bool:
     """Whether an external caller may have chosen an input of the run that can cause such an obstacle."""
     if run.run not in state.inputs or not _may_be_external(state, run):
         return False
+    inputs = external_pod_inputs(state.versions[run.definition].definition, state.with_input(run).overrides)
     match kind:
         case ObstacleKind.SECRET | ObstacleKind.CONFIG_MAP:
-            return any(map(reference_of, state.with_input(run).overrides.environments or ()))
+            return any(reference_of(variable) for each in inputs for variable in each.environments or ())
         case ObstacleKind.LIMIT_RANGE | ObstacleKind.MISSING_RESOURCES:
-            return state.with_input(run).overrides.resources is not None
+            return any(each.resources is not None for each in inputs)
         case _:
-            return kind is ObstacleKind.POLICY  # it may object to any part of the pod
+            return kind is ObstacleKind.POLICY and any(inputs)  # it may object to any part of the pod
 
 
 def _may_be_external(state: State, run: Run) -> bool:

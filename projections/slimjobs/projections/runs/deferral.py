@@ -131,15 +131,20 @@ def _forget(state: State, succeeded: Run) -> None:
             other.has_newer_success = True
 
 
-# The run that the failure's event names may have been replaced in turn, and may have expired.
 def _newest_run(state: State, failed: Run, deadline: int) -> RunId | None:
     """The newest unfinished run that has the work of a failed one, and is due by the deadline."""
-    enqueued = {each.run: each.events[0] for each in _active_with_key(state, failed)}
-    for run in replaceable_runs(state.queue_of(failed.definition), failed.job, failed.overrides.concurrency_key or ""):
+    return next((run for run in successors(state, failed) if _due_at(state, run) <= deadline), None)
+
+
+# `Run.newer_run` may have been replaced in turn, and may have expired.
+def successors(state: State, old: Run) -> list[RunId]:
+    """The unfinished runs to which `ReplaceQueued` has given the work of an older one, newest first."""
+    enqueued = {each.run: each.events[0] for each in _active_with_key(state, old)}
+    for run in replaceable_runs(state.queue_of(old.definition), old.job, old.overrides.concurrency_key or ""):
         packed = state.queued[run]
         enqueued[run] = queued_events(run, queued_numbers(packed), unpack_queued(packed))[0]
-    newer = [(event.index, run) for run, event in enqueued.items() if _takes_over(event, failed.events[0])]
-    return next((run for _, run in sorted(newer, reverse=True) if _due_at(state, run) <= deadline), None)
+    newer = [(event.index, run) for run, event in enqueued.items() if _takes_over(event, old.events[0])]
+    return [run for _, run in sorted(newer, reverse=True)]
 
 
 def _active_with_key(state: State, run: Run) -> Iterator[Run]:

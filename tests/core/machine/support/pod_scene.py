@@ -20,10 +20,10 @@ class PodScene(AlertScene):
         self.starts_programs = False
 
     def show(self, run, status):
-        """From now on, the run's pod has this status."""
+        """From now on, the run's pod has this status. As in Kubernetes, a waiting container has only the pod's time."""
         obstacle = status.obstacle
         if obstacle is not None and obstacle.confirmed_at_ms is None:
-            obstacle = replace(obstacle, since_ms=self.world.now.wall_ms)
+            obstacle = replace(obstacle, since_ms=self.state.active[run].admitted_at)
         (job,) = (each for each in self.world.orchestrator.objects.values() if each.run == run)
         self._publish(replace(job, reason=status.reason, detail=status.detail, obstacle=obstacle))
         self._flush()

@@ -49,6 +49,7 @@ _NOT_INPUT: Final = (
     "not_before",
     "concurrency_key",
 )
+_POD_FIELDS: Final = "args", "image", "resources", "restart_policy", "parameters"
 _UNCHANGED: Final = (None, "", Resources())
 
 
@@ -94,6 +95,14 @@ def has_input(overrides: Overrides) -> bool:
     variables = tuple(each for each in overrides.environments or () if not _is_id(each))
     rest = msgspec.structs.replace(overrides, environments=variables or None, **dict.fromkeys(_NOT_INPUT))
     return rest != Overrides()
+
+
+def external_pod_inputs(definition: Definition, overrides: Overrides) -> Iterator[Overrides]:
+    """Each single field or variable that reaches the run's pod, and that an external caller may set."""
+    values = {name: getattr(overrides, name) for name in _POD_FIELDS}
+    inputs = [Overrides(**{name: value}) for name, value in values.items() if value not in _UNCHANGED]
+    inputs += (Overrides(environments=(each,)) for each in overrides.environments or () if not _is_id(each))
+    return (each for each in inputs if not any(external_violations(definition, each, is_stored=True)))
 
 
 def _is_id(variable: EnvironmentVariable) -> bool:

@@ -15,12 +15,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
-from slimjobs.core.machine.stepping import UNLIMITED, StepBudget, Steps, at_once
+from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.core.ports import ObstacleKind
 from slimjobs.core.redaction import redacted
 from slimjobs.core.supervisor.obstacle_times import BlockedRun
 from slimjobs.core.supervisor.supervisor import Supervisor
-from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
+from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.state import State
@@ -54,10 +54,13 @@ class BlockedRuns:
                 yield replace(_entry(blocked), orchestrator_message=observed.detail if observed else "")
 
     def for_alerts(self, state: State, now_ms: int) -> Iterator[AttentionEntry]:
-        """An entry that is too young to be sent is a notice. That keeps a reported fault open, but begins none."""
+        """An entry that is too young to be sent is a notice. That keeps a reported fault open, but begins none.
+
+        An alert names no run to cancel, since that run may have started by the time somebody reads it.
+        """
         for blocked in self._longest_of_each_job(state, now_ms):
             if self._is_fault(blocked, now_ms) and now_ms - blocked.since >= ALERT_AFTER_MS:
-                yield at_once(_with_remedy(state, _entry(blocked), ADMINISTRATOR, UNLIMITED, is_for_alert=True))
+                yield replace(_entry(blocked), remedy="slimjobs status")
             else:
                 yield replace(_entry(blocked), severity=AttentionSeverity.NOTICE)
 
@@ -83,18 +86,16 @@ def for_viewer(state: State, entry: AttentionEntry, viewer: Rights, budget: Step
     if message and redacted(message, viewer) == message:
         entry = replace(entry, text=f"{entry.text}: {' '.join(message.split()).rstrip('.')}")
     entry = replace(entry, orchestrator_message="")
-    return (yield from _with_remedy(state, entry, viewer, budget, is_for_alert=False))
+    return (yield from _with_remedy(state, entry, viewer, budget))
 
 
-def _with_remedy(
-    state: State, entry: AttentionEntry, viewer: Rights, budget: StepBudget, *, is_for_alert: bool
-) -> Steps[AttentionEntry]:
+def _with_remedy(state: State, entry: AttentionEntry, viewer: Rights, budget: StepBudget) -> Steps[AttentionEntry]:
     from slimjobs.core.machine.attention.outdated_runs import renewal_advice  # most nodes never need it
 
     run = parse_run_id(entry.subject)
     if run is None or run not in state.active or not viewer.has_role:
         return entry
-    advice = yield from renewal_advice(state, state.active[run], viewer, budget, is_for_alert=is_for_alert)
+    advice = yield from renewal_advice(state, state.active[run], viewer, budget)
     return replace(entry, remedy=advice or entry.remedy)
 
 

@@ -3,126 +3,132 @@
 A run keeps the definition that accepted it, and a retry gets today's. Say run A waits for a misspelt Secret, and run B
 is queued behind it. After the correction both are *outdated*, and cancelling A alone would only let B block the slot:
 
-    for run in A B; do slimjobs cancel $run && slimjobs retry $run || break; done
+    (for run in B A; do slimjobs cancel $run && slimjobs retry $run || exit; done)
+
+A comes last. While it holds the slot, B cannot start, and the fault remains to name the next part of a long queue.
 
 A run that has started is left out, and so is a delayed one, whose retry would start at once. An item is repeated with
-its group. No filter selects runs by their definition, so filters serve only for a long queue that they match exactly.
+its group. Runs are named by id: with filters, one refused retry would leave all of them cancelled.
 """
 
 from __future__ import annotations
 
-from array import array
-from math import inf
+from collections.abc import Sequence
+from itertools import islice
 from typing import Final
 
 from slimjobs.core.decide import access
 from slimjobs.core.machine.stepping import StepBudget, Steps
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from slimjobs.eventlog.utc import utc_millis
+from slimjobs.projections.runs.deferral import successors
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 
 MAX_NAMED: Final = 50
+"""The limit for queued runs, and again for those that hold a slot."""
 
-MAX_SEARCHED_FOR_ALERT: Final = 20
-"""The leader words its alerts without a break, so it reads only so many runs at the front of each queue."""
-
-MAX_FILTERED: Final = 10_000
-"""A retry by filters refuses more runs."""
+MAX_SEARCHED: Final = 500
+"""An outdated run further back in the job's queue is named later, at the latest when it is blocked itself."""
 
 VISITS_PER_RUN: Final = 3
 
 
-def renewal_advice(state: State, blocked: Run, viewer: Rights, budget: StepBudget, *, is_for_alert: bool) -> Steps[str]:
-    """Empty unless the definition of the blocked run has changed.
-
-    An alert gets no filters. It may be read days later, when they would also revive what was cancelled meanwhile.
-    """
-    if not _is_outdated(state, blocked.job, blocked.definition):
+def renewal_advice(state: State, blocked: Run, viewer: Rights, budget: StepBudget) -> Steps[str]:
+    """Empty unless the definition of the blocked run has changed."""
+    if not _is_outdated(state, blocked):
         return ""
     search = _Search(state, blocked, viewer)
-    yield from search.read_queue(budget, MAX_SEARCHED_FOR_ALERT if is_for_alert else inf)
+    search.read_holders()
+    yield from search.read_queue(budget)
     return search.advice()
 
 
-def _is_outdated(state: State, job: str, number: int) -> bool:
+def _is_outdated(state: State, run: Run) -> bool:
     """A removed job has no outdated runs, since their retries would run the program of `Default`."""
-    version = state.versions[number]
-    present = state.definition_for(job)
-    if present is None or present is version or present.name not in (job, version.name):
+    version = state.versions[run.definition]
+    present = state.definition_for(run.job)
+    if present is None or present is version or present.name not in (run.job, version.name):
         return False
     return present.definition != version.definition
 
 
 class _Search:
-    """Collects the outdated runs of one job: first those that hold a slot, then the queued ones in their order."""
+    """Collects a job's waiting runs that have the blocked run's definition. Any other old definition may work."""
 
     def __init__(self, state: State, blocked: Run, viewer: Rights) -> None:
         self._state = state
         self._viewer = viewer
         self._job = blocked.job
+        self._definition = state.versions[blocked.definition].definition
         self._queue = state.queue_of(blocked.definition)
-        self._named: list[RunId] = []
-        """Runs outside groups, and whole groups."""
+        self._queued: list[RunId] = []
+        self._holders: list[RunId] = []
+        """In both lists, a group stands for its items."""
         self._superseded: list[RunId] = []
-        """`ReplaceQueued` has given their work to a newer run, whose data a retry would overwrite."""
+        """Holders whose work `ReplaceQueued` has given to a newer run. A retry would overwrite that run's data."""
+        self._successors: list[RunId] = []
+        """Those newer runs, if queued and outdated. They are named with the holders, as a retry supersedes nothing."""
+        self._seen: set[RunId] = set()
         self._has_more = False
-        self._seen_groups: set[RunId] = set()
         self._mixed_group: RunId | None = None
         """The first group whose repetition would also take items that have started, ended or are delayed."""
-        self._enqueued_at = array("q")
-        """When each queued run that a filter may take was triggered."""
-        self._first_other_at = state.at + 1
-        """When the first queued run that no filter may take was triggered."""
-        for run in filter(None, map(state.active.get, self._queue.holders)):
+
+    def read_holders(self) -> None:
+        for run in filter(None, map(self._state.active.get, self._queue.holders)):
             is_waiting = run.job == self._job and not run.attempt and run.stop is None
-            if not is_waiting or not _is_outdated(state, run.job, run.definition):
+            if not is_waiting or not self._is_blocked_definition(run.definition):
                 continue
-            if run.newer_run is None or run.group is not None:
-                self._add(run.run, run.group)
-            elif access.may_use_run(state, viewer, Right.SEE, run.run):
-                self._superseded.append(run.run)
-        self._named_holders = list(self._named)
+            if len(self._holders) + len(self._superseded) == MAX_NAMED:
+                self._has_more = True
+                return
+            newer = self._successors_of(run)
+            is_superseded = bool(newer) or run.has_newer_success
+            self._add(self._superseded if is_superseded else self._holders, run.group or run.run)
+            for successor in newer:
+                self._add_queued(self._successors, successor)
 
-    def read_queue(self, budget: StepBudget, limit: float) -> Steps[None]:
-        place = next(self._queue.order.after(-1), None)
-        while place is not None and limit > 0:
-            self._read_queued(self._queue.order.run_at(place))
-            limit -= 1
+    def read_queue(self, budget: StepBudget) -> Steps[None]:
+        places = self._state.jobs[self._job].queued.get(self._queue.name)
+        if places is None:
+            return
+        self._has_more |= len(places) > MAX_SEARCHED
+        runs = [self._queue.order.run_at(place) for place in islice(places.after(-1), MAX_SEARCHED)]
+        for run in runs:
+            self._add_queued(self._queued, run)
+            if len(self._queued) > MAX_NAMED:
+                return
             yield from budget.spend(VISITS_PER_RUN)
-            place = next(self._queue.order.after(place), None)
-        self._has_more |= place is not None
 
-    def _read_queued(self, run: RunId) -> None:
-        packed = self._state.queued[run]
-        numbers = queued_numbers(packed)
+    def _is_blocked_definition(self, number: int) -> bool:
+        return self._state.versions[number].definition == self._definition
+
+    def _successors_of(self, run: Run) -> list[RunId]:
+        if run.newer_run is None:
+            return []
+        active = self._state.active
+        return [each for each in successors(self._state, run) if each not in active or active[each].stop is None]
+
+    def _add_queued(self, named: list[RunId], run: RunId) -> None:
+        packed = self._state.queued.get(run)
+        if packed is None or not self._is_blocked_definition(queued_numbers(packed).definition):
+            return
         queued = unpack_queued(packed)
-        if queued.job != self._job:
+        if not queued.is_delayed:
+            self._add(named, queued.group or run)
+
+    def _add(self, named: list[RunId], run: RunId) -> None:
+        if run in self._seen or not access.may_use_run(self._state, self._viewer, Right.SEE, run):
             return
-        is_wanted = not queued.is_delayed and _is_outdated(self._state, queued.job, numbers.definition)
-        if is_wanted:
-            self._add(run, queued.group)
-        if is_wanted and queued.group is None:
-            self._enqueued_at.append(numbers.at)
+        self._seen.add(run)
+        if run in self._state.groups:
+            self._add_group(named, run)
         else:
-            self._first_other_at = min(self._first_other_at, numbers.at)
+            named.append(run)
 
-    def _add(self, run: RunId, group: RunId | None) -> None:
-        if group in self._seen_groups:
-            return
-        if len(self._named) == MAX_NAMED:
-            self._has_more = True
-        elif group is not None:
-            self._add_group(group)
-        elif access.may_use_run(self._state, self._viewer, Right.SEE, run):
-            self._named.append(run)
-
-    def _add_group(self, run: RunId) -> None:
+    def _add_group(self, named: list[RunId], run: RunId) -> None:
         state = self._state
-        self._seen_groups.add(run)
         group = state.groups[run]
-        if group.is_stopping or self._is_delayed(run) or not access.may_use_run(state, self._viewer, Right.SEE, run):
+        if group.is_stopping or self._is_delayed(run):
             return
         holders = map(state.active.get, group.running)
         has_started = any(item is None or item.attempt or item.stop for item in holders)
@@ -130,7 +136,7 @@ class _Search:
         if has_started or has_delayed or group.progress.failed:
             self._mixed_group = self._mixed_group or run
         else:
-            self._named.append(run)
+            named.append(run)
 
     def _is_delayed(self, run: RunId) -> bool:
         packed = self._state.queued.get(run)
@@ -138,49 +144,30 @@ class _Search:
 
     def advice(self) -> str:
         lead = "its waiting runs still have an old definition"
-        if not self._named and not self._superseded:
+        if len(self._queued) > MAX_NAMED:
+            return (
+                f"{lead}. Repeat these {MAX_NAMED} with the new one, and 'slimjobs status' will name the next: "
+                f"{_repetition(self._queued[:MAX_NAMED])}"
+            )
+        repeated = [*self._queued, *self._successors, *self._holders]
+        cancellations = [f"slimjobs cancel {run_id_text(run)}" for run in self._superseded]
+        if not repeated and not cancellations:
             if self._mixed_group is None:
                 return ""
             return (
                 f"{lead}. Repeating their group also takes its running, delayed, failed and cancelled items. "
-                f"If you want that: {self._by_id([self._mixed_group])}"
+                f"If you want that: {_repetition([self._mixed_group])}"
             )
-        commands = [f"slimjobs cancel {run_id_text(run)}" for run in self._superseded[:MAX_NAMED]]
-        by_filters = self._by_filters()
-        commands += [by_filters, self._by_id(self._named_holders)] if by_filters else [self._by_id(self._named)]
-        if self._has_more or len(self._superseded) > MAX_NAMED or self._mixed_group is not None:
+        if self._has_more or self._mixed_group is not None:
             lead += ", and 'slimjobs status' will name any that these commands leave"
-        return f"{lead}. To repeat them with the new one: {' && '.join(filter(None, commands))}"
+        if not repeated:
+            return f"{lead}. Newer runs have taken over their work, so cancel them: {' && '.join(cancellations)}"
+        return f"{lead}. To repeat their work with the new one: {' && '.join([_repetition(repeated), *cancellations])}"
 
-    def _by_id(self, runs: list[RunId]) -> str:
-        """The loop ends at the first error, so that it does not go on cancelling work that cannot be retried."""
-        ids = " ".join(map(run_id_text, runs))
-        if len(runs) == 1:
-            return f"slimjobs cancel {ids} && slimjobs retry {ids}"
-        return ids and f"for run in {ids}; do slimjobs cancel $run && slimjobs retry $run || break; done"
 
-    def _by_filters(self) -> str:
-        """The commands for the outdated runs that were queued before any other. Empty if ids do as well."""
-        until = self._first_other_at
-        if len(self._enqueued_at) > MAX_FILTERED:
-            until = min(until, sorted(self._enqueued_at)[MAX_FILTERED])
-        times = array("q", (at for at in self._enqueued_at if at < until))
-        if len(times) <= MAX_NAMED or self._viewer.only_owner is not None or self._may_cancel_others():
-            return ""
-        return (
-            f"slimjobs cancel --job {self._job} --status Queued --until {utc_millis(max(times) + 1)} --yes && "
-            f"slimjobs retry --job {self._job} --reason Cancelled --since {utc_millis(self._state.at + 1)} --yes"
-        )
-
-    def _may_cancel_others(self) -> bool:
-        """Whether further runs of the job may soon end as cancelled, which the retry's filters would then revive."""
-        state = self._state
-        present = state.definition_for(self._job)
-        holders = filter(None, map(state.active.get, self._queue.holders))
-        return (
-            present is None
-            or bool(present.definition.replace_queued)
-            or any(run.is_cancelled for run in holders)
-            or any(group.is_stopping for group in state.groups.values())
-            or any(each.plan.concurrency is ConcurrencyPolicy.REPLACE for each in state.schedules.of(self._job))
-        )
+def _repetition(runs: Sequence[RunId]) -> str:
+    """The subshell ends with the first error, so that it does not go on cancelling work that cannot be retried."""
+    ids = " ".join(map(run_id_text, runs))
+    if len(runs) == 1:
+        return f"slimjobs cancel {ids} && slimjobs retry {ids}"
+    return f"(for run in {ids}; do slimjobs cancel $run && slimjobs retry $run || exit; done)"

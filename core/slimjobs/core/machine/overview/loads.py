@@ -42,6 +42,7 @@ class LoadCounter:
         self._state = state
         self._viewer = viewer
         self.oldest_active: list[DatedRun] = []
+        self.oldest_started: list[DatedRun] = []
         self.oldest_queued: list[DatedRun] = []
         self.oldest_unstarted: list[DatedRun] = []
         """At most one of each definition, since its runs mostly wait for the same reason."""
@@ -75,10 +76,22 @@ class LoadCounter:
         return access.may_use_job(self._state, self._viewer, Right.SEE, job)
 
     def _count_unstarted(self, active: Sequence[Run]) -> int:
+        started = [(run.admitted_at, run.run) for run in active if self._has_started(run)]
+        self.oldest_started = heapq.nsmallest(OLDEST_RUNS, self.oldest_started + started)
+        # A group has no cause of its own to show.
         dated = [(run.admitted_at, run.run) for run in active if not run.attempt and run.run not in self._state.groups]
         if dated:
             self.oldest_unstarted = heapq.nsmallest(OLDEST_RUNS, [*self.oldest_unstarted, min(dated)])
-        return len(dated)
+        return len(active) - len(started)
+
+    def _has_started(self, run: Run) -> bool:
+        """A group has started once one of its items has started or ended."""
+        group = self._state.groups.get(run.run)
+        if group is None:
+            return run.attempt > 0
+        items = map(self._state.active.get, group.running)
+        waiting = sum(item is not None and not item.attempt for item in items)
+        return group.queued + waiting < group.total
 
     def _count_active(self, queue: Queue, active: Sequence[Run]) -> int:
         state = self._state

@@ -64,6 +64,7 @@ class _PageReader:
             totals=totals,
             oldest_active=list(self._run_rows(self._counter.oldest_active)),
             oldest_queued=list(self._run_rows(self._counter.oldest_queued, queued=True)),
+            oldest_started=list(self._run_rows(self._counter.oldest_started)),
             oldest_unstarted=list(self._run_rows(self._counter.oldest_unstarted)),
         )
 
@@ -155,7 +156,8 @@ class _PageReader:
             groups=self._occupied(groups) if others else 0,
             queued=sum(load.queued for load in self._loads.values()),
             oldest_queued_timestamp=self._counter.waiting_since,
-            unstarted=sum(load.unstarted for load in self._loads.values()),
+            unstarted=sum(self._loads.get(version.name, IDLE).unstarted for version in others or groups),
+            started=sum(load.occupied - load.unstarted for load in self._loads.values()),
         )
 
     def _occupied(self, jobs: Sequence[Version]) -> int:

@@ -46,7 +46,7 @@ class Load(NamedTuple):
     occupied: int = 0
     queued: int = 0
     unstarted: int = 0
-    """Those of the `occupied` that wait for their first attempt."""
+    """Those of the `occupied` that wait for their first attempt, or whose items all do."""
 
 
 class RunOfJob(NamedTuple):
@@ -79,6 +79,7 @@ class OverviewTotals(msgspec.Struct, frozen=True, rename="pascal"):
     `Slots` is how many runs can be active at once, within limits and the pools that the caller may see.
     `OldestQueuedTimestamp` is when the longest wait of a due run began.
     `Unstarted` counts those of the `Occupied` that wait for their first attempt.
+    `Started` counts the active runs and groups that have started.
     """
 
     jobs: int
@@ -88,6 +89,7 @@ class OverviewTotals(msgspec.Struct, frozen=True, rename="pascal"):
     queued: int
     oldest_queued_timestamp: int | None
     unstarted: int
+    started: int
 
 
 class JobPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,4 +98,5 @@ class JobPage(msgspec.Struct, frozen=True, kw_only=True):
     totals: OverviewTotals
     oldest_active: Sequence[RunOfJob]
     oldest_queued: Sequence[RunOfJob]
+    oldest_started: Sequence[RunOfJob]
     oldest_unstarted: Sequence[RunOfJob]

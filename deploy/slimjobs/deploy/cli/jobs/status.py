@@ -23,6 +23,7 @@ from slimjobs.deploy.cli.reports.further_failures import further_failure_lines, 
 from slimjobs.deploy.cli.reports.unstarted_runs import (
     ACTIVE_IN_STATUS,
     Unstarted,
+    count_unstarted,
     read_unstarted,
     unstarted_among,
     unstarted_lines,
@@ -67,7 +68,7 @@ def status(url: str, as_json: bool) -> None:
     is_for_people = is_for_terminal() and not as_json
     lines = list(_terminal_lines(client, faults)) if is_for_people else [_line(each, _text(each)) for each in faults]
     further = _further_lines(client, faults) if is_for_people else []
-    running, queued, unstarted = _count_runs(client, with_unstarted=is_for_people)
+    running, queued, waiting, unstarted = _count_runs(client, with_unstarted=is_for_people)
     external = _external_caller(client)
     needs_sudo = external is not None and default_installation(url) is not None
     if as_json:
@@ -77,7 +78,7 @@ def status(url: str, as_json: bool) -> None:
             lines = ["no open faults" if further else "nothing needs attention"]
         blocked = {each.job for each in faults if each.kind == AttentionKind.RUN_BLOCKED}
         waits = unstarted_lines(client, unstarted, blocked)
-        for line in (*lines, *further, *waits, _counts_line(running, queued, unstarted)):
+        for line in (*lines, *further, *waits, _counts_line(running, queued, waiting)):
             print_line(line)
     if is_for_people:
         for folded in fold(notices):
@@ -148,26 +149,29 @@ def _errors(client: Client, entries: list[AttentionItem]) -> dict[str, str]:
         return {}
 
 
-def _count_runs(client: Client, *, with_unstarted: bool) -> tuple[int, int, list[Unstarted]]:
-    """The numbers of active and of queued runs, and those of the active ones that have not started."""
+def _count_runs(client: Client, *, with_unstarted: bool) -> tuple[int, int, int, list[Unstarted]]:
+    """The numbers of active runs, of queued ones and of active ones that have not started, and the jobs' waits."""
     running = queued = 0
     unstarted: list[Unstarted] = []
+    groups: list[Row] = []
     shortened: dict[str, list[Unstarted]] = {}
     with read_json(client, "/jobs/status") as reader:
         for job in read_jobs(reader, []):
             running, queued = running + job["Occupied"], queued + job["Queued"]
-            listed = unstarted_among(job["Name"], job["Active"]) if with_unstarted else []
-            if with_unstarted and job["Occupied"] > ACTIVE_IN_STATUS:
+            if not with_unstarted:
+                continue
+            groups += (run for run in job["Active"] if "Progress" in run)
+            listed = unstarted_among(job["Name"], job["Active"])
+            if job["Occupied"] > ACTIVE_IN_STATUS:
                 shortened[job["Name"]] = listed
             else:
                 unstarted += listed
     for name, listed in shortened.items():
         unstarted += read_unstarted(client, name) or listed  # the runs of `Default` have names of their own
-    return running, queued, unstarted
+    return running, queued, count_unstarted(unstarted, groups), unstarted
 
 
-def _counts_line(active: int, queued: int, unstarted: list[Unstarted]) -> str:
-    waiting = sum(each.total for each in unstarted)
+def _counts_line(active: int, queued: int, waiting: int) -> str:
     not_started = f"{waiting:,} not started, " if waiting else ""
     return f"{max(0, active - waiting):,} running, {not_started}{queued:,} queued"
 

@@ -66,8 +66,8 @@ _LAST_ATTEMPT: Final = re.compile(
 _ATTEMPT_COUNT: Final = re.compile(r"(\d+) attempts failed, the last: ")
 _TRY: Final = re.compile(r"(?P<number>try \d+ of \d+) failed(?P<remark>[^:]*)(?:: )?")
 
-_NEVER_STARTED: Final = re.compile(r"(?:; it never started: |^(?=the cause is shown))(?P<cause>.+)", re.DOTALL)
-"""In the failure of a timeout. Only this cause can name a Secret, for which the whole text is withheld."""
+_NEVER_STARTED: Final = re.compile(r"; it never started: (?P<cause>.+)", re.DOTALL)
+"""In the failure of a timeout."""
 
 
 def cause_text(run: Row) -> str:

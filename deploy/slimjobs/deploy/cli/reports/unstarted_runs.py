@@ -9,6 +9,7 @@ Such a wait can be healthy, so it is no fault. But the run must not pass for a r
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
@@ -35,6 +36,8 @@ class Unstarted(NamedTuple):
     total: int
     oldest: str
     waited_ms: int
+    groups: Sequence[str]
+    """The group of each run that is an item."""
 
     @property
     def is_long(self) -> bool:
@@ -44,14 +47,22 @@ class Unstarted(NamedTuple):
 def unstarted_among(job: str, runs: Iterable[Row]) -> list[Unstarted]:
     """One entry, or none. A run between two attempts has started, and a group makes no attempts."""
     waiting = [
-        (run["StartTimestamp"], run["Id"])
+        (run["StartTimestamp"], run["Id"], run.get("Group"))
         for run in runs
         if run["Status"] in _STATUSES and not run["Attempts"] and "Progress" not in run
     ]
     if not waiting:
         return []
-    since, oldest = min(waiting)
-    return [Unstarted(job, len(waiting), oldest, max(0, round(1000 * time.time()) - since))]
+    since, oldest, _ = min(waiting)
+    groups = [group for _, _, group in waiting if group]
+    return [Unstarted(job, len(waiting), oldest, max(0, round(1000 * time.time()) - since), groups)]
+
+
+def count_unstarted(jobs: Sequence[Unstarted], groups: Iterable[Row]) -> int:
+    """The runs of these jobs, and those of the active groups whose items all still wait."""
+    items = Counter(group for job in jobs for group in job.groups)
+    waiting = [each for each in groups if each["Progress"]["Queued"] + items[each["Id"]] == each["Progress"]["Total"]]
+    return len(waiting) + sum(job.total for job in jobs)
 
 
 def read_unstarted(client: Client, job: str) -> list[Unstarted]:

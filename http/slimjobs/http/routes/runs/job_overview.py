@@ -87,7 +87,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A definition. Names without one belong to `default`. A long `Description` is shortened.
 
     `CanTrigger`: it has something to run, and is not removed. The caller may still lack the right.
-    `Unstarted` counts those of the `Occupied` that wait for their first attempt.
+    `Unstarted` counts those of the `Occupied` that wait for their first attempt, or whose items all do.
     `UsualMilliseconds` is the median of up to 20 successes before `LastRun`: those of its schedule, or else those with
     its concurrency key, or else any of its job. It and `Lane` are null if the history cannot answer.
     `Schedule` is present if there is exactly one. It is `Shortened`, and lacks its overrides.
@@ -118,6 +118,7 @@ class OverviewJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A page of the `Total` jobs that match.
 
     The other keys cover all jobs: `Active` and `Queue` have up to eight of their oldest runs.
+    `Started` is like `Active`, but has only runs that have started.
     `Unstarted` has, for up to eight jobs, the active run that has waited longest for its first attempt.
     """
 
@@ -126,6 +127,7 @@ class OverviewJson(msgspec.Struct, frozen=True, rename="pascal"):
     totals: OverviewTotals
     active: Sequence[OverviewRunJson]
     queue: Sequence[OverviewRunJson]
+    started: Sequence[OverviewRunJson]
     unstarted: Sequence[OverviewRunJson]
 
 
@@ -151,10 +153,11 @@ _EXAMPLE: Final = OverviewJson(
     total=1,
     jobs=[_EXAMPLE_JOB],
     totals=OverviewTotals(
-        jobs=1, occupied=0, slots=2, groups=0, queued=1, oldest_queued_timestamp=examples.AT, unstarted=0
+        jobs=1, occupied=0, slots=2, groups=0, queued=1, oldest_queued_timestamp=examples.AT, unstarted=0, started=0
     ),
     active=[],
     queue=[OverviewRunJson(**asdict(examples.ROW), job="fibonacci")],
+    started=[],
     unstarted=[],
 )
 
@@ -214,6 +217,7 @@ async def show_overview(api: ApiContext, context: RequestContext, arguments: par
         totals=page.totals,
         active=[_run_json(run, viewer) for run in page.oldest_active],
         queue=[_run_json(run, viewer) for run in page.oldest_queued],
+        started=[_run_json(run, viewer) for run in page.oldest_started],
         unstarted=[_run_json(run, viewer) for run in page.oldest_unstarted],
     )
     start = HistoryStart(at=axis.now_ms) if past is None else past.start  # without the history, no past is covered

@@ -68,6 +68,10 @@ def test_refusal_that_may_pass_is_no_obstacle(message, kind):
     assert kind_of(refused_pod(f"Error creating: {message}", 0, None).status) == kind
 
 
+def test_failed_mount_has_the_reason_that_releases_write_into_a_failure():
+    assert failed_mount("the disk is in use", 0, 0).status.reason == "FailedCreate"
+
+
 def test_busy_volume_neither_hides_nor_prolongs_a_missing_secret():
     cache = cache_with(pod("Pending", CREATING))
     assert cache.on_pod_blocked("pod-1", failed_mount('secret "db" not found', ms(0), ms(16))).job.obstacle
@@ -99,6 +103,10 @@ def test_sidecar_that_has_recovered_or_is_stopped_is_not_named():
     assert with_sidecar(running(), ended(3), started=True).detail == ""
     assert with_sidecar(ended(143), deleted=(8, 30)).detail == ""
     assert with_sidecar(ended(143), main=container(ended())).detail == ""
+
+
+def test_restarted_sidecar_is_timed_from_its_crash_and_not_from_before_its_pull():
+    assert with_sidecar(running(40), ended(3, 10, 18)).obstacle.since_ms == ms(18)
 
 
 def test_sidecar_that_outlives_its_last_try_stops_being_an_obstacle():

@@ -20,6 +20,7 @@ from slimjobs.core.orchestrators.kubernetes.status.phases import FINAL, observed
 from slimjobs.core.orchestrators.kubernetes.status.stop_warnings import with_stop
 from slimjobs.core.orchestrators.kubernetes.status.summaries import PENDING, JobSummary, PodSummary
 from slimjobs.core.ports import Changed, Listed, ObservedJob, Phase, PodState, Unobserved, Vanished
+from slimjobs.core.redaction import NEVER_STARTED
 
 Update = Changed | Vanished | Unobserved | None
 """The result of a change. `Unobserved`: only new lists can tell whether an object is gone, because its Job or one
@@ -98,7 +99,7 @@ class _LiveObject(msgspec.Struct):
             self.why_unstarted = cause or "the orchestrator reported no reason"
         if state.reason != "DeadlineExceeded" or not self.why_unstarted or not self.knows_all_pods:
             return state
-        return msgspec.structs.replace(state, detail=f"{state.detail}; it never started: {self.why_unstarted}")
+        return msgspec.structs.replace(state, detail=f"{state.detail}{NEVER_STARTED}{self.why_unstarted}")
 
     @property
     def _are_all_pods_leaving(self) -> bool:

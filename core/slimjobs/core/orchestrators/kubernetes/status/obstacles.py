@@ -25,6 +25,9 @@ MARGIN_MS: Final = 30_000
 MAX_MOUNT_PAUSE_MS: Final = 122_000 + 300_000
 """The kubelet tries a mount at least every 122 s. After 25 warnings about a pod, it sends only one in five minutes."""
 
+_EVENT_REASON: Final = "FailedCreate"
+"""Also for a failed mount, since releases have this word in the failure of a missed start deadline."""
+
 _Patterns = Mapping[ObstacleKind | None, str]
 
 _MISSING: Final[_Patterns] = {  # kubernetes: pkg/kubelet/kubelet_pods.go, and pkg/volume/{secret,configmap,projected}
@@ -64,7 +67,7 @@ def refused_pod(message: str, first_ms: int, before: WaitEvent | None) -> WaitEv
     if known is not None and known.kind is kind:
         first_ms = min(first_ms, known.since_ms)
     obstacle = None if kind is None else Obstacle(kind, first_ms)
-    return WaitEvent(PhaseStatus(Phase.PENDING, "FailedCreate", message, obstacle=obstacle))
+    return WaitEvent(PhaseStatus(Phase.PENDING, _EVENT_REASON, message, obstacle=obstacle))
 
 
 def failed_mount(message: str, first_ms: int, last_ms: int) -> WaitEvent:
@@ -75,7 +78,7 @@ def failed_mount(message: str, first_ms: int, last_ms: int) -> WaitEvent:
     expires_at_ms = last_ms + min(last_ms - first_ms, MAX_MOUNT_PAUSE_MS) + MARGIN_MS
     kind = _kind_of(message, _MISSING)
     obstacle = None if kind is None else Obstacle(kind, first_ms, last_ms, expires_at_ms)
-    status = PhaseStatus(Phase.PENDING, objects.FAILED_MOUNT, message, obstacle=obstacle)
+    status = PhaseStatus(Phase.PENDING, _EVENT_REASON, message, obstacle=obstacle)
     return WaitEvent(status, expires_at_ms)
 
 
@@ -118,7 +121,7 @@ def _sidecar_obstacle(
     restarted_at = ms(running.started_at) or 0
     crashed_at = ms(ended.finished_at) or 0
     lived_ms = crashed_at - (ms(ended.started_at) or crashed_at)
-    return Obstacle(ObstacleKind.SIDECAR, _last_progress_ms(pod), restarted_at, restarted_at + lived_ms + MARGIN_MS)
+    return Obstacle(ObstacleKind.SIDECAR, crashed_at or restarted_at, restarted_at, restarted_at + lived_ms + MARGIN_MS)
 
 
 def _last_progress_ms(pod: objects.PodObject) -> int:

@@ -58,8 +58,8 @@ const PLAIN_EXITS = ["", "Error", "Completed"];
 const LAST_ATTEMPT =
   /(?:attempt(?: \d+)? failed|attempts failed, the last|try \d+ of \d+ failed[^:]*(?=: [A-Z])): ([\w:]+)(?: with exit code -?\d+)?(?: \((.*)\))?/s;
 
-/** In the failure of a timeout. Only this cause can name a Secret, for which the whole text is withheld. */
-const NEVER_STARTED = /(?:; it never started: |^(?=the cause is shown))(.+)/s;
+/** In the failure of a timeout. */
+const NEVER_STARTED = /; it never started: (.+)/s;
 
 /** @param {FailedRun} run */
 const attemptReason = (run) => run.Failure?.match(LAST_ATTEMPT)?.[1] ?? "";

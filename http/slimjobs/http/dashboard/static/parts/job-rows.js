@@ -17,7 +17,7 @@ import { explainWaits } from "./unstarted.js";
  * @property {Axis} axis
  * @property {number} page the chosen page, or the last one if there are fewer
  * @property {{from: number, to: number}[]} gaps the periods that the history lacks
- * @property {{Id: string}[]} inputs the runs in `Active` and `Queue`, with their arguments
+ * @property {{Id: string}[]} inputs the runs in `Started` and `Queue`, with their arguments
  * @property {import("./unstarted.js").Run[]} unstarted runs of `Unstarted`, with their causes
  */
 
@@ -127,7 +127,7 @@ export function jobRowsSource(period) {
   const source = new Source(async () => {
     asked = wanted;
     const rows = await loadPage(asked, axisOf(period));
-    const oldest = [...rows.overview.Active, ...rows.overview.Queue];
+    const oldest = [...(rows.overview.Started ?? rows.overview.Active), ...rows.overview.Queue];
     const unstarted = await explainWaits(rows.overview.Unstarted ?? []);
     return { ...rows, unstarted, inputs: await loadInputs(oldest, source.value?.inputs ?? []) };
   });

@@ -56,7 +56,7 @@ const COMMANDS = [
  * @returns {{text: unknown, control?: unknown}}
  */
 export function explainRemedy(remedy) {
-  const [, advice, command] = remedy.match(/^(|.*: )((?:slimjobs|for run in) .*)$/) ?? [];
+  const [, advice, command] = remedy.match(/^(|.*: )((?:slimjobs|\(for run in) .*)$/) ?? [];
   if (!command) return { text: remedy };
   for (const [pattern, words, controlOf] of COMMANDS) {
     const groups = command.match(pattern)?.slice(1);

@@ -16,18 +16,19 @@ import { poolsCard } from "../parts/pools.js";
 import { attentionCard, attentionHeading, attentionSources } from "../parts/problems.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { hasWaitedLong, unstartedCard } from "../parts/unstarted.js";
-import { card, columns, isUnstarted, link, loaded, pageHeader } from "../parts/widgets.js";
+import { card, columns, link, loaded, pageHeader } from "../parts/widgets.js";
 
+// An older node does not send `Started`.
 const RUNNING = {
   title: "Running",
-  rows: "Active",
-  total: (totals) => totals.Occupied - (totals.Unstarted ?? 0) + totals.Groups,
+  rows: (state) => state.Started ?? state.Active,
+  total: (totals) => totals.Started ?? totals.Occupied + totals.Groups,
   statuses: ACTIVE,
   column: RUN_COLUMNS.ran,
 };
 const QUEUED = {
   title: "Queued",
-  rows: "Queue",
+  rows: (state) => state.Queue,
   total: (totals) => totals.Queued,
   statuses: "Queued",
   column: { ...RUN_COLUMNS.waited, kind: "number" },
@@ -35,7 +36,7 @@ const QUEUED = {
 
 /** The runs that have been active or queued for the longest time. */
 function oldestCard({ overview, inputs }, kind) {
-  const runs = overview[kind.rows].filter((run) => !overview.Unstarted || !isUnstarted(run));
+  const runs = kind.rows(overview);
   if (!runs.length) return null;
   const { job, args, status: state, run } = RUN_COLUMNS;
   const input = { ...args, cell: ({ Id: id }) => args.cell(inputs.find((each) => each.Id === id) ?? {}) };

@@ -459,12 +459,14 @@ def change_json(row: StoredChange, viewer: Rights) -> ChangeJson:
         caller=_caller_json(row.actor, row.cause) if viewer.is_admin else None,
         fields=[FieldChangeJson(*each) for each in changed_fields(row, viewer=viewer)],
         partial=row.partial,
-        successor=msgspec.UNSET
-        if row.successor is None
-        else schedule_id_text(row.successor)
-        if row.successor
-        else None,
+        successor=_successor_json(row),
     )
+
+
+def _successor_json(row: StoredChange) -> str | msgspec.UnsetType | None:
+    if row.successor is None:
+        return msgspec.UNSET
+    return schedule_id_text(row.successor) if row.successor else None
 
 
 def dismissal_json(row: StoredChange | None, viewer: Rights) -> RunDismissalJson | None:

@@ -100,8 +100,9 @@ def without_load(value):
 def subtract_load(overview):
     """Take the runs of the load out of the totals. Some may not have ended yet."""
     [load] = filter(is_about_load, overview["Jobs"])
-    for key in ("Occupied", "Queued"):
+    for key in ("Occupied", "Queued", "Unstarted"):
         overview["Totals"][key] -= load[key]
+    overview["Totals"]["Started"] -= load["Occupied"] - load["Unstarted"]
 
 
 def is_about_load(item):

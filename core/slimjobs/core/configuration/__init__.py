@@ -10,6 +10,7 @@ that location and returns None, so one pass finds every error. `readers` has the
 - `fields/` has the table of a job's fields, with their readers and their JSON.
 - `document/` reads a whole configuration: its jobs, schedules and services.
 - `advice/` warns about input that is valid but probably a mistake. Each warning has a `severity`.
+- `shell/` reads the script in a command such as `[sh, -c, ...]`.
 - `cron/` computes when a schedule is due, and `schema/` describes the configuration to editors.
 - `settings/` reads a node's own settings, which are flat strings from variables and flags.
 

@@ -7,6 +7,7 @@ import re
 import shlex
 from typing import Final
 
+from slimjobs.core.configuration.shell.pipefail import needs_pipefail
 from slimjobs.core.json.characters import visible
 
 MAX_CHARACTERS: Final = 200
@@ -19,7 +20,7 @@ _NEEDS_SHELL: Final = re.compile(r" *(\w+=|([.:]|cd|command|eval|exec|exit|expor
 _NO_EXAMPLE: Final = re.compile(r"""\$\$|https?://|whsec_|^\s*\[\s*["']|^\s*$""")
 
 
-def expected_array(line: str, *, is_command: bool, has_args: bool) -> str:
+def expected_array(line: str, *, is_command: bool, has_args: bool, has_image: bool) -> str:
     """The "expected ..." part of the error. It shows the equivalent array, if one means the same as `line`.
 
     `has_args`: the job also has `Args`, which `sh -c` would not pass on.
@@ -31,8 +32,12 @@ def expected_array(line: str, *, is_command: bool, has_args: bool) -> str:
         words = shlex.split(line)
     except ValueError:  # an unclosed quotation
         return general
+    remark = ""
     if not _PLAIN.fullmatch(_QUOTED_LITERAL.sub("", line)) or (is_command and _NEEDS_SHELL.match(line)):
         if not is_command or has_args:
             return f"{general} (no shell interprets them)"
         words = ["sh", "-c", line]
-    return f"an array such as {json.dumps(words, ensure_ascii=False)}"
+        if needs_pipefail("sh", line):
+            words = ["bash", "-o", "pipefail", "-c", line]
+            remark = " (the image needs bash for that)" if has_image else ""
+    return f"an array such as {json.dumps(words, ensure_ascii=False)}{remark}"

@@ -192,8 +192,10 @@ def read_arguments(location: JsonLocation, *, is_command: bool = False) -> tuple
         from slimjobs.core.configuration.command_lines import expected_array
 
         siblings = () if location.parent is None else location.parent.value
-        has_args = isinstance(siblings, JsonMembers) and any(key.lower() == "args" and each for key, each in siblings)
-        location.expected(expected_array(location.value, is_command=is_command, has_args=has_args))
+        keys = {key.lower() for key, each in siblings if each} if isinstance(siblings, JsonMembers) else set()
+        location.expected(
+            expected_array(location.value, is_command=is_command, has_args="args" in keys, has_image="image" in keys)
+        )
         return None
     return read_array(location, read_text)
 

@@ -3,9 +3,11 @@
 import json
 
 import pytest
+import yaml
 from click.testing import CliRunner
 
 from slimjobs.deploy.cli.operations.check.command import check_configuration
+from slimjobs.deploy.cli.operations.import_crontab.command import import_crontab
 
 
 @pytest.fixture
@@ -63,7 +65,8 @@ def test_syntax_in_variables(advice, value, syntax):
 @pytest.mark.parametrize(
     "command",
     [
-        ["sh", "-c", "pg_dump shop | gzip > ~/$USER.gz"],
+        ["sh", "-c", "pg_dump shop > ~/$USER.sql"],
+        ["bash", "-o", "pipefail", "-c", "pg_dump shop | gzip > ~/$USER.gz"],
         ["nice", "/bin/bash", "-o", "pipefail", "-ec", "~/dump", "_", ">", "/x"],
         ["flock", "/run/lock/a", "-c", "~/dump"],
         ["ssh", "db", "dump", ">", "~/x"],
@@ -110,3 +113,97 @@ def test_configuration_in_a_manifest(advice):
         return f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: jobs}}\ndata:\n  jobs.json: |\n    {text}\n"
 
     assert "dump: the first entry" in advice({"dump": {"Image": "a", "Command": ["pg_dump shop"]}}, wrap=config_map)
+
+
+PIPE = "pg_dump shop | gzip > shop.gz"
+HIDDEN = "advice: dump: only the last program of its pipe can fail the run; "
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        {"Command": ["sh", "-c", PIPE]},
+        {"Command": ["/bin/dash", "-euc", PIPE, "name"]},
+        {"Command": ["sh", "-o", "errexit", "-c", "--", PIPE]},
+        {"Command": ["sh", "-c"], "Args": [PIPE]},
+        {"Command": ["sh", "-c", f"# it's the dump\ngrep -q shop databases\n\n{PIPE}  # daily\n"]},
+        {"Command": ["sh", "-c", "pg_dump \\\n  shop |\n  gzip"]},
+    ],
+)
+def test_pipe_that_hides_a_failure(advice, job):
+    text = advice({"dump": job})
+    assert f"{HIDDEN}begin the command with [bash, -o, pipefail, ...] instead of " in text
+    assert "image" not in text
+    assert "shop" not in text
+
+
+def test_bash_needs_only_the_option(advice):
+    text = advice({"dump": {"Image": "postgres", "Command": ["bash", "--login", "-c", PIPE]}})
+    assert text.endswith(f"{HIDDEN}begin the command with [bash, -o, pipefail, ...]\n")
+
+
+@pytest.mark.parametrize("command", [["sh", "-c", PIPE], [PIPE], PIPE.split()])
+def test_image_needs_bash(advice, command):
+    text = advice({"dump": {"Image": "postgres", "Command": command}})
+    assert "[bash, -o, pipefail, " in text
+    assert text.endswith("; the image needs bash for that\n")
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["bash", "-euo", "pipefail", "-c", PIPE],
+        ["bash", "-c", f"set -o pipefail\n{PIPE}"],
+        ["sh", "-c", "dump |\n  # the first ones\n  head -3"],
+        ["sh", "-c", "for name in a b; do\n  grep $name log\ndone | sort"],
+        ["sh", "-c", "cat <<END\na | b\nEND"],
+        ["sh", "-c", "# a | b\ndump"],
+        ["sh", "-c", 'split "$1"', "sh", "a | b"],
+        ["sh", "dump.sh", "-c", "a | b"],
+        ["sh", "-e", "a | b"],
+        ["zsh", "-c", PIPE],
+    ],
+)
+def test_other_pipes_get_no_advice(advice, command):
+    assert advice({"job": {"Command": command}}) == ""
+
+
+@pytest.mark.parametrize("as_words", [False, True])
+@pytest.mark.parametrize(
+    ("line", "shell"),
+    [
+        (PIPE, "bash, -o, pipefail"),
+        ("dump | head -3", "sh"),
+        ("dump > /x", "sh"),
+        ("cd /x && a | b1", "bash, -o, pipefail"),
+    ],
+)
+def test_advised_shell_does_not_hide_a_failure(advice, line, shell, as_words):
+    text = advice({"dump": {"Command": line.split() if as_words else [line]}})
+    assert f"write the command as [{shell}, -c, '...']" in text
+
+
+@pytest.mark.parametrize(
+    ("line", "is_advised"),
+    [
+        (PIPE, True),
+        (f"{PIPE}%its input", True),
+        ("load%its input", False),
+        ("dump | head -3", False),
+        ("dump | grep ERROR", False),
+        ("tar -c {a,b} | gzip", False),
+        ("echo $(dump | wc -l)", False),
+        ("ssh db 'dump | gzip'", False),
+    ],
+)
+def test_check_advises_pipefail_where_the_import_adds_it(advice, capfd, line, is_advised):
+    def imported(*options):
+        result = CliRunner().invoke(import_crontab, [*options, "-"], f"0 3 * * * {line}\n", catch_exceptions=False)
+        [job] = (each for name, each in yaml.safe_load(result.stdout)["Configurations"].items() if name != "Default")
+        capfd.readouterr()  # the notes of the import
+        return {"Command": job["Command"]}
+
+    adapted = imported("--adapt")
+    assert ("pipefail" in adapted["Command"]) is is_advised
+    assert ("pipefail" in advice({"job": imported()})) is is_advised
+    assert "pipefail" not in advice({"job": adapted})

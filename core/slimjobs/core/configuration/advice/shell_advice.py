@@ -1,4 +1,4 @@
-"""Advice on shell syntax in a job's command or variables, which no shell reads.
+"""Advice on shell syntax in a job's command or variables, which no shell reads, and on pipes that hide failures.
 
 The same characters can be real arguments, as in `test a '>' b`, so a doubtful case gets no advice. A node logs these
 texts. They therefore quote only the syntax, never the rest of an argument or value, which may be a password.
@@ -7,6 +7,7 @@ texts. They therefore quote only the syntax, never the rest of an argument or va
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
@@ -16,7 +17,7 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.projections.runs.effective import effective
 
 _MAX_NAMES: Final = 3
-_USE_SHELL: Final = "write the command as [sh, -c, '...']"
+_PIPEFAIL: Final = "bash, -o, pipefail"
 
 _SHELLS: Final = frozenset({"sh", "ash", "bash", "dash", "ksh", "zsh", "fish"})
 _START_A_SHELL: Final = frozenset(
@@ -50,13 +51,45 @@ def shell_advice(configuration: Configuration) -> Iterator[str]:
 def _advice_about(job: Definition) -> Iterator[str]:
     variables = _USUAL_VARIABLES | {each.name for each in job.environments} | {each.name for each in job.parameters}
     if job.command:  # otherwise the image's entry point gets the arguments, and may pass them to a shell
-        if _is_command_line(job.command[0]):
-            yield f"the first entry of Command is read as one program's name; give each word an entry, or {_USE_SHELL}"
-        elif syntax := next(_argument_syntax((*job.command, *job.args), variables), None):
-            yield f"no shell reads its command, so '{syntax}' stays as it is; {_USE_SHELL}"
+        yield from _command_advice(job, variables)
     for each in job.environments:
         if syntax := _expansion(each.value or "", variables):
             yield f"'{syntax}' is not expanded in the variable {printable(each.name)}; write the full value"
+
+
+def _command_advice(job: Definition, variables: Collection[str]) -> Iterator[str]:
+    words = (*job.command, *job.args)
+    if _is_command_line(words[0]):
+        remedy = _use_shell(job, " ".join(words))
+        yield f"the first entry of Command is read as one program's name; give each word an entry, or {remedy}"
+    elif syntax := next(_argument_syntax(words, variables), None):
+        remedy = _use_shell(job, " ".join(map(_as_in_script, words)))
+        yield f"no shell reads its command, so '{syntax}' stays as it is; {remedy}"
+    elif shell := _shell_that_needs_pipefail(words):
+        change = "" if shell == "bash" else f" instead of [{shell}, ...]{_image_remark(job)}"
+        yield f"only the last program of its pipe can fail the run; begin the command with [{_PIPEFAIL}, ...]{change}"
+
+
+def _use_shell(job: Definition, script: str) -> str:
+    if _shell_that_needs_pipefail(("sh", "-c", script)):
+        return f"write the command as [{_PIPEFAIL}, -c, '...']{_image_remark(job)}"
+    return "write the command as [sh, -c, '...']"
+
+
+def _as_in_script(word: str) -> str:
+    return word if word in ("|", "||", "&&") or _REDIRECTION.fullmatch(word) else shlex.quote(word)
+
+
+def _image_remark(job: Definition) -> str:
+    return "; the image needs bash for that" if job.image or job.images_whitelist else ""
+
+
+def _shell_that_needs_pipefail(words: Sequence[str]) -> str | None:
+    if not any("|" in word for word in words):
+        return None
+    from slimjobs.core.configuration.shell.pipefail import shell_that_needs_pipefail  # many nodes never need it
+
+    return shell_that_needs_pipefail(words)
 
 
 def _is_command_line(program: str) -> bool:

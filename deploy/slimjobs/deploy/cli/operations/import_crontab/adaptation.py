@@ -8,12 +8,12 @@ from __future__ import annotations
 from typing import Final
 
 from slimjobs.core.configuration.cron.grammar import parse_cron
-from slimjobs.deploy.cli.operations.import_crontab.exit_codes import hides_failures, pipefail_obstacle
+from slimjobs.core.configuration.shell.pipefail import needs_pipefail
+from slimjobs.core.configuration.shell.script import SHELLS, Redirection, Script, base_name, parse_script
 from slimjobs.deploy.cli.operations.import_crontab.failure_edits import with_failures_shown
 from slimjobs.deploy.cli.operations.import_crontab.job import Assignment, ImportedJob
 from slimjobs.deploy.cli.operations.import_crontab.locks import Lock, find_lock
 from slimjobs.deploy.cli.operations.import_crontab.machine import CRON_PATH, CronDefaults
-from slimjobs.deploy.cli.operations.import_crontab.shell import SHELLS, Redirection, Script, base_name, parse_script
 
 _USUAL_FOLDERS: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin:/snap/bin"
 _OVERLAPPING_SLOTS: Final = 10
@@ -34,42 +34,13 @@ def adapted_variables(defaults: CronDefaults) -> tuple[Assignment, ...]:
 def adapt_job(job: ImportedJob, defaults: CronDefaults) -> ImportedJob:
     """The job with every change that applies to it."""
     script = parse_script(job.script)
-    job = _with_output(_with_pipefail(job, script, defaults), script)
+    job = _with_output(_with_pipefail(job, defaults), script)
     return _with_overlap_rule(with_failures_shown(job), script)
 
 
-def why_no_pipefail(shell: str, script: Script, defaults: CronDefaults) -> str | None:
-    """The reason to leave the pipes of a line as they are, if there is one."""
-    name = base_name(shell)
-    if name not in ("sh", "dash", "bash"):
-        return "SHELL is neither sh nor bash"
-    if script.is_malformed:
-        return "the import cannot read this command"
-    if not script.has_pipe:
-        return "it is in a substitution or in another shell's script"
-    if program := pipefail_obstacle(script):
-        return f"with {program}, pipefail could fail a healthy run"
-    return None if name == "bash" else _why_no_bash(script, defaults)
-
-
-def _why_no_bash(script: Script, defaults: CronDefaults) -> str | None:
-    """The reason not to run this line with bash, if there is one.
-
-    The line works with dash, which is Debian's sh, and must behave the same with bash.
-    """
-    if defaults.bash is None:
-        return "bash is not installed"
-    for each in script.with_substitutions():
-        if each.has_brace_list:
-            return "bash would expand its braces"
-        if any("echo" in map(base_name, one.words) and "\\" in "".join(one.words) for one in each.commands):
-            return "bash's echo may treat its backslashes differently"
-    return None
-
-
-def _with_pipefail(job: ImportedJob, script: Script, defaults: CronDefaults) -> ImportedJob:
+def _with_pipefail(job: ImportedJob, defaults: CronDefaults) -> ImportedJob:
     [shell] = job.shell
-    if not hides_failures(script) or why_no_pipefail(shell, script, defaults):
+    if not needs_pipefail(shell, job.script, has_bash=defaults.bash is not None):
         return job
     effect = "so a pipe fails if any of its programs does"
     if base_name(shell) == "bash" or defaults.bash is None:

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from slimjobs.core.configuration.cron.zones import time_zone_complaint
 from slimjobs.core.configuration.document.jobs import read_texts
 from slimjobs.core.configuration.document.texts import ConfigurationText
+from slimjobs.core.configuration.shell.script import parse_script
 from slimjobs.deploy.cli.operations.import_crontab import differences, syntax
 from slimjobs.deploy.cli.operations.import_crontab.adaptation import adapt_job, adapted_variables
 from slimjobs.deploy.cli.operations.import_crontab.distinct_names import with_distinct_names
@@ -16,7 +17,6 @@ from slimjobs.deploy.cli.operations.import_crontab.job import Assignment, Import
 from slimjobs.deploy.cli.operations.import_crontab.locks import Lock, find_lock
 from slimjobs.deploy.cli.operations.import_crontab.machine import CRON_PATH, CronDefaults, is_only_a_user
 from slimjobs.deploy.cli.operations.import_crontab.names import job_name
-from slimjobs.deploy.cli.operations.import_crontab.shell import parse_script
 from slimjobs.deploy.cli.operations.import_crontab.syntax import NotImportable
 from slimjobs.deploy.cli.operations.import_crontab.times import convert_times, refuse_further_fields
 

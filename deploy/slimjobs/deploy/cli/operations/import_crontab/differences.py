@@ -11,13 +11,13 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from slimjobs.core.configuration.cron.grammar import CronExpression
-from slimjobs.deploy.cli.operations.import_crontab import exit_codes
-from slimjobs.deploy.cli.operations.import_crontab.adaptation import why_no_pipefail
+from slimjobs.core.configuration.shell import exit_codes
+from slimjobs.core.configuration.shell.pipefail import why_no_pipefail
+from slimjobs.core.configuration.shell.script import Script, parse_script
 from slimjobs.deploy.cli.operations.import_crontab.hidden_failures import hidden_failures
 from slimjobs.deploy.cli.operations.import_crontab.job import ImportedJob
 from slimjobs.deploy.cli.operations.import_crontab.locks import Lock, find_lock
 from slimjobs.deploy.cli.operations.import_crontab.machine import CronDefaults
-from slimjobs.deploy.cli.operations.import_crontab.shell import Script, parse_script
 
 ADAPT_NOTE: Final = (
     "runs of a job wait for each other, so they pile up behind a slow one; "
@@ -105,7 +105,7 @@ def _pipe_notes(job: ImportedJob, script: Script, defaults: CronDefaults) -> Ite
     if "pipefail" in job.shell:
         if exit_codes.has_inner_pipe(script):
             yield "a failure can go unnoticed in the pipe that is in a substitution or in another shell's script"
-    elif reason := why_no_pipefail(job.shell[0], script, defaults):
+    elif reason := why_no_pipefail(job.shell[0], script, has_bash=defaults.bash is not None):
         yield f"{hidden}; --adapt leaves this pipe unchanged: {reason}"
     else:
         yield f"{hidden}; --adapt changes that"

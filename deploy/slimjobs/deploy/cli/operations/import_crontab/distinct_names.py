@@ -11,9 +11,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from slimjobs.core.configuration.cron.grammar import parse_cron
+from slimjobs.core.configuration.shell.script import Command, parse_script
 from slimjobs.deploy.cli.operations.import_crontab.job import ImportedJob
 from slimjobs.deploy.cli.operations.import_crontab.names import free_name, program_name
-from slimjobs.deploy.cli.operations.import_crontab.shell import Command, parse_script
 from slimjobs.deploy.cli.sources.adapted_lines import without_adaptations
 
 _MAX_CHARACTERS: Final = 46  # leaves room for a number

@@ -13,10 +13,10 @@ import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from slimjobs.deploy.cli.operations.import_crontab.exit_codes import program_words
+from slimjobs.core.configuration.shell.exit_codes import program_words
+from slimjobs.core.configuration.shell.script import SHELLS, base_name, parse_script
 from slimjobs.deploy.cli.operations.import_crontab.hidden_failures import has_work, is_condition
 from slimjobs.deploy.cli.operations.import_crontab.job import ImportedJob
-from slimjobs.deploy.cli.operations.import_crontab.shell import SHELLS, base_name, parse_script
 from slimjobs.deploy.cli.operations.import_crontab.steps import Step, parse_steps
 from slimjobs.deploy.cli.sources import adapted_lines
 

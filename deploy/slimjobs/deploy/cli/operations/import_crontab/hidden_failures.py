@@ -9,8 +9,8 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from slimjobs.deploy.cli.operations.import_crontab.exit_codes import condition_name, program_words
-from slimjobs.deploy.cli.operations.import_crontab.shell import Command, Script, base_name
+from slimjobs.core.configuration.shell.exit_codes import condition_name, program_words
+from slimjobs.core.configuration.shell.script import Command, Script, base_name
 from slimjobs.deploy.cli.operations.import_crontab.steps import Step, parse_steps
 
 _NO_WORK: Final = re.compile(

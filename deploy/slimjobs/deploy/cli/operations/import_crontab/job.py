@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-_WITH_INPUT: Final = ("/bin/sh", "-c", 'printf %s "$0" | "$@"')
-"""A wrapper that pipes its first argument to the command that follows. A job has no setting for its stdin."""
+from slimjobs.core.configuration.shell.pipefail import WITH_INPUT
 
 
 class Assignment(NamedTuple):
@@ -35,5 +34,5 @@ class ImportedJob(NamedTuple):
     @property
     def command(self) -> tuple[str, ...]:
         """Its `Command`."""
-        pipe = (*_WITH_INPUT, self.stdin) if self.stdin else ()
+        pipe = (*WITH_INPUT, self.stdin) if self.stdin else ()
         return (*pipe, *self.shell, "-c", self.script)

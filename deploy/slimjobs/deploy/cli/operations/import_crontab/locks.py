@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from slimjobs.deploy.cli.operations.import_crontab.shell import Script, base_name
+from slimjobs.core.configuration.shell.script import Script, base_name
 
 _TAKES_TEXT: Final = frozenset({"echo", "printf", "logger", "grep", "pgrep", "pkill", "killall"})
 _FLOCK_SHORT: Final = "sexnouFw:E:"

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from slimjobs.deploy.cli.operations.import_crontab.shell import Command, Script
+from slimjobs.core.configuration.shell.script import Command, Script
 
 _CLOSERS: Final = {"(": ")", "{": "}", "if": "fi", "for": "done", "while": "done", "until": "done"}
 _MIDDLES: Final = ("then", "elif", "else", "do")

@@ -1,7 +1,8 @@
-"""Splits a line of shell into its simple commands, without expanding or executing anything.
+"""Splits a shell script into its simple commands, without expanding or executing anything.
 
 `shlex` cannot do this: it returns the same for `|` and `'|'`, and knows nothing of `$(...)`. Keywords such as `if` and
-`{` stay ordinary words here. A line with `case` counts as malformed, because its parentheses do not match.
+`{` stay ordinary words here. A script with `case` counts as malformed, because its parentheses do not match. So does
+one with a here-document. The end of a line is read as `;`.
 """
 
 from __future__ import annotations
@@ -16,15 +17,15 @@ SHELLS: Final = frozenset({"sh", "ash", "bash", "dash", "ksh", "zsh"})
 
 _MAX_DEPTH: Final = 50
 _BETWEEN_WORDS: Final = re.compile(
-    r"[ \t]*(?:(?P<end>#.*|\Z)"
+    r"(?:[ \t]|\\\n)*(?:#.*)?(?:(?P<end>\Z)"
     r"|(?P<redirection>&>>?|[0-9]?(?:>[>&|]|<<<|<[<&>]|[<>](?!\()))[ \t]*"
-    r"|(?P<operator>\|[|&]|&&|[;&|()]))?"
+    r"|(?P<operator>\|[|&]|&&|[;&|()\n]))?"
 )
 _ARITHMETIC_OR_VARIABLE: Final = r"\$\(\((?:[^()]|\([^()]*\))*\)\)|\$\{[^{}]*+\}"
 _BACKTICKS: Final = r"`(?P<backticks>(?:\\.|[^\\`])*)`"
 _UNQUOTED_PART: Final = re.compile(
-    rf"""(?P<quote>")|\\(?P<escaped>.)|'(?P<literal>[^']*)'|\$'(?:\\.|[^\\'])*'|{_ARITHMETIC_OR_VARIABLE}"""
-    rf"""|(?P<substitution>[$<>]\()|{_BACKTICKS}|[^ \t;&|()<>'`]"""
+    rf"""(?P<quote>")|\\(?P<joined>)\n|\\(?P<escaped>.)|'(?P<literal>[^']*)'|\$'(?:\\.|[^\\'])*'|{_ARITHMETIC_OR_VARIABLE}"""
+    rf"""|(?P<substitution>[$<>]\()|{_BACKTICKS}|[^ \t\n;&|()<>'`]"""
 )
 _QUOTED_PART: Final = re.compile(
     rf"""(?P<quote>")|\\(?P<escaped>[$`"\\])|{_ARITHMETIC_OR_VARIABLE}|(?P<substitution>\$\()|{_BACKTICKS}|[^`]"""
@@ -115,6 +116,15 @@ def _inner_scripts(words: list[str]) -> Iterator[str]:
         is_remote |= base_name(word) == "ssh"
 
 
+def _goes_on_in_next_line(script: Script) -> bool:
+    """Whether the last command has yet to begin, as after `|`, `do` or an empty line."""
+    command = script.commands[-1]
+    follows_subshell = len(script.commands) > 1 and script.commands[-2].operator == ")"
+    return (
+        not follows_subshell and not command.redirections and command.words in ([], ["do"], ["then"], ["else"], ["{"])
+    )
+
+
 class _Malformed(Exception):
     """A quotation or parenthesis is not matched, or a redirection has no target."""
 
@@ -133,12 +143,16 @@ class _Reader:
             if operator := token["operator"]:
                 if operator == closer and not parentheses:
                     return
-                command.operator = operator
+                if operator == "\n" and _goes_on_in_next_line(script):
+                    continue
+                command.operator = ";" if operator == "\n" else operator
                 parentheses += (operator == "(") - (operator == ")")
                 if parentheses < 0:
                     raise _Malformed
                 script.commands.append(command := Command(parentheses + braces))
                 continue
+            if (token["redirection"] or "").lstrip("0123456789") == "<<" and "\n" in self._line:
+                raise _Malformed
             word = self._read_word(script, nesting)
             command.end = self._offset
             if token["redirection"]:

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from slimjobs.deploy.cli.operations.import_crontab.shell import Command, Script, base_name
+from slimjobs.core.configuration.shell.script import Command, Script, base_name
 
 _GREP: Final = r"(bz|xz|z)?[ef]?grep"
 _CONDITIONS: Final = re.compile(

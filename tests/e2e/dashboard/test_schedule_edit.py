@@ -1,10 +1,12 @@
 """Editing a schedule changes only its times. Each test reads the schedule through REST before and after."""
 
 import hashlib
+import json
 import re
 from datetime import UTC, datetime
 
 import pytest
+import yaml
 from playwright.sync_api import expect
 
 from slimjobs.client import Client
@@ -21,7 +23,7 @@ JOB = {
 }
 CONFIGURATION = {
     "Configurations": {"report": JOB, "declared": JOB},
-    "Schedules": {"declared": [{"Schedule": "0 0 29 2 *"}]},
+    "Schedules": {"declared": [{"Schedule": "0 0 29 2 *", "NotAfter": "2040-01-01"}]},
 }
 NIGHTLY = {"Schedule": "30 2 * * *"}
 WHOLE = NIGHTLY | {
@@ -194,10 +196,47 @@ def expect_no_form(dialog, text):
     expect(dialog.get_by_role("button")).to_have_text(["Close"])
 
 
-def test_declared_schedule_says_where_to_change_it(page, served):
+def edit_declared(page, served):
     [declared] = served.get("/job-schedules/declared")
-    dialog = edit(page, served, f"/job-schedules/declared/{declared['Id']}")
-    expect_no_form(dialog, "in the configuration. Change it there, under Schedules.declared")
+    return edit(page, served, f"/job-schedules/declared/{declared['Id']}")
+
+
+def test_declared_schedule_has_the_preview_and_ends_in_the_changed_keys(page, served):
+    before = served.get("/job-schedules/declared")
+    form = edit_declared(page, served)
+    expect(form).to_contain_text("in the configuration. Change it there, under Schedules.declared")
+    expect(form.get_by_role("button")).to_have_text(["Close"])
+    expect(form).to_contain_text("Change a field to see the keys")
+    expression(form).fill("*/30 3 * * *")
+    form.get_by_label("Time zone").fill("Europe/Paris")
+    form.get_by_label("Last day").fill("")
+    expect(form).to_contain_text("Remove NotAfter from its entry.")
+    expect(form.locator(".preview li").first).to_contain_text("2030-01-11 07:30:00 UTC+5:30")
+    assert yaml.safe_load(form.locator("pre").inner_text()) == {"Schedule": "*/30 3 * * *", "TimeZone": "Europe/Paris"}
+    expression(form).press("Enter")
+    expect(form).to_be_visible()
+    assert served.get("/job-schedules/declared") == before
+
+
+@pytest.mark.parametrize("wrong", ["61 * * * *", "", '"<b>'])
+def test_declared_schedule_offers_no_invalid_keys(page, served, wrong, failing_requests):
+    form = edit_declared(page, served)
+    expression(form).fill("@daily")
+    expect(form.locator("pre")).to_have_text('Schedule: "@daily"')
+    expression(form).fill(wrong)
+    expect(form.locator(".changed-keys")).to_have_text("The keys appear here once the fields are valid.")
+
+
+def test_schedule_of_a_cron_job_gets_the_keys_as_json(page, served):
+    def as_of_cron_job(route):
+        route.fulfill(json=json.loads(route.fetch().text().replace('"Configuration"', '"CronJob"')))
+
+    page.route(re.compile(r"jobs/schedules\?"), as_of_cron_job)
+    form = edit_declared(page, served)
+    expect(form).to_contain_text("in the annotation SlimFaas/Schedules")
+    expression(form).fill("@daily")
+    form.get_by_label("First day").fill("2031-01-01")
+    expect(form.locator("pre")).to_have_text('"Schedule": "@daily",\n"NotBefore": "2031-01-01"')
 
 
 @pytest.mark.parametrize("token", [TOKEN, TOKENS["operate"]], ids=["administrator", "operator"])

@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
-from slimjobs.core.configuration.cron.bounds import bound_complaint
+from slimjobs.core.configuration.cron.bounds import bound_complaint, normalize_bound
 
 DAY_MS = 86_400_000
 
@@ -71,10 +71,33 @@ def test_first_and_last_possible_days_bound_nothing(zone):
         ("1772323200000", "is not a day"),
         ("2026-03-01\n", "is not a day"),
         ("", "is not a day"),
+        ("2026-03-01 09:00:00 CET", "abbreviation"),
+        ("2026-03-01 UTC", "is not a day"),
+        ("2026-03-01 09:00 +100", "is not a day"),
+        ("2026-03-01 09:00Z UTC", "is not a day"),
+        ("2026-02-30 09:00 UTC", "does not exist"),
     ],
 )
 def test_invalid_bound_names_its_fault(text, cause):
-    assert cause in bound_complaint(text)
+    assert cause in bound_complaint(normalize_bound(text))
+
+
+@pytest.mark.parametrize(
+    ("written", "stored"),
+    [
+        ("2030-03-11 08:00:00 +01:00", "2030-03-11T08:00:00+01:00"),
+        ("2030-03-11t08:00:00.10  -5", "2030-03-11T08:00:00.10-05:00"),
+        ("2030-03-11 08:00 +0530", "2030-03-11T08:00+05:30"),
+        ("2030-03-11 08:00:00 Z", "2030-03-11T08:00:00Z"),
+        ("2030-03-11 08:00:00 UTC", "2030-03-11T08:00:00Z"),
+        ("2030-03-11 08:00:00+01", "2030-03-11 08:00:00+01"),  # a declared schedule's id depends on the text
+        ("2030-03-11", "2030-03-11"),
+    ],
+)
+def test_only_new_spellings_are_normalized_and_nodes_send_each_other_none(written, stored):
+    assert normalize_bound(written) == stored
+    assert bound_complaint(stored) is None
+    assert (bound_complaint(written) is None) == (written == stored)
 
 
 @pytest.mark.parametrize("expression", ["0 0 * * *", "30 23 * * *", "30 2 * * *", "30 0 * * SUN", "0 9 L * *"])

@@ -3,12 +3,13 @@
 import json
 import re
 import sys
+from urllib.parse import urlencode
 
 import pytest
 
 from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
-from tests.support.builds import EIGHTH_CODE, FIRST_CODE, extract_release
+from tests.support.builds import EIGHTH_CODE, FIRST_CODE, NINTH_CODE, extract_release
 from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
@@ -117,3 +118,49 @@ def test_older_node_adds_no_schedule_without_its_bounds(tmp_path, monkeypatch, c
             for option in ("--not-before", "--not-after"):
                 assert "too old" in run(f"schedule {command} @daily {option} 2030-01-01", code=1).err
         assert old.get("/job-schedules/report") == []
+
+
+def test_service_normalizes_a_spaced_offset_from_every_source():
+    written = {
+        "Schedule": "0 8 * * *",
+        "NotBefore": "2030-03-11 08:00:00 UTC",
+        "NotAfter": "2030-03-12 09:00:00 +01:00",
+    }
+    with Simulation({"Configurations": JOBS, "Schedules": {"report": [written]}}, start="2030-01-10T08:30Z") as running:
+        running.client.request("PUT", "/job-schedules/report/trial", written)
+        stored = running.client.request("GET", "/job-schedules/report").body
+        query = urlencode({key[0].lower() + key[1:]: value for key, value in written.items()})
+        preview = running.client.request("GET", f"/schedule-preview?{query}").body
+    assert [each["NotBefore"] for each in stored] == ["2030-03-11T08:00:00Z"] * 2
+    assert [each["NotAfter"] for each in stored] == ["2030-03-12T09:00:00+01:00"] * 2
+    assert len(preview["Instants"]) == 2
+
+
+def test_command_sends_a_bound_that_the_previous_release_reads(tmp_path):
+    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=NINTH_CODE)) as served:
+        arguments = "schedule", "set", "--json", "--not-after", "2400-03-11 08:00:00 UTC", "report/trial", "@daily"
+        done = slimjobs_in_process(*arguments, SLIMJOBS_URL=served.ready().url)
+    assert json.loads(done.stdout)["NotAfter"] == "2400-03-11T08:00:00Z"
+
+
+def test_terminal_is_told_each_value_that_set_has_changed(simulation, run, monkeypatch):
+    settings = {"time_zone": "America/New_York", "not_after": "2099-01-31", "env": {"KEY": "hunter2"}, "paused": True}
+    simulation.client.set_schedule("report", "trial", "15 9 * * *", ["a b", "\x1b[2J"], **settings)
+    monkeypatch.setattr("sys.stderr.isatty", lambda: True)
+    arguments = ("set", "report/trial", "30 9 * * *", "--concurrency-policy", "Forbid")
+    lines = run("schedule", arguments=arguments).err.splitlines()
+    assert [line.removeprefix("slimjobs: ") for line in lines if " -> " in line] == [
+        "changed Schedule: 15 9 * * * -> 30 9 * * *",
+        "reset TimeZone: America/New_York -> UTC",
+        "changed ConcurrencyPolicy: Allow -> Forbid",
+        "reset Args: 'a b' '\\u001b[2J' -> (not set)",
+        "reset NotAfter: 2099-01-31 -> (not set)",
+        "reset Environments: KEY=... -> (not set)",
+    ]
+    assert run("schedule", arguments=arguments).err == ""
+    assert run("schedule set report/new @daily").err == ""
+
+
+def test_script_is_not_told_the_changed_values(simulation, run):
+    simulation.client.set_schedule("report", "trial", "15 9 * * *", not_after="2099-01-31")
+    assert run("schedule", arguments=("set", "report/trial", "30 9 * * *")).err == ""

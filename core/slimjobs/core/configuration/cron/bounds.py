@@ -1,6 +1,6 @@
 """The start and the end of a schedule, `NotBefore` and `NotAfter`. Both are included.
 
-A bound is kept as it was written, since a day depends on the zone's rules, and those can change. In Europe/Paris:
+A bound is kept as a day or a time, since a day depends on the zone's rules, and those can change. In Europe/Paris:
 
     NotBefore: 2027-03-01                the first instant may be 2027-02-28 23:00 UTC
     NotAfter: 2027-03-31                 the last one may be 2027-03-31 21:59 UTC
@@ -24,13 +24,32 @@ _BOUND: Final = (
     r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
     r"(?P<time>[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,9})?)?(?P<offset>Z|[+-][0-9]{2}(:?[0-9]{2})?)?)?"
 )
+_SPACED_ZONE: Final = (
+    r"(?P<day>[0-9-]{10})[T ](?P<time>[0-9]{2}:[0-9:.]+)[ \t]+"
+    r"(?:Z|UTC|(?P<sign>[+-])(?P<hours>[0-9]{1,2})(?P<minutes>:[0-9]{2}|(?<=[0-9]{2})[0-9]{2})?)"
+)
 _DAY_LENGTH: Final = len("2030-01-31")
 _MILLISECOND: Final = timedelta(milliseconds=1)
 
 
+def normalize_bound(text: str) -> str:
+    """A bound that a user has written, in a form that every release reads. Any other text stays as it is.
+
+    YAML allows `2030-03-11 08:00:00 +01:00`, and `schedule list` prints `2030-03-11 07:00:00 UTC`. Nodes before 0.10.0
+    read neither, so these must never be stored or sent.
+    """
+    match = re.fullmatch(_SPACED_ZONE, text, re.IGNORECASE | re.ASCII)
+    if match is None:
+        return text
+    offset = f"{match['sign']}{match['hours']:0>2}:{(match['minutes'] or '00')[-2:]}" if match["sign"] else "Z"
+    return f"{match['day']}T{match['time']}{offset}"
+
+
 def bound_complaint(text: str) -> str | None:
-    """What is wrong with a bound; None if nothing is."""
+    """What is wrong with a normalized bound; None if nothing is."""
     match = re.fullmatch(_BOUND, text, re.IGNORECASE | re.ASCII)
+    if match is None and re.fullmatch(r"[0-9-]{10} [0-9:]{5,8} [A-Z]{3,5}", text):  # as `schedule list` prints it
+        return f"'{text}' has a zone's abbreviation, which can be ambiguous; write an offset such as +01:00, or UTC"
     if match is None:
         return f"'{printable(text)}' is not {FORMS}"
     if match["time"] and not match["offset"]:

@@ -53,7 +53,8 @@ def _read_bound(location: JsonLocation) -> str | None:
     if not isinstance(location.value, str) or isinstance(location.value, JsonNumber):
         location.expected(bounds.FORMS)
         return None
-    return readers.checked_string(bounds.bound_complaint)(location)
+    text = readers.checked_string(lambda written: bounds.bound_complaint(bounds.normalize_bound(written)))(location)
+    return None if text is None else bounds.normalize_bound(text)
 
 
 _EXPRESSION: Final = readers.Field("Schedule", _read_expression, required=True, type=Cron)

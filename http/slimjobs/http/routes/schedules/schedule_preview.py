@@ -9,7 +9,7 @@ import msgspec
 import trio
 
 from slimjobs.core.configuration.cron import CronError, CronExpression, Timetable, parse_cron, time_zone_complaint
-from slimjobs.core.configuration.cron.bounds import bound_complaint
+from slimjobs.core.configuration.cron.bounds import bound_complaint, normalize_bound
 from slimjobs.core.configuration.cron.instants import LAST_SECOND
 from slimjobs.core.configuration.document.schedules import order_complaint
 from slimjobs.core.decide.errors import FieldError, Invalid
@@ -47,7 +47,7 @@ TIME_ZONE: Final[Parameter[str | None]] = Parameter(
 def _bound(name: str, example: str, key: str) -> Parameter[str | None]:
     schema = {"type": "string", "anyOf": [{"format": "date"}, {"format": "date-time"}]}
     description = f"A day in the time zone, or a time with an offset, as `{key}` of a schedule."
-    return Parameter(name, "query", schema, example, description, str, None)
+    return Parameter(name, "query", schema, example, description, normalize_bound, None)
 
 
 NOT_BEFORE: Final = _bound("notBefore", "2030-01-01", "NotBefore")

@@ -13,14 +13,26 @@ from slimjobs.client import NotFound, ScheduleOptions
 from slimjobs.client.schedule_arguments import ALIAS_RULE, explain_unknown_bounds, schedule_body, schedules_path
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.client import Row, connect, is_replayed, print_warning, print_warnings
+from slimjobs.deploy.cli.jobs.schedule.changes import change_lines
 from slimjobs.deploy.cli.jobs.schedule.queued_runs import warn_of_queued_runs
 from slimjobs.deploy.cli.jobs.schedule.repetitions import settings_of, should_warn
+from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
 from slimjobs.deploy.cli.sources.candidates import SCHEDULE_TO_REPLACE
+from slimjobs.deploy.streams import print_stderr, printable
 
 
 def _seconds(_context: click.Context, _option: click.Parameter, milliseconds: int | None) -> int | None:
     return None if milliseconds is None else milliseconds // 1000
+
+
+def _bound(_context: click.Context, _option: click.Parameter, text: str | None) -> str | None:
+    """The service may be of a release that reads only the normalized forms."""
+    if text is None:
+        return None
+    from slimjobs.core.configuration.cron.bounds import normalize_bound
+
+    return normalize_bound(text)
 
 
 # Unlike `run`, these reject unknown options. A typo that became an argument would go unnoticed until the job fires.
@@ -29,8 +41,15 @@ _plan_options: Final = options.combine_options(
     click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]..."),
     options.parameters_option,
     click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC]."),
-    click.option("--not-before", metavar="DAY|TIME", help="Its first day in that zone, or a time with an offset."),
-    click.option("--not-after", metavar="DAY|TIME", help="Its last day in that zone, or a time with an offset."),
+    click.option(
+        "--not-before",
+        metavar="DAY|TIME",
+        callback=_bound,
+        help="Its first day in that zone, or a time with an offset.",
+    ),
+    click.option(
+        "--not-after", metavar="DAY|TIME", callback=_bound, help="Its last day in that zone, or a time with an offset."
+    ),
     click.option("--concurrency-key", metavar="KEY", help="What its runs work on, such as a customer."),
     click.option(
         "--concurrency-policy",
@@ -107,7 +126,8 @@ def set_schedule(
     for `schedule add`.
 
     A replaced schedule keeps its id, its past times and its pause. All settings that you do not give return to their
-    defaults. If nothing changes, warnings about the schedule appear only on a terminal.
+    defaults. A terminal shows each value that has changed. If nothing changes, warnings about the schedule appear only
+    on a terminal.
     """
     if "/" not in schedule.strip("/"):
         problem = f"'{schedule}' is not NAME/ALIAS, such as report/customer-17; {ALIAS_RULE}"
@@ -118,15 +138,19 @@ def set_schedule(
     former: Row = {}
     try:
         with suppress(NotFound):
-            former = settings_of(client.get_schedule(name, alias).raw)
+            former = client.get_schedule(name, alias).raw
         stored = client.set_schedule(name, alias, expression, arguments or None, **plan)
-        warns = should_warn(has_changed=settings_of(stored.raw) != former)
+        warns = should_warn(has_changed=settings_of(stored.raw) != settings_of(former))
         if not warns:
             warnings = [each for each in warnings if each not in stored.raw.get("Warnings", ())]
     finally:  # a warning about the token may explain a refusal
         for warning in warnings:
             print_warning(warning)
-    if dropped := sorted(former.keys() - stored.raw.keys() - _KEYS_WITH_OPTIONS):
+    if former and is_for_terminal(on_stderr=True):
+        given = schedule_body(expression, arguments or None, plan, warn=lambda _: None)
+        for line in change_lines(former, stored.raw, given):
+            print_stderr(printable(f"slimjobs: {line}"))
+    if dropped := sorted(settings_of(former).keys() - stored.raw.keys() - _KEYS_WITH_OPTIONS):
         print_warning(f"the schedule no longer has {', '.join(dropped)}; only REST and the Python client can set that")
     click.echo(json.dumps(stored.raw) if as_json else f"{name}/{stored.id}")
     if warns and plan.get("paused") and not as_json:

@@ -11,6 +11,7 @@ import { may, service } from "../lib/service.js";
 import { rememberUrl } from "../lib/urls.js";
 import { perform, toast } from "../parts/toasts.js";
 import { button, joined, notice, withLocalTimes } from "../parts/widgets.js";
+import { openDeclaredSchedule } from "./declared-schedule.js";
 import { openDialog } from "./dialog.js";
 import { timesFields, timesOf } from "./schedule-times.js";
 
@@ -49,6 +50,9 @@ const pathOf = ({ Name: job, Id: id }) => `job-schedules/${job}/${id}`;
 export const subjectOf = ({ Name: job, Alias: alias }) => (alias ? `${job}/${alias}` : job);
 
 /** @param {Schedule} schedule */
+const titleOf = (schedule) => `Edit the schedule of ${subjectOf(schedule)}`;
+
+/** @param {Schedule} schedule */
 const inWords = (schedule) =>
   joined([describeSchedule(schedule), describeBounds(/** @type {any} */ (schedule))], ", ").join("");
 
@@ -64,20 +68,16 @@ const explainRemoval = (error) => {
  *
  * @param {Schedule} schedule
  */
-function obstacleText({ EditObstacle: obstacle, Source: source, Name: job }) {
+function obstacleText({ EditObstacle: obstacle }) {
   if (obstacle === "HiddenValues")
     return [
       "It has values that are hidden from you, such as variables or parameters. Saving it would erase them. ",
       "An administrator can edit it here, or the program that added it can set it again.",
     ];
-  if (obstacle === "AddedExternally")
-    return [
-      "An external caller has added it. Saving it would run that caller's input with your rights. ",
-      "That caller can remove it and add another, and so can you.",
-    ];
-  if (source === "Configuration")
-    return ["It is declared in the configuration. Change it there, under ", h("code", null, `Schedules.${job}`), "."];
-  return ["It is declared by the job's CronJob. Change it there, in Kubernetes."];
+  return [
+    "An external caller has added it. Saving it would run that caller's input with your rights. ",
+    "That caller can remove it and add another, and so can you.",
+  ];
 }
 
 /**
@@ -141,7 +141,7 @@ function openForm(schedule, makeUp) {
   };
   showOwnerWarning();
   openDialog(
-    { title: `Edit the schedule of ${subjectOf(schedule)}`, action: "Save", submit },
+    { title: titleOf(schedule), action: "Save", submit },
     timesFields(timesOf(schedule)),
     schedule.Paused && h("p", null, "It is paused, and stays so."),
     warning,
@@ -163,5 +163,6 @@ export const openEditSchedule = ({ Name: job, Id: id }, makeUp) =>
     if (schedule?.Id !== id) throw removed();
     if (!isSameUrl()) return;
     if (!schedule.EditObstacle) openForm(schedule, makeUp);
+    else if (schedule.EditObstacle === "Declared") openDeclaredSchedule(schedule, titleOf(schedule));
     else openDialog({ title: "This schedule cannot be edited here" }, h("p", null, obstacleText(schedule)));
   });

@@ -73,7 +73,7 @@ const zoneList = () =>
  * What the preview shows for these times, and the service's errors in them by pointer.
  *
  * @param {Times} times
- * @returns {Promise<{content: unknown, errors: Record<string, string>}>}
+ * @returns {Promise<{content: unknown, errors: Record<string, string>, isValid?: boolean}>}
  */
 async function previewOf(times) {
   const hint = quiet("Its next runs appear here, in your time.");
@@ -81,7 +81,7 @@ async function previewOf(times) {
   try {
     const instants = await nextInstants(times, PREVIEWED_TIMES);
     const list = [h("strong", null, describeSchedule(/** @type {any} */ (times))), instantList(instants)];
-    return { content: instants.length ? list : "It would never fire.", errors: {} };
+    return { content: instants.length ? list : "It would never fire.", errors: {}, isValid: true };
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     const errors = Object.fromEntries(error.errors.map((each) => [each.pointer, each.detail]));
@@ -90,18 +90,23 @@ async function previewOf(times) {
   }
 }
 
-/** @param {Times} initial */
-export function timesFields(initial) {
+/**
+ * @param {Times} initial
+ * @param {(times: Times | null) => void} [onPreview] gets the previewed times, or null if they are not valid
+ */
+export function timesFields(initial, onPreview) {
   const preview = h("div", { class: "preview", role: "status" });
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer;
   const showPreview = async () => {
     const ownTimer = timer;
     const values = Object.fromEntries(controls.map((control) => [control.name, control.value]));
-    const { content, errors } = await previewOf(timesOf(values));
+    const times = timesOf(values);
+    const { content, errors, isValid } = await previewOf(times);
     if (ownTimer !== timer) return; // the viewer has typed again
     render(preview, content);
     for (const control of controls) markField(control, errors[`/${control.name}`] ?? "");
+    onPreview?.(isValid && !controls.some((control) => control.validity.badInput) ? times : null);
   };
   const on = {
     input() {

@@ -143,7 +143,7 @@ def test_subject_does_not_call_counted_skips_resolved():
     succeed_all(scene)
     scene.send(commands.DismissJob("dump", True))
     [ended] = scene.wait(MINUTE)
-    assert ended.message.subject == "Ended: dump missed a scheduled time, and 10 more faults"
+    assert ended.message.subject == "Ended: dump missed a scheduled time, and 10 more ended"
 
 
 def test_slow_recovery_causes_a_message_an_hour():

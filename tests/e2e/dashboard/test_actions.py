@@ -67,7 +67,7 @@ def test_trigger_sends_overrides(page, served):
     form.get_by_text("More options").click()
     form.get_by_label("Variables").fill("COLOUR=dark=blue\nEMPTY=")
     form.get_by_label("cpu limit").fill("500m")
-    form.get_by_label("Retries").fill("0")
+    form.get_by_label("Further attempts").fill("0")
     press(form, "Check")
     expect(form).to_contain_text("It would be accepted, and wait in the queue.")
     assert runs_of(served, "form") == []

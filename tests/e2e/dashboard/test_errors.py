@@ -137,7 +137,12 @@ def test_last_line_before_a_timeout_is_no_error_and_the_page_of_the_run_has_the_
             expect(page.get_by_role("main")).to_contain_text("timed out after 90 min")
             expect(page.get_by_role("main")).not_to_contain_text(re.compile("row 5|DeadlineExceeded"))
         visit(page, f"{simulation.url}/#/export/{run.id}")
-        expect(page.get_by_role("main")).to_contain_text("DeadlineExceeded")
+        expect(page.locator(".notice.bad")).to_have_text("Timed out after 90 min (DeadlineExceeded)")
+        expect(page.get_by_role("main")).to_contain_text("The run timed out after 90 min (DeadlineExceeded).")
+        expect(page.get_by_role("main")).not_to_contain_text(
+            re.compile("not finished|[:,] DeadlineExceeded|Retries", re.I)
+        )
+        expect(page.get_by_role("main")).to_contain_text("Further attempts")
         page.close()  # it would poll the ended simulation
 
 

@@ -74,9 +74,9 @@ def test_run_links_to_the_log_store(page, served):
 def test_pause_between_attempts_counts_down(page, served):
     run = served.trigger("backs-off")
     visit(page, f"{served.url}/#/backs-off")
-    expect(row(card(page, "Runs"), run)).to_contain_text("Retrying after attempt 1")
+    expect(row(card(page, "Runs"), run)).to_contain_text("Restarting after attempt 1")
     visit(page, f"{served.url}/#/backs-off/{run}")
-    expect(page.locator(".page-header .status")).to_have_text("Retrying")
+    expect(page.locator(".page-header .status")).to_have_text("Restarting")
     reason = page.locator(".notice li")
     expect(reason).to_have_text(re.compile(r"^attempt 1: Error with exit code 3; retrying in \d+ s \(\d min"))
     expect(reason).not_to_have_text(reason.inner_text())

@@ -168,3 +168,14 @@ def test_rest_api_is_a_page(page, served):
     expect(page.get_by_role("link", name="TriggerAsked")).to_be_visible()
     page.locator("details:not([open]) summary").evaluate_all("(all) => all.forEach((each) => each.click())")
     expect(page.get_by_role("columnheader", name="Response")).to_have_count(page.locator("details").count())
+
+
+def test_timeout_keeps_its_try_and_a_run_that_never_started_keeps_its_cause(apply):
+    sentences = {
+        "not finished 5 s after its start": "The run timed out (DeadlineExceeded).",
+        "try 1 of 3 failed: not finished 5 s after its start": "The run timed out, in try 1 of 3 (DeadlineExceeded).",
+        "late; it never started: Unschedulable": "The run failed: late; it never started: Unschedulable.",
+    }
+    event = "{ Type: 'RunFailed', Reason: 'DeadlineExceeded', Detail: each }"
+    found = apply("parts/sentences.js", f"module.eventSentence({event})[0].textContent", sentences)
+    assert found == list(sentences.values())

@@ -25,7 +25,7 @@ def test_bar_follows_the_output_until_the_run_ends(page, tmp_path, held):
         page.goto("about:blank")
 
 
-@pytest.mark.parametrize(("code", "words"), [(0, "succeeded"), (3, "failed (BackoffLimitExceeded, exit code 3)")])
+@pytest.mark.parametrize(("code", "words"), [(0, "succeeded"), (3, "failed (exit 3)")])
 def test_first_try_says_how_the_last_one_ended(page, tmp_path, held, code, words):
     command = held.command(f"cd {tmp_path}; if mkdir first || mkdir second; then exit 1; fi; hold")
     job = {"Command": command, "Requeue": {"Times": 2, "DelaySeconds": 1}}

@@ -10,9 +10,9 @@ from slimjobs.core.configuration.settings.logs_url import LogsUrl
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import render
 from slimjobs.eventlog.events.definitions import NotifyOutcome
-from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued
+from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued, FaultOutcome
 from slimjobs.eventlog.events.runs import run_id_text
-from slimjobs.projections.notifications.tables import Notification
+from slimjobs.projections.notifications.tables import Notification, RunEnding
 
 ID = run_id_text(b"0123456789")
 RUN = FailedRun("dump", ID, 60_000, 120_000, "BackoffLimitExceeded", 1, "Error", 3, 0)
@@ -52,7 +52,11 @@ def test_failure_has_its_cause_remedy_links_and_output():
         ({"exit_code": 137}, "exit code 137 (SIGKILL)"),
         ({"exit_code": 255}, "exit code 255"),
         ({"attempt_reason": "OOMKilled", "exit_code": 137}, "it exceeded its memory limit"),
-        ({"reason": "DeadlineExceeded", "exit_code": 143}, "it took longer than its ActiveDeadlineSeconds"),
+        (
+            {"reason": "DeadlineExceeded", "exit_code": 143, "started_at": 0, "ended_at": 1_802_000},
+            "timed out after 30 min (DeadlineExceeded)",
+        ),
+        ({"reason": "DeadlineExceeded", "attempts": 0}, "it was not seen to start within its ActiveDeadlineSeconds"),
         ({"attempt_reason": "ContainerCannotRun", "exit_code": 128}, "ContainerCannotRun with exit code 128"),
         ({"reason": "FailedIndexes", "attempts": 0, "attempt_reason": "", "exit_code": None}, "FailedIndexes"),
     ],
@@ -88,3 +92,25 @@ def test_operators_note_stays_on_its_line():
     message = render(notification(paused, FAILURE), NO_LINKS, {})
     assert message.subject == "The pool 'all' is paused, and 1 more fault"
     assert message.text.splitlines()[0] == "Fault: The pool 'all' is paused: a Resolved: all (on a, b)"
+
+
+@pytest.mark.parametrize(
+    ("first", "subject"),
+    [
+        (FaultOutcome.RESOLVED, "Resolved: dump failed, and 3 more resolved"),
+        (FaultOutcome.CLOSED, "Closed: dump failed, and 3 more ended"),
+    ],
+)
+def test_subject_does_not_count_ended_faults_as_more_faults(first, subject):
+    ended = (replace(FAILURE, outcome=first), *[replace(FAILURE, outcome=FaultOutcome.RESOLVED)] * 3)
+    queued = replace(notification().details, ended=FaultList(4, ended))
+    assert render(Notification("", NotifyOutcome.FAULTS, "", 0, queued), NO_LINKS, {}).subject == subject
+
+
+@pytest.mark.parametrize(
+    ("attempts", "cause"), [(1, "timed out after 30 min (DeadlineExceeded)"), (0, "DeadlineExceeded")]
+)
+def test_message_about_one_run_has_the_same_words_for_a_timeout(attempts, cause):
+    ending = RunEnding(RUN.run, 0, 0, attempts, "DeadlineExceeded" if attempts else "", None)
+    message = render(Notification("dump", NotifyOutcome.FAILED, "DeadlineExceeded", 1_802_000, ending), NO_LINKS, {})
+    assert message.text == f"Run dump/{ID} failed: {cause}"

@@ -146,3 +146,11 @@ def test_lifting_a_restriction_says_what_was_done_and_what_remains(command, term
     assert terminal("queue resume wide") == ["wide is resumed"]
     assert command("queue resume wide").out == "wide is not paused or limited\n"
     assert terminal("pool resume all") == ["the pool all is resumed"]
+
+
+def test_show_has_one_wording_for_a_timeout(served, command, terminal):
+    run = served.client.wait(served.client.trigger("slow"))
+    first, *others = terminal(f"show {run.ref}")
+    assert any(line.endswith(f"  failed  {first.partition('failed: ')[2]}") for line in others)
+    assert "not finished" not in "".join(others)
+    assert "not finished" in command(f"show {run.ref}").out

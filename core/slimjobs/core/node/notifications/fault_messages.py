@@ -18,6 +18,7 @@ from slimjobs.core.node.notifications.bodies import FaultData, FaultsData
 from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.parameter_text import alias_line, parameters_line
 from slimjobs.core.terminal_text import plain_text
+from slimjobs.core.timeouts import timeout_text
 from slimjobs.eventlog.events.faults import FailedRun, Fault, FaultList, FaultMessageQueued, FaultOutcome
 from slimjobs.eventlog.events.runs import INTERRUPTED, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
@@ -25,7 +26,6 @@ from slimjobs.eventlog.events.schedules import ScheduleId
 MAX_SUBJECT_LENGTH: Final = 100
 
 _RUN_REASONS: Final = {
-    "DeadlineExceeded": "it took longer than its ActiveDeadlineSeconds",
     "ImagePullBackOff": "its image could not be pulled",
     "StartDeadlineExceeded": "it did not start within its StartDeadlineSeconds",
     "CreateRejected": "the orchestrator refused to start it",
@@ -104,9 +104,14 @@ class FaultMessage:
         what = f"{first.job} {_SUBJECTS[first.kind]}" if first.job and first.kind in _SUBJECTS else _headline(first)
         if first.failing_schedules > 1:
             what += f" in {first.failing_schedules} schedules"
-        noun = "more notice" if faults is queued.notices else "more fault"
-        more = f", and {_count(faults.count - 1, noun)}" if faults.count > 1 else ""
+        more = f", and {self._others(faults)}" if faults.count > 1 else ""
         return f"{prefix}{what[:MAX_SUBJECT_LENGTH]}{more}"
+
+    def _others(self, faults: FaultList) -> str:
+        """The count of all entries but the first. "3 more faults" must not stand for faults that are over."""
+        if faults is self._queued.ended:
+            return f"{faults.count - 1} more {'resolved' if _outcome(faults) == FaultOutcome.RESOLVED else 'ended'}"
+        return _count(faults.count - 1, "more notice" if faults is self._queued.notices else "more fault")
 
     def text(self) -> str:
         """Paragraphs for people."""
@@ -258,7 +263,9 @@ def _count(number: int, noun: str) -> str:
 
 def _cause(run: FailedRun) -> str:
     cause = _RUN_REASONS.get(run.reason) or _ATTEMPT_REASONS.get(run.attempt_reason) or _exit(run)
-    if run.reason == "DeadlineExceeded" and not run.attempts:
+    if run.reason == "DeadlineExceeded" and run.attempts:
+        cause = f"{timeout_text(run.started_at, run.ended_at)} ({run.reason})"
+    elif run.reason == "DeadlineExceeded":
         cause = "it was not seen to start within its ActiveDeadlineSeconds"
     if run.requeues:
         return f"{cause}, in the last of {run.requeues + 1} tries"

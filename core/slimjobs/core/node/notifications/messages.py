@@ -20,6 +20,7 @@ from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.parameter_text import alias_line, parameters_line
 from slimjobs.core.retries import describe_attempt
 from slimjobs.core.terminal_text import plain_text
+from slimjobs.core.timeouts import timeout_text
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, NotifyOutcome
 from slimjobs.eventlog.events.faults import FaultMessageQueued
 from slimjobs.eventlog.events.notifications import JobOverdue, NotificationId
@@ -196,6 +197,8 @@ def _sentence(notification: Notification, details: _JobDetails) -> str:
     if notification.outcome is NotifyOutcome.CANCELLED:
         return f"{run} was {'deleted before its end' if notification.is_about_deletion else 'cancelled'}"
     tries = f" after {notification.requeues + 1} tries" if notification.requeues else ""
+    if notification.reason == "DeadlineExceeded" and details.attempts:
+        return f"{run} failed{tries}: {timeout_text(details.admitted_at, notification.at)} ({notification.reason})"
     text = f"{run} failed{tries}: {notification.reason}"
     if details.attempt_reason:
         attempt = "" if tries and details.attempts == 1 else f"attempt {details.attempts}: "

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from slimjobs.core.timeouts import timeout_text
 from slimjobs.deploy.cli.client import Row
 
 _RUN_WORDS: Final = {
@@ -78,10 +79,8 @@ def cause_text(run: Row) -> str:
     reason: str = run["Reason"]
     if reason == "DeadlineExceeded" and cause_detail(run):
         return "timed out before it started"
-    start = run.get("StartTimestamp", -1)
-    seconds = (run.get("FinishTimestamp", -1) - start) // 1000
-    if reason == "DeadlineExceeded" and start >= 0 and seconds > 0:
-        return f"timed out after {_rounded_down(seconds)}"
+    if reason == "DeadlineExceeded":
+        return timeout_text(run.get("StartTimestamp", -1), run.get("FinishTimestamp", -1))
     items = run.get("Progress")
     if reason == "ItemsFailed" and items and items["Failed"]:
         return f"{items['Failed']:,} of {items['Total']:,} item{'' if items['Total'] == 1 else 's'} failed"
@@ -156,13 +155,3 @@ def output_has_error(run: Row) -> bool:
 def _attempt_reason(run: Row) -> str:
     found = _LAST_ATTEMPT.search(run.get("Failure", ""))
     return found["reason"] if found else ""
-
-
-def _rounded_down(seconds: int) -> str:
-    """A run ends a little after its deadline. Rounding down gives the number that the user has set."""
-    if seconds < 120:
-        return f"{seconds} s"
-    if seconds < 7200:
-        return f"{seconds // 60} min"
-    hours, minutes = divmod(seconds // 60, 60)
-    return f"{hours} h {minutes} min" if minutes else f"{hours} h"

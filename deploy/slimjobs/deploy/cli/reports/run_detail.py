@@ -12,7 +12,7 @@ import click
 from slimjobs.client import JobRun, WaitCause
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing import run_text
-from slimjobs.deploy.cli.printing.causes import attempt_words, failure_text, reason_words
+from slimjobs.deploy.cli.printing.causes import attempt_words, cause_detail, failure_text, reason_words
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, truncate, with_local_times
 
 _BOOKKEEPING: Final = ("RunBound", "PodChosen", "RunGone", "GroupEnqueued", "NotificationReleased")
@@ -85,8 +85,9 @@ def _detail_words(event: Row, run: JobRun) -> str:
     if event["Type"] not in ("RunFailed", "RunStopping"):
         return detail
     reason, colon, rest = detail.partition(": ")
-    if reason == "BackoffLimitExceeded":
-        return failure_text({**run.raw, "Reason": reason, "Failure": detail})
+    failed = {**run.raw, "Reason": reason, "Failure": detail}
+    if reason == "BackoffLimitExceeded" or (reason == "DeadlineExceeded" and not cause_detail(failed)):
+        return failure_text(failed)
     return reason_words(reason) + colon + rest
 
 

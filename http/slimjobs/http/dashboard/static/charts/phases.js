@@ -1,5 +1,6 @@
 // Where the time of a run went: one bar from its trigger to its end, and a list of its parts.
 
+import { attemptReasonText } from "../lib/causes.js";
 import { h, svg } from "../lib/dom.js";
 import { duration, elapsed, now } from "../lib/format.js";
 import { hasEnded, joined, runLink, time, withLocalTimes } from "../parts/widgets.js";
@@ -69,12 +70,13 @@ function intervalsOf(run) {
   });
   for (const attempt of run.AttemptList) {
     const isOver = attempt.FinishTimestamp >= 0;
+    const reason = attemptReasonText(attempt.Reason);
     intervals.push({
       name: `Attempt ${attempt.Number}`,
       tone: !isOver ? (hasEnded(run) ? "neutral" : "busy") : hasSucceeded(run, attempt) ? "good" : "bad",
       from: Math.max(run.StartTimestamp, attempt.StartTimestamp < 0 ? attempt.FinishTimestamp : attempt.StartTimestamp),
       to: attempt.FinishTimestamp,
-      detail: joined([attempt.ExitCode != null && `Exit code ${attempt.ExitCode}`, attempt.Reason], ", ").join(""),
+      detail: joined([attempt.ExitCode != null && `Exit code ${attempt.ExitCode}`, reason], ", ").join(""),
       isAttempt: true,
     });
   }

@@ -111,9 +111,9 @@ export function overrideFields(definition, { args, parameters, canDelay, items, 
     fieldRow(
       allows("BackoffLimit") &&
         field(
-          "Retries",
+          "Further attempts",
           input("BackoffLimit", { inputmode: "numeric", placeholder: definition.BackoffLimit }),
-          "Of failed attempts.",
+          "If an attempt fails.",
         ),
       allows("TtlSecondsAfterFinished") &&
         field(

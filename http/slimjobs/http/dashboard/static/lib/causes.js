@@ -117,3 +117,23 @@ export function causeDetail({ Reason: reason, Failure: failure = "" }) {
   if (reason === "BackoffLimitExceeded") return failure.match(LAST_ATTEMPT)?.[2] ?? "";
   return failure.slice(`${reason}: `.length);
 }
+
+/**
+ * The words for the event that has failed a run by its deadline. Null for any other, and if the run never started.
+ *
+ * @param {{Reason?: string, Detail?: string}} event
+ * @param {{StartTimestamp?: number, FinishTimestamp?: number}} [run] without it, the words have no duration
+ */
+export function timeoutText({ Reason: reason, Detail: detail = "" }, run) {
+  if (reason !== "DeadlineExceeded" || NEVER_STARTED.test(detail)) return null;
+  const [, thisTry, remark] = detail.match(/(try \d+ of \d+) failed([^:]*)/) ?? [];
+  const cause = causeText({ ...run, Reason: reason, Failure: "" });
+  return thisTry ? `${cause}, in ${thisTry}${remark}` : cause;
+}
+
+/**
+ * Why an attempt ended. The manual lists the other reasons under their names.
+ *
+ * @param {string} reason
+ */
+export const attemptReasonText = (reason) => (reason === "DeadlineExceeded" ? causeText({ Reason: reason }) : reason);

@@ -51,7 +51,7 @@ export function definitionFacts(definition) {
       ["Slots per key", definition.NumberParallelPerKey && number(definition.NumberParallelPerKey)],
       ["Pool", definition.Pool],
       ["Queue limit", definition.MaxQueuedJobs && number(definition.MaxQueuedJobs)],
-      ["Retries", !isGroup(definition) && definition.BackoffLimit],
+      ["Further attempts", !isGroup(definition) && definition.BackoffLimit],
       ["Requeue", definition.Requeue && requeueText(definition.Requeue)],
       ["Same key", definition.ReplaceQueued && "replaces the queued run"],
       ["Deadline", seconds(definition.ActiveDeadlineSeconds)],

@@ -68,7 +68,7 @@ function failing(entry) {
 
 function overdue(entry) {
   const text = [jobLink(entry.Job), " is overdue. A success was expected by ", time(entry.Timestamp), "."];
-  const advice = entry.MakeUpCommand && [" Several schedules owe a run. ", makeUp(entry)];
+  const advice = entry.MakeUpCommand && [" Several schedules need a run. ", makeUp(entry)];
   return item(`overdue ${entry.Job}`, "bad", [text, advice], opensAffected(entry));
 }
 
@@ -137,7 +137,7 @@ function plain(entry) {
     Nodes.length > 0 && ` (reported by ${Nodes.join(", ")})`,
     remedy.text && ["; ", remedy.text],
     isMany && `. ${number(SimilarCount)} schedules are affected`,
-    MakeUpCommand && [isMany ? ". " : ". Several schedules owe a run. ", makeUp(entry)],
+    MakeUpCommand && [isMany ? ". " : ". Several schedules need a run. ", makeUp(entry)],
   ];
   const controls = [opensAffected(entry), plainControl(entry, remedy), dismissal(entry)];
   const tone = Severity === "Fault" && Kind !== "HarmlessProblem" ? "bad" : "waiting";

@@ -57,7 +57,7 @@ function statusDetail(run) {
   if (run.PositionInQueue > 0) return `#${number(run.PositionInQueue)}`;
   if (run.Progress && statusOf(run) === run.Status) return progressText(run.Progress);
   if (run.Status === "Running") return run.Attempts > 1 && `attempt ${run.Attempts}`;
-  if (statusOf(run) === "Retrying") return `after attempt ${run.Attempts}`;
+  if (statusOf(run) === "Restarting") return `after attempt ${run.Attempts}`;
   if (statusOf(run) !== run.Status) return "";
   if (run.Status === "ImagePullBackOff") return "cannot pull its image";
   if (isUnstarted(run)) return "not started";

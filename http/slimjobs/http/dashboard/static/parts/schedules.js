@@ -49,7 +49,7 @@ export async function withDueTimes(schedules) {
 }
 
 const owedBadge = ({ OwedSince: since }) =>
-  since >= 0 && h("span", { "data-tip": `Since ${fullTime(since)}` }, badge("Owes a time", "bad"));
+  since >= 0 && h("span", { "data-tip": `Since ${fullTime(since)}` }, badge("Needs a run", "bad"));
 
 /** How its last time went, with a link to that run. If the viewer gets no outcome, only when it last fired. */
 function lastOutcome({ Name: job, Id: id, LastOutcome: last, LastExecutionTimestamp: firedAt }) {

@@ -1,5 +1,6 @@
 // A sentence for each type of event.
 
+import { attemptReasonText, timeoutText } from "../lib/causes.js";
 import { describeBounds, describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { count, shortTime } from "../lib/format.js";
@@ -25,12 +26,15 @@ const terms = (event) => (event.Until > 0 ? ` until ${shortTime(event.Until)}` :
 
 function attemptEnded({ Attempt: attempt, ExitCode: code, Reason: reason }) {
   const exit = code == null ? "" : ` with exit code ${code}`;
-  return `Attempt ${attempt} ended${exit}${because(reason !== "Completed" && reason !== "Error" && reason)}`;
+  const cause = reason !== "Completed" && reason !== "Error" && attemptReasonText(reason);
+  return `Attempt ${attempt} ended${exit}${because(cause)}`;
 }
 
-function runFailed(event) {
+function runFailed(event, run) {
   if (event.ReplacedBy && event.Reason === "Cancelled") return "A newer run replaced this one";
   if (event.Reason === "Cancelled") return "The run was cancelled";
+  const timeout = timeoutText(event, run);
+  if (timeout) return `The run ${timeout} (${event.Reason})`;
   // "attempt 2 failed: Error" would say "failed" twice.
   const [, attempt, cause] = event.Detail?.match(/^(the only attempt|attempt \d+) failed(.*)/s) ?? [];
   return attempt ? `The run failed in ${attempt}${cause}` : `The run failed${why(event)}`;
@@ -132,9 +136,12 @@ const SENTENCES = {
   BackupRestored: (event) => `A backup with ${count(event.Schedules, "schedule")} was restored`,
 };
 
-/** An event of `GET /events`. During an upgrade, a newer node may send a type that has no sentence here. */
-export function eventSentence(event) {
-  const text = SENTENCES[event.Type]?.(event).replace(/\.?$/, ".") ?? event.Type;
+/**
+ * An event of `GET /events`, and its run if the page has it. During an upgrade, a newer node may send a type that has
+ * no sentence here.
+ */
+export function eventSentence(event, run) {
+  const text = SENTENCES[event.Type]?.(event, run).replace(/\.?$/, ".") ?? event.Type;
   return joined([
     h("span", { class: event.Reason !== "Cancelled" && TONES[event.Type] }, withLocalTimes(text)),
     event.Actor && quiet(`By ${callerName(event.Actor)}`),

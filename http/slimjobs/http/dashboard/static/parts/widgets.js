@@ -23,7 +23,7 @@ const TONES = {
   Pending: "waiting",
   Finishing: "busy",
   Queued: "waiting",
-  Retrying: "waiting",
+  Restarting: "waiting",
 };
 
 export const icon = (name) =>
@@ -33,7 +33,7 @@ export const icon = (name) =>
 export function statusOf({ Status: word, Reason: reason, Attempts: attempts }) {
   if (word === "Failed" && reason === "Cancelled") return "Cancelled";
   if (word === "Deleted" && reason === "OutcomeUnknown") return "Unknown";
-  if (word === "Pending" && attempts > 0) return reason === "Completed" ? "Finishing" : "Retrying";
+  if (word === "Pending" && attempts > 0) return reason === "Completed" ? "Finishing" : "Restarting";
   return word;
 }
 

@@ -1,6 +1,7 @@
 // What `GET /runs/{id}/status` adds to a run's page: the progress of its attempt, and how its last try stands.
 
 import { getJson } from "../lib/api.js";
+import { causeText } from "../lib/causes.js";
 import { h, svg } from "../lib/dom.js";
 import { now, number } from "../lib/format.js";
 import { Source } from "../lib/source.js";
@@ -104,13 +105,13 @@ export function attemptProgressCard(run, work) {
 export function lastTryNotice(run, work) {
   if (!work || work.CurrentId === run.Id) return null;
   const word = statusOf({ ...work, Attempts: 0 });
-  const cause = word === "Failed" && [work.Reason, work.ExitCode && `exit code ${work.ExitCode}`].filter(Boolean);
+  const cause = word === "Failed" && work.Reason && causeText({ Reason: work.Reason, ExitCode: work.ExitCode });
   return notice(
     "last-try",
     toneOf(word),
     `This run was requeued. Try ${number(work.Tries)}${work.HasEnded ? ", the last one," : ""} `,
     STATUS_WORDS[word] ?? "is pending",
-    cause && ` (${cause.join(", ")})`,
+    cause && ` (${cause})`,
     ": ",
     runLink(work.Job, work.CurrentId),
   );

@@ -4,6 +4,7 @@ import { phasesChart } from "../charts/phases.js";
 import { cancelRun, deleteRun, retryRun, startRun } from "../dialogs/runs.js";
 import { openTriggerLike } from "../dialogs/trigger.js";
 import { ApiError, getJson } from "../lib/api.js";
+import { timeoutText } from "../lib/causes.js";
 import { h } from "../lib/dom.js";
 import { SECOND, elapsed, fullTime, now, number } from "../lib/format.js";
 import { isExternal, may, mayUse } from "../lib/service.js";
@@ -127,17 +128,20 @@ function whyNotice(run) {
 }
 
 /** The cause of a failure, and then the name of its reason. Only the history has them as separate fields. */
-function causeFirst(run) {
+function causeFirst(run, summary) {
   const failure = run.LogEvents.findLast((each) => each.Type === "RunFailed");
-  const cause = failure?.ReplacedBy ? `replaced by the run ${failure.ReplacedBy}` : failure?.Detail;
-  return cause ? [cause[0].toUpperCase() + cause.slice(1), " ", quiet(`(${failure.Reason})`)] : null;
+  const detail = failure?.ReplacedBy ? `replaced by the run ${failure.ReplacedBy}` : failure?.Detail;
+  const timeout = timeoutText(failure ?? { Reason: run.Reason, Detail: summary.Detail }, run);
+  const cause = timeout ?? detail;
+  return cause ? [cause[0].toUpperCase() + cause.slice(1), " ", quiet(`(${(failure ?? run).Reason})`)] : null;
 }
 
 function outcomeNotice(run) {
   const event = (type) => run.Events.findLast((each) => each.Type === type);
   const [failure, deletion] = [event("RunFailed"), event("RunDeleted")];
   return [
-    failure && notice("failure", statusOf(run) === "Failed" ? "bad" : "neutral", causeFirst(run) ?? failure.Detail),
+    failure &&
+      notice("failure", statusOf(run) === "Failed" ? "bad" : "neutral", causeFirst(run, failure) ?? failure.Detail),
     run.Status === "ImagePullBackOff" && notice("image", "bad", event("ImageNotPulled")?.Detail ?? run.Reason),
     deletion &&
       notice(
@@ -221,7 +225,11 @@ const eventsTable = (run) =>
   table(
     [
       { title: "Time", kind: "plain", cell: (event) => time(event.At) },
-      { title: "Event", kind: "text plain wide", cell: run.isFromState ? eventSummary : eventSentence },
+      {
+        title: "Event",
+        kind: "text plain wide",
+        cell: run.isFromState ? eventSummary : (event) => eventSentence(event, run),
+      },
     ],
     run.isFromState ? run.Events : fullEvents(run),
     (event) => event.Index,

@@ -156,6 +156,7 @@ def test_terminal_is_told_each_value_that_set_has_changed(simulation, run, monke
         "reset Args: 'a b' '\\u001b[2J' -> (not set)",
         "reset NotAfter: 2099-01-31 -> (not set)",
         "reset Environments: KEY=... -> (not set)",
+        "changed Owner: simulation -> (not set)",
     ]
     assert run("schedule", arguments=arguments).err == ""
     assert run("schedule set report/new @daily").err == ""

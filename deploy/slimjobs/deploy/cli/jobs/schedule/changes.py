@@ -20,7 +20,7 @@ from slimjobs.deploy.cli.printing.tables import truncate
 
 def change_lines(former: Row, present: Row, given: Collection[str]) -> Iterator[str]:
     """A line for each key that differs between two versions of a schedule. `given` has the keys of the request."""
-    for key in settings_of(former | present):
+    for key in settings_of({**former, **present}):
         if former.get(key) != present.get(key):
             yield _line("changed" if key in given else "reset", key, former, present)
     if former.get("Owner") != present.get("Owner"):

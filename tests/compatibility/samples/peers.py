@@ -376,6 +376,7 @@ RESULTS = {
     "Accepted": RunsAccepted(runs=(RUN, OTHER_RUN), replayed=True),
     "Accepted/skipped": RunsAccepted(runs=(RUN,), replayed=True, skipped=(2, 1)),
     "Accepted/owed": RunsAccepted(runs=(RUN,), owed_instant=AT, owed_run=OTHER_RUN),
+    "Accepted/own-run": RunsAccepted(runs=(RUN,), owed_instant=AT, owed_needs_own_run=True),
     "Accepted/due_early": RunsAccepted(runs=(RUN, OTHER_RUN), due_early=((OTHER_RUN, AT),)),
     "Accepted/defaults": RunsAccepted(runs=(RUN,)),
     "Deleted": Deleted(True),
@@ -471,6 +472,10 @@ VIEWS = {
     ),
     "RunDetail/stored": RunDetail(FAILED, "fib", "", "", Definition(store_output_days=3), (), ()),
     "Status/removed-pool": Status((), (), (PoolStatus("db", 5, 0, 0, None, (), (), removed=True),)),
+    "RunDetail/catch-up": RunDetail(FAILED, "fib", "", "", Definition(catch_up_seconds=60), (), ()),
+    "Measures/missing-times": Gauges(
+        (DefinitionGauges("fib", TALLY, missing_times=5),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
+    ),
     "RunDetail/finishes-on-stop": RunDetail(FAILED, "fib", "", "", Definition(finishes_on_stop=True), (), ()),
     "RunDetail/description": RunDetail(FAILED, "fib", "", "", Definition(description="a"), (), ()),
     **{f"RunDetail/{name}-hook": RunDetail(FAILED, "fib", "", "", each, (), ()) for name, each in WITH_HOOKS.items()},

@@ -116,6 +116,7 @@ EFFECTS = {
     "Delete": Delete(**TARGET),
     "Delete/expired": Delete(**TARGET, has_expired=True),
     "Create/store-key": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(store_output_days=3))),
+    "Create/catch-up": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(catch_up_seconds=60))),
     "Create/finishes-on-stop": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(finishes_on_stop=True))),
     "Create/description": Create(Job("fib-1", "c1", RUN, "fib", "", Definition(description="a"))),
     **{f"Create/{name}-hook": Create(Job("fib-1", "c1", RUN, "fib", "", each)) for name, each in WITH_HOOKS.items()},
@@ -303,6 +304,7 @@ REPLIES = {
         (FoundDefinition("fib", WITH_PARAMETERS, (DeclaredSchedule(parse_cron("@daily"), PARAMETER_VALUES),)),)
     ),
     "DefinitionsFound/stored": DefinitionsFound((FoundDefinition("fib", Definition(store_output_days=3)),)),
+    "DefinitionsFound/catch-up": DefinitionsFound((FoundDefinition("fib", Definition(catch_up_seconds=60)),)),
     "DefinitionsFound/finishes-on-stop": DefinitionsFound((FoundDefinition("fib", Definition(finishes_on_stop=True)),)),
     "DefinitionsFound/description": DefinitionsFound((FoundDefinition("fib", Definition(description="a")),)),
     "DefinitionsFound/hooks": DefinitionsFound(tuple(FoundDefinition(*each) for each in WITH_HOOKS.items())),

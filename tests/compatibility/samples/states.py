@@ -543,6 +543,17 @@ SMALL_LOGS = {
         [ScheduleSkipped(schedule(1), AT, AT, 1, SkipReason.NO_LEADER, AT + 86_400_000)],
         [ScheduleAdded(schedule(1), "fib", Source.API, Plan("@daily", "UTC"), AT + 86_400_000, replaces=True)],
     ],
+    "catch-up": [
+        *FOUNDING,
+        [LevelRaised(10), DefinitionDeclared(3, "fib", Source.CONFIGURATION, Definition(catch_up_seconds=60))],
+        [ScheduleAdded(schedule(n), "fib", Source.API, DAILY, AT) for n in (1, 2)],
+        [
+            ScheduleSkipped(schedule(n), AT - 9000, AT, 9, SkipReason.DEADLINE, AT + 1, "", "fib", (AT - 1000, AT), 1)
+            for n in (1, 2)
+        ],
+        [FaultsChanged(("ops",), affected=(AffectedWork("ScheduleSkipped/fib", "fib", "", schedule(2), AT),))],
+        [ScheduleRemoved(schedule(2), "fib")],
+    ],
     "requested-times": [
         *FOUNDING,
         [LevelRaised(10), FaultsChanged(("ops",))],

@@ -57,6 +57,7 @@ SAMPLES = {
     "NumberParallelPerKey": 2,
     "StopSidecars": True,
     "FinishesOnStop": True,
+    "CatchUpSeconds": 604_800,
     "MaxPriority": 5,
     "MaxDelaySeconds": 60,
     "JobMetadata": {"labels": {"team": "confidential"}},
@@ -93,9 +94,15 @@ def as_json(rendered):
 
 
 def full_definition():
-    parsed = RelaxedDocument(json.dumps(samples(job_fields.DEFINITION_FIELDS) | {"BackoffLimit": None}))  # by Requeue
-    definition = read_definition(parsed.root)
+    """`Requeue` excludes `BackoffLimit`, and `ReplaceQueued` excludes `CatchUpSeconds`, so that key is read alone."""
+    parsed = RelaxedDocument(
+        json.dumps(samples(job_fields.DEFINITION_FIELDS) | {"BackoffLimit": None, "CatchUpSeconds": None})
+    )
+    alone = RelaxedDocument(json.dumps({"CatchUpSeconds": SAMPLES["CatchUpSeconds"]}))
+    catch_up_seconds = read_definition(alone.root).catch_up_seconds
+    definition = msgspec.structs.replace(read_definition(parsed.root), catch_up_seconds=catch_up_seconds)
     assert parsed.problems == []
+    assert alone.problems == []
     return definition
 
 

@@ -381,6 +381,7 @@ class UpdateArchive(Privileged, Command, frozen=True, tag="UpdateArchive"):
 @added(4, "skipped", optional=True)
 @added(6, "owed_instant", "owed_run", optional=True)
 @added(8, "due_early", optional=True)
+@added(10, "owed_needs_own_run", optional=True)
 class RunsAccepted(Result, frozen=True, tag="Accepted"):
     """The runs are in the log, in the order of the request. `replayed`: by an earlier request with the same key."""
 
@@ -394,6 +395,8 @@ class RunsAccepted(Result, frozen=True, tag="Accepted"):
     """The run of that instant, if a retry of it can settle the instant."""
     due_early: tuple[tuple[RunId, int], ...] = ()
     """The runs that `ReplaceQueued` makes due before their `NotBefore`, each with that earlier time (Unix ms)."""
+    owed_needs_own_run: bool = False
+    """The job has `CatchUpSeconds`, so this run cannot settle `owed_instant`."""
 
 
 class Deleted(Result, frozen=True, tag="Deleted"):

@@ -22,6 +22,7 @@ from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleAdded, Sc
 from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.last_outcomes import LAST_OUTCOME_LEVEL
 
 PAUSE_NOTE: Final = "restored from a backup; the queued runs may have run after it was written"
@@ -64,6 +65,13 @@ def hold_back(state: State, calendar: Calendar, at: int) -> Iterator[Event]:
             yield from _past_instants(schedule, calendar, at)
     added = sum(each.source is Source.API for each in state.schedules.by_id.values())
     yield BackupRestored(state.cluster, state.index, added, is_full=state.level >= LAST_OUTCOME_LEVEL)
+
+
+def hold_back_catch_up(state: State, calendar: Calendar, at: int) -> Iterator[Event]:
+    """The events that keep a recovered cluster from catching up on times that the old one may have fired."""
+    for schedule in state.schedules.by_id.values():
+        if not schedule.is_paused and window_ms(state, schedule):
+            yield from _past_instants(schedule, calendar, at)
 
 
 # A pause with an end would let the runs start before anybody has looked at them, so it is replaced.

@@ -28,6 +28,7 @@ from slimjobs.eventlog.events.schedules import ScheduleAdded
 from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.state import State
 from slimjobs.projections.views import DryRun, RunDetail, RunPage, ScheduleList, Status
+from slimjobs.projections.work.catch_up import count_schedules
 
 MINIMUM: Final = {
     "queued_jobs": 1_000,
@@ -88,11 +89,14 @@ class MemoryGauge:
         self._name = name
         self._measured: MemoryMeasured | None = None
         self._view_bytes = 0
+        self._catching_up = 0
+        """The schedules of jobs with `CatchUpSeconds`, at the last measurement. Counting them visits every job."""
         self._finished_bytes: int | None = None
 
     def on_measured(self, measured: MemoryMeasured) -> None:
         """Store a measurement."""
         self._measured, self._view_bytes = measured, 0
+        self._catching_up = count_schedules(self._journal.state)
 
     # Some work has no request that could be refused, so its memory is set aside. It is needed for the outcomes that
     # schedules remember, and to fire, start or requeue the run with the largest input.
@@ -103,7 +107,7 @@ class MemoryGauge:
             return None
         state = self._journal.state
         largest_input = max(state.largest_input, state.schedules.largest_input)
-        outcomes = state.schedules.ledger_growth + state.owed.growth(len(state.schedules.by_id))
+        outcomes = state.schedules.ledger_growth + state.owed.growth(len(state.schedules.by_id), self._catching_up)
         # Reading and starting much stored work takes the whole reserve, so the guard's part is set aside as that work
         # grows. Setting it aside from the start would keep an idle node from accepting a large group.
         for_guard = min(self._measured.guard_bytes, _stored_work_bytes(state))

@@ -132,7 +132,7 @@ class ReportedFault(msgspec.Struct, frozen=True, array_like=True, gc=False):
     has_returned: bool = False
     """Whether the fault came back while its end was remembered."""
     failing_schedules: int | None = None
-    """The most in the last day's messages about this failure; None if it was not recorded."""
+    """The most in the last day's messages, or with `CatchUpSeconds` the most missing times. None: not recorded."""
     peak_failures: int = 0
     """The most failed triggered runs that a recent message has counted."""
     peak_at: int | None = None

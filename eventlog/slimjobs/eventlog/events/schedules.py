@@ -196,7 +196,8 @@ class ScheduleRetimed(msgspec.Struct, frozen=True, array_like=True, tag=48, gc=F
     job: str = ""
 
 
-@event("ScheduleFired", archive="schedule instant run next_due replaced>RunReplaced")
+@event("ScheduleFired", archive="schedule instant run next_due replaced>RunReplaced instead_of")
+@added(10, "instead_of")
 class ScheduleFired(msgspec.Struct, frozen=True, array_like=True, tag=44, gc=False):
     """A schedule fired. The same record enqueues its run and deletes the runs that it replaced."""
 
@@ -205,9 +206,12 @@ class ScheduleFired(msgspec.Struct, frozen=True, array_like=True, tag=44, gc=Fal
     run: RunId
     next_due: int
     replaced: tuple[RunId, ...] = ()
+    instead_of: tuple[int, ...] = ()
+    """With `CatchUpSeconds`: owed instants from before a move, whose day, week or month this instant takes over."""
 
 
-@event("ScheduleSkipped", archive="schedule first last count reason next_due detail job")
+@event("ScheduleSkipped", archive="schedule first last count reason next_due detail job instants waiting instead_of")
+@added(10, "instants", "waiting", "instead_of")
 class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=False):
     """`count` instants, from `first` to `last`, did not fire. They can only be made up for."""
 
@@ -219,12 +223,22 @@ class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=F
     next_due: int
     detail: str = ""
     job: str = ""
+    instants: tuple[int, ...] = ()
+    """With `CatchUpSeconds`: each of the instants, in order.
+
+    If the state lacks room, only the last ones are named. The first of those is then only counted, like all before it.
+    """
+    waiting: int = 0
+    """The leader will make up so many of the last `instants`."""
+    instead_of: tuple[int, ...] = ()
+    """As in `ScheduleFired`."""
 
 
-@event("ScheduleMadeUp", archive="schedule instant run job was_refused replaced>RunReplaced after_failure")
+@event("ScheduleMadeUp", archive="schedule instant run job was_refused replaced>RunReplaced after_failure instead_of")
 @added(2, name="making up for an instant")
 @added(9, "was_refused", "replaced")
 @added(9, "after_failure", optional=True)
+@added(10, "instead_of")
 class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=False):
     """An instant that lacks its work gets a run afterwards, which the same record enqueues.
 
@@ -236,11 +250,16 @@ class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=Fa
     run: RunId
     job: str
     was_refused: bool = False
-    """The leader makes up a refused instant by itself. The schedule's policy counts this run like one that fired."""
+    """The leader makes up by itself an instant that was refused, or was skipped in a job with `CatchUpSeconds`.
+
+    The schedule's policy counts this run like one that fired.
+    """
     replaced: tuple[RunId, ...] = ()
     """The runs that were deleted for it under the policy `Replace`."""
     after_failure: bool = False
     """The instant has had a run without success, and gets a new one instead of a retry."""
+    instead_of: tuple[int, ...] = ()
+    """As in `ScheduleFired`."""
 
 
 # The folds could derive this for the next instant and for an edit. But the replay of an archive has only digests of
@@ -252,6 +271,9 @@ class MakeUpGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=49, gc=Fal
 
     The starting deadline has passed, the next instant is due, or the times were edited. The instant stays owed. This is
     only logged if a webhook was subscribed to the job's skips when the instant was refused.
+
+    With `CatchUpSeconds`, it covers all waiting instants up to this one, and is always logged. They have outlasted the
+    window, or the key no longer applies.
     """
 
     schedule: ScheduleId

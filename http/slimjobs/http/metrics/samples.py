@@ -77,6 +77,8 @@ def _definition_samples(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
         yield Sample("last_success_timestamp_seconds", labels, row.last_success / MS)
     yield Sample("consecutive_failures", labels, row.failures_in_a_row)
     yield Sample("overdue", labels, row.overdue)
+    if row.missing_times is not None:
+        yield Sample("missing_times", labels, row.missing_times)
     yield Sample("requeued_total", labels, counters.requeued)
     yield Sample("requeues_dropped_total", labels, counters.requeues_dropped)
     yield Sample("replaced_total", labels, counters.replaced)

@@ -70,6 +70,13 @@ METRICS: Final = (
         BY_DEFINITION,
         "1 if no run has succeeded within `ExpectSuccessSeconds`. `(hidden)` and `(others)` count such jobs.",
     ),
+    Metric(
+        "missing_times",
+        G,
+        LOG,
+        BY_DEFINITION,
+        "Failed and skipped times that still lack a success, except in paused schedules. Only with `CatchUpSeconds`.",
+    ),
     Metric("requeued_total", C, LOG, BY_DEFINITION, "Failed runs that got another try. They also count as failures."),
     Metric("requeues_dropped_total", C, LOG, BY_DEFINITION, "Failed runs whose next try found no room in the queue."),
     Metric(

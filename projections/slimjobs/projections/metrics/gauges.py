@@ -7,6 +7,7 @@ for each definition, and `OTHERS` if some definitions share their counters.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from typing import Final
 
 import msgspec
@@ -33,6 +34,7 @@ HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BAC
 @added(3, "last_success", "overdue", optional=True)
 @added(3, "waiting_for_key", optional=True)
 @added(6, "failures_in_a_row", optional=True)
+@added(10, "missing_times", optional=True)
 class DefinitionGauges(msgspec.Struct, array_like=True):
     """The gauges and counters of one definition, or of several together.
 
@@ -63,6 +65,8 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
 
     Their summed counters cannot show this, because the successes of one would hide the failures of another.
     """
+    missing_times: int | None = None
+    """None without `CatchUpSeconds`. `with_missing_times` sets it."""
 
 
 @added(2, "most_keys", "webhooks", optional=True)
@@ -95,10 +99,7 @@ class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
 def gauges_of(state: State, *, viewer: Rights, problems: int) -> Gauges:
     """Returns the gauges that an internal or external caller may see."""
     by_name = state.counters.by_name
-    row_names = {
-        name: name if viewer.has_role or (name != OTHERS and state.queues[name].is_public) else HIDDEN
-        for name in by_name
-    }
+    row_names = {name: _row_name(state, name, viewer) for name in by_name}
     rows = {row_name: DefinitionGauges(row_name, new_counters()) for row_name in row_names.values()}
     if not viewer.has_role:
         rows[HIDDEN].counters.add(state.counters.balance)
@@ -127,6 +128,20 @@ def gauges_of(state: State, *, viewer: Rights, problems: int) -> Gauges:
         most_keys=None if state.level == FIRST_LEVEL else max(state.keys.counts(state.at).values(), default=0),
         webhooks=webhook_gauges(state, viewer=viewer),
     )
+
+
+def with_missing_times(gauges: Gauges, state: State, viewer: Rights, by_definition: Mapping[str, int]) -> Gauges:
+    """Adds these counts to the rows that have their definitions."""
+    rows = {row.definition: row for row in gauges.definitions}
+    for name, count in by_definition.items():
+        row = rows.get(_row_name(state, name if name in state.counters.by_name else OTHERS, viewer))
+        if row is not None:
+            row.missing_times = (row.missing_times or 0) + count
+    return gauges
+
+
+def _row_name(state: State, name: str, viewer: Rights) -> str:
+    return name if viewer.has_role or (name != OTHERS and state.queues[name].is_public) else HIDDEN
 
 
 def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:

@@ -2,10 +2,14 @@
 
 Only a success removes work from here. In that, it differs from the owed times of `work`, which a cancellation, a
 dismissal or the removal of a schedule settles too. `undone_folds` keeps this table while a webhook has `Faults`.
+
+With `CatchUpSeconds`, the owed times list every failed or skipped time, so those get no entries here. A fault only
+remembers that one of them was given up.
 """
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Callable, Iterator
 from typing import Final
 
@@ -26,6 +30,15 @@ DETAILS_LEVEL: Final = 8
 
 REQUESTED_LEVEL: Final = 10
 """From this event level on, a later time does not do the work of a failed make-up or retry."""
+
+
+class GivenUp(enum.StrEnum):
+    """Why a missing time of a job with `CatchUpSeconds` will get no success."""
+
+    CANCELLED = "Cancelled"
+    DISMISSED = "Dismissed"
+    OUT_OF_BOUNDS = "OutOfBounds"
+    REMOVED = "Removed"
 
 
 class UndoneFailure(msgspec.Struct, frozen=True):
@@ -58,6 +71,7 @@ class Undone(msgspec.Struct, array_like=True, gc=False):
 
 
 @added(OUTCOMES_LEVEL)
+@added(10, "follows_owed_times", "given_up")
 class UndoneList(msgspec.Struct, array_like=True, gc=False):
     """What one fault has left undone. Times are Unix ms."""
 
@@ -69,6 +83,10 @@ class UndoneList(msgspec.Struct, array_like=True, gc=False):
     undone: tuple[Undone, ...] = ()
     is_complete: bool = True
     """False if an entry is missing, for example because of a limit."""
+    follows_owed_times: bool = False
+    """Its work includes the missing times of a job with `CatchUpSeconds`, also if the key was removed since."""
+    given_up: GivenUp | None = None
+    """The reason for the last of those times that was given up."""
 
 
 class UndoneTable(dict[str, dict[str, UndoneList]]):

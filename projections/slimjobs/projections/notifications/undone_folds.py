@@ -23,6 +23,7 @@ from slimjobs.projections.notifications.deferred_failures import RunFailure
 from slimjobs.projections.notifications.undone import DETAILS_LEVEL, MAX_PER_FAULT, REQUESTED_LEVEL, Undone, UndoneList
 from slimjobs.projections.schedules.inputs import effective_input
 from slimjobs.projections.state import Run, State, pack_queued, queued_numbers, unpack_queued
+from slimjobs.projections.work.catch_up import counts_every_time
 from slimjobs.projections.work.outcomes import STOPPED_TRY_LEVEL
 from slimjobs.projections.work.queries import failed_schedules
 
@@ -61,7 +62,8 @@ class ComparableRun:
             return False
         if self._covers_until < (undone.scheduled_at or 0):
             return False  # the run is for an earlier time, or was triggered before the work was due
-        if undone.requested_date and self.work.scheduled_at != undone.scheduled_at:
+        needs_own_run = undone.requested_date or counts_every_time(self._state, undone.schedule)
+        if needs_own_run and self.work.scheduled_at != undone.scheduled_at:
             return False
         schedule = None if undone.schedule is None else self._state.schedules.by_id.get(undone.schedule)
         if schedule is None:
@@ -166,6 +168,9 @@ def note_failure(state: State, job: str, run: Run, failure: RunFailure) -> None:
     fault = _find_or_add_fault(state, job, failure_key(job), is_new=not _was_failing_before(state, job))
     if fault is None or not (run.is_requested or _leaves_work_undone(state, failure)):
         return
+    if counts_every_time(state, failure.schedule):
+        fault.follows_owed_times = True
+        return
     last_run = _to_comparable(state, run, failure.schedule)
     entry = last_run.work
     entry.scheduled_at = failure.scheduled_at
@@ -223,6 +228,9 @@ def note_report(state: State, event: FaultsChanged) -> None:
 
 def _add_affected(state: State, fault: UndoneList, affected: AffectedWork) -> None:
     run_id = parse_run_id(affected.id)
+    if counts_every_time(state, affected.schedule):
+        fault.follows_owed_times = True
+        return
     if state.owed.is_settled(run_id):
         return
     run = None
@@ -264,9 +272,9 @@ def _find_or_add_fault(state: State, job: str, key: str, *, is_new: bool) -> Und
 
 def _has_only_one_failure(state: State, job: str) -> bool:
     """Whether a single entry covers all that has failed of this job."""
-    failed_schedule_count = sum(1 for _ in failed_schedules(state, job))
-    if failed_schedule_count:
-        return failed_schedule_count == 1  # the next success of a schedule settles all its failures
+    failed = [counts_every_time(state, schedule.schedule) for schedule, _ in failed_schedules(state, job)]
+    if failed:
+        return len(failed) == 1 or all(failed)  # a success settles all failures of a schedule, or all are listed
     outcomes = state.work.of(job)
     if outcomes.failure is not None and outcomes.failure.requeued_as is not None:
         return True  # the failure is that of a try, not a final one

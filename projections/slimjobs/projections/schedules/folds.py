@@ -21,6 +21,7 @@ from slimjobs.projections.schedules.tables import (
 from slimjobs.projections.state import ClockState, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import FireOutcome
+from slimjobs.projections.work import catch_up
 from slimjobs.projections.work import schedule_folds as work
 from slimjobs.projections.work.owed import Claim, Owed, Pending
 
@@ -64,13 +65,19 @@ def _resumed(state: State, event: schedules.ScheduleResumed) -> None:
     schedule = state.schedules.by_id[event.schedule]
     work.note_resumed_schedule(state, schedule)
     schedule.paused_since, schedule.next_due, schedule.needs_retiming = NEVER, event.next_due, False
-    state.schedules.push_due(schedule)
+    _set_due(state, schedule)
 
 
 def _retimed(state: State, event: schedules.ScheduleRetimed) -> None:
     schedule = state.schedules.by_id[event.schedule]
     schedule.next_due, schedule.needs_retiming = event.next_due, False
+    _set_due(state, schedule)
+
+
+def _set_due(state: State, schedule: Schedule) -> None:
+    """The schedule has a new next time. Its waiting times may have been held back for the former one."""
     state.schedules.push_due(schedule)
+    catch_up.note_change(state, schedule.schedule)
 
 
 def _fired(state: State, event: schedules.ScheduleFired) -> None:
@@ -81,16 +88,17 @@ def _fired(state: State, event: schedules.ScheduleFired) -> None:
         state.schedules.record_replacement(schedule, run)
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.FIRED, late_ms=late_ms)
     work.mark_pending(state, event.schedule, Pending(event.instant, Claim.DUE, event.run))
+    work.take_over(state, event.schedule, event.instead_of, event.instant)
     if schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW:
         state.schedules.add_unfinished(schedule, event.run)
-    state.schedules.push_due(schedule)
+    _set_due(state, schedule)
 
 
 def _skipped(state: State, event: schedules.ScheduleSkipped) -> None:
     _count_due(state, event.schedule, event.reason, event.count)
-    work.note_skip(state, event)
+    given_up = work.note_skip(state, event)
     skip_instants(state, event)
-    notify_of_skip(state, event)
+    notify_of_skip(state, event, given_up)
 
 
 def skip_instants(state: State, event: schedules.ScheduleSkipped) -> None:
@@ -117,6 +125,7 @@ def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.MADE_UP, late_ms=late_ms)
     claim = Claim.REFUSED if event.was_refused else Claim.REPEAT
     work.mark_pending(state, event.schedule, Pending(event.instant, claim, event.run))
+    work.take_over(state, event.schedule, event.instead_of, event.instant)
     if not is_by_leader:
         note_requested(state, event.run)
     tracks_runs = schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW

@@ -16,6 +16,7 @@ from slimjobs.projections.schedules.tables import LATE_MS, NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Fire, FireList, FireOutcome, ScheduleList, ScheduleRow
 from slimjobs.projections.work.last_outcomes import LAST_OUTCOME_LEVEL
+from slimjobs.projections.work.unmet import END_OF_TIME
 
 _REASONS: Final = {outcome: reason.value for reason, outcome in SKIPS.items()} | {
     LedgerOutcome.PASSED_OVER: "PassedOver"
@@ -89,9 +90,12 @@ def fires_of(schedule: Schedule, from_ms: int, to_ms: int, limit: int) -> FireLi
 
 
 def owed_times(state: State, schedule: Schedule) -> tuple[int, ...]:
-    """The schedule's unmet times that have no unfinished run."""
+    """The schedule's unmet times that have no unfinished run. Those that are only counted are left out."""
     owed = state.owed.by_id.get(schedule.schedule)
-    return () if owed is None else tuple(each.instant for each in owed.unmet() if not owed.runs_for(each.instant))
+    if owed is None:
+        return ()
+    with_run = {each.instant for each in owed.pending()}
+    return tuple(each for each in owed.instants_between(0, END_OF_TIME) if each not in with_run)
 
 
 def _fire(row: LedgerRow) -> Fire:

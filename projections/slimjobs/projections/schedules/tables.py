@@ -39,9 +39,11 @@ _MISSED: Final = frozenset(
     {schedules.SkipReason.NO_LEADER, schedules.SkipReason.DEADLINE, schedules.SkipReason.REFUSED}
 )
 _NO_OVERRIDES: Final = Overrides()
-FORMER_ZONES_LEVEL: Final = 10
-MAX_FORMER_ZONES: Final = 4
+FORMER_PLANS_LEVEL: Final = 10
 _NO_DEFAULTS: Final = Definition()
+
+FormerPlan = tuple[int, str, str]
+"""The last time that a schedule owed when it was moved, and its expression and zone before the move."""
 
 
 @added(2, "author", optional=True)
@@ -51,7 +53,7 @@ _NO_DEFAULTS: Final = Definition()
 @added(SKIPS_LEVEL, "missed_at", "was_run_by_hand")
 @added(usual_time.USUAL_TIME_LEVEL, "successes")
 @added(8, "alias")
-@added(FORMER_ZONES_LEVEL, "former_zones")
+@added(FORMER_PLANS_LEVEL, "former_plans")
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
@@ -91,12 +93,15 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     successes: bytes = b""
     """How long its runs take (see `usual_time`)."""
     alias: str = ""
-    former_zones: tuple[tuple[int, str], ...] = ()
-    """For each change of zone while it owed a time, oldest first: the last such time, and the zone before."""
+    former_plans: tuple[FormerPlan, ...] = ()
+    """Oldest first. Without `CatchUpSeconds`, only a change of zone adds one."""
 
-    def zone_of(self, owed_instant: int) -> str:
-        """The zone that gives an owed time its date."""
-        return next((zone for last, zone in self.former_zones if owed_instant <= last), self.plan.time_zone)
+    def plan_of(self, owed_instant: int) -> schedules.Plan:
+        """The plan with the expression and the zone that an owed time was due in. That zone gives it its date."""
+        for last, expression, zone in self.former_plans:
+            if owed_instant <= last:
+                return msgspec.structs.replace(self.plan, expression=expression, time_zone=zone)
+        return self.plan
 
     @property
     def added_by(self) -> str:
@@ -468,7 +473,7 @@ class Schedules:
         self._due = []
         for schedule in self.by_id.values():
             schedule.added_at, schedule.paused_since = min(schedule.added_at, at), min(schedule.paused_since, at)
-            schedule.former_zones = tuple((min(last, at), zone) for last, zone in schedule.former_zones)
+            schedule.former_plans = tuple((min(last, at), cron, zone) for last, cron, zone in schedule.former_plans)
             if schedule.missed_at > at:
                 with self._changing(schedule):
                     schedule.missed_at = NEVER

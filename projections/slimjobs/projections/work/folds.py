@@ -11,16 +11,23 @@ The events of runs, schedules and queues belong to other topics. Their folds cal
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from slimjobs.eventlog.events.schedules import JobDismissed, ScheduleId
+from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
-from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table
-from slimjobs.projections.work import intended, last_outcomes, usual_time
+from slimjobs.projections.topic import SnapshotTable, Topic, in_batches, mapping_table, one_per_block
+from slimjobs.projections.work import catch_up, intended, last_outcomes, usual_time
 from slimjobs.projections.work.outcomes import JobOutcomes
 from slimjobs.projections.work.owed import Owed
+
+MAX_BLOCK_BYTES: Final = 65_536
+"""A block of a snapshot is copied several times. Only `CatchUpSeconds` gives a batch of rows more unmet times."""
+
+OwedRow = tuple[ScheduleId, Owed]
 
 
 def _apply_dismissal(state: State, event: JobDismissed) -> None:
@@ -36,7 +43,8 @@ def _dismiss_owed_times(state: State, dismissed: str) -> None:
     for job in jobs:
         for schedule in state.schedules.of(job):
             state.schedules.settle_skip(schedule)
-            state.owed.dismiss(schedule.schedule)
+            with catch_up.giving_up(state, schedule, GivenUp.DISMISSED):
+                state.owed.dismiss(schedule.schedule)
 
 
 def _dismiss_failures(state: State, dismissed: str) -> None:
@@ -74,6 +82,14 @@ def _reset_clock(state: State, at: int) -> None:
         outcomes.rebase(at)
 
 
+def _in_small_blocks(rows: Iterable[OwedRow]) -> Iterator[Sequence[OwedRow]]:
+    for batch in in_batches(rows):
+        if sum(len(owed.packed_unmet) for _, owed in batch) <= MAX_BLOCK_BYTES:
+            yield batch
+        else:
+            yield from one_per_block(batch)
+
+
 TOPIC: Final = Topic(
     folds={JobDismissed: _apply_dismissal},
     tables=(
@@ -85,6 +101,7 @@ TOPIC: Final = Topic(
             tuple[ScheduleId, Owed],
             save=lambda state: ((each, state.owed.by_id[each]) for each in sorted(state.owed.by_id)),
             restore=lambda state, row: state.owed.enter(*row),
+            blocks=_in_small_blocks,
         ),
     ),
     reset_clock=_reset_clock,

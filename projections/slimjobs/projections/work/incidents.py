@@ -13,6 +13,7 @@ from slimjobs.eventlog.events.schedules import Author
 from slimjobs.eventlog.utc import DAY_MS, HOUR_MS
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.outcomes import INCIDENTS_LEVEL
 
 MAX_GAP_MS: Final = DAY_MS + HOUR_MS
@@ -26,6 +27,8 @@ def note_incident(state: State, schedule: Schedule, first: int, last: int) -> No
     version = state.definition_for(schedule.job)
     if state.level < INCIDENTS_LEVEL or version is None or schedule.author is Author.EXTERNAL:
         return
+    if window_ms(state, schedule):
+        return  # the owed times have each of them
     outcomes = state.work.row(version.name)
     by_zone = outcomes.incidents = outcomes.incidents or {}
     others = []

@@ -8,6 +8,7 @@ A schedule *owes* such a time. Take a dump that is scheduled for 02:30:
     09:01  the retry succeeds       02:30 is *settled*, and forgotten. So are all earlier times of the schedule
 
 A time that is skipped outside a pause is unmet at once. `run_folds` and `schedule_folds` have the rules for each event.
+With `CatchUpSeconds`, a success settles only its own time (see `catch_up`).
 
 There may be 10,000 schedules, so the times are packed into bytes, and a schedule that owes nothing has no row.
 """
@@ -17,8 +18,8 @@ from __future__ import annotations
 import enum
 import struct
 from bisect import bisect_right
-from collections.abc import Callable, Iterator
-from itertools import starmap
+from collections.abc import Collection, Iterator
+from itertools import starmap, takewhile
 from typing import Final, NamedTuple
 
 import msgspec
@@ -29,11 +30,21 @@ from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.utc import HOUR_MS
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.work import unmet as entries
 from slimjobs.projections.work.outcomes import WORK_LEVEL, Interval, clamped
+from slimjobs.projections.work.unmet import END_OF_TIME, ENTRY_BYTES, MISSED, MISSING, Cause, Unlisted, Unmet
 from slimjobs.projections.work.usual_time import USUAL_TIME_LEVEL
 
 ROW_BYTES: Final = 200
 """The memory that one `Owed` takes when its schedule keeps failing or being skipped."""
+
+MAX_ENTRIES: Final = 100_000
+"""The unmet entries of all schedules with `CatchUpSeconds`, unless their `SURE_ENTRIES` add up to more."""
+
+MAX_ENTRIES_PER_SCHEDULE: Final = 2_500
+
+SURE_ENTRIES: Final = 9
+"""Each such schedule has room for eight times, and for the entry that counts older ones."""
 
 DEFERRED_SKIP_LEVEL: Final = 10
 """From this event level on, webhooks are notified of a refused time only when the leader gives it up."""
@@ -44,33 +55,14 @@ MIN_BACKLOG_LAG_MS: Final = HOUR_MS
 MIN_CATCH_UP_MS: Final = HOUR_MS
 """A backlog counts as shrinking when its lag falls by this much. Otherwise one quick run would look like progress."""
 
-# A packed entry has the fields of `Pending` or `Unmet`. It begins with the time, in big-endian order, so that sorting
-# entries as bytes sorts them by time. The byte after the time is the claim or the cause.
+# A packed entry has the fields of `Pending`. It begins with the time, in big-endian order, and then has the claim.
 _INSTANT: Final = struct.Struct(">Q")
 _PENDING: Final = struct.Struct(">QB10s")
-_UNMET: Final = struct.Struct(">QB10sq?")
-_NO_RUN: Final = bytes(RUN_ID_BYTES)
 
-
-class Cause(enum.IntEnum):
-    """Why a time is unmet. Snapshots have the numbers, so they must never change."""
-
-    FAILED = 0  # its run has failed for good
-    NO_LEADER = 1  # skipped, because the cluster had no leader
-    DEADLINE = 2  # skipped, because the schedule's starting deadline had passed
-    REFUSED = 3  # skipped, because the run was refused, for example by a full queue
-    OVERLAP = 4  # skipped by the policy `Forbid`, because an earlier run was unfinished
-    STOPPED = 5  # its run was replaced, or ended by an external caller, before the program started
-    INTERRUPTED = 6  # like `STOPPED`, but the program was running
-
-
-MISSED: Final = frozenset({Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED})
-"""The causes for which the service could not start a run. `OVERLAP` is not one, since `Forbid` asks for that skip."""
-
+_ANY_CAUSE: Final = frozenset(Cause)
 _FAILED: Final = frozenset({Cause.FAILED})
-_CAUSES: Final = tuple(Cause)
-_GROUP_OF_CAUSE: Final = {each.value: (each is Cause.FAILED, each in MISSED) for each in Cause}
-"""Sorts the causes into three groups for `put_unmet`: failed, missed, and all others."""
+_UNLISTED: Final = frozenset({Cause.UNLISTED})
+_MAY_WAIT: Final = MISSED - _UNLISTED
 
 
 class Claim(enum.IntEnum):
@@ -98,26 +90,6 @@ class Pending(NamedTuple):
     run: RunId
 
 
-class Unmet(NamedTuple):
-    """A time (Unix ms) whose work was not done."""
-
-    instant: int
-    cause: Cause
-    run: RunId | None = None
-    """Its last run; None if it never had one."""
-    ended_at: int = 0
-    """When that run ended or was stopped; 0 without a run."""
-    is_outdated: bool = False
-    """The schedule's input has been edited since that run, so a retry would repeat the old input."""
-
-    def run_to_retry(self, kept_since: int) -> RunId | None:
-        """The run to retry for this time, or None if the time needs a new run.
-
-        A retry needs the run from the history, which has only the runs that ended since `kept_since`.
-        """
-        return None if self.is_outdated or self.ended_at < kept_since else self.run
-
-
 @added(USUAL_TIME_LEVEL)
 class Lag(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Tells whether a schedule with a backlog is catching up. A run's *lag* is how long after its time it was admitted.
@@ -136,6 +108,7 @@ class Lag(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(WORK_LEVEL)
 @added(USUAL_TIME_LEVEL, "lag")
 @added(DEFERRED_SKIP_LEVEL, "skip_notification")
+@added(10, "waits_from", "unlisted_total")
 class Owed(msgspec.Struct, array_like=True, gc=False):
     """The times that one schedule owes."""
 
@@ -151,6 +124,10 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     """None unless the schedule has a backlog."""
     skip_notification: SkipNotification | None = None
     """Belongs to the schedule's last skip. None if its notification was not deferred."""
+    waits_from: int | None = None
+    """The oldest listed time that the leader will make up. The later missed times without a run wait too."""
+    unlisted_total: int = 0
+    """How many times the entry with `Cause.UNLISTED` stands for."""
 
     def note_lag(self, lag_ms: int, at: int) -> None:
         """Notes the lag of a run that has succeeded at the time `at`."""
@@ -170,10 +147,16 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
             return int.from_bytes(min(first_pending, first_unmet))
         return int.from_bytes(first_pending or first_unmet)
 
+    @property
+    def newest(self) -> int:
+        """The latest time that is pending or unmet."""
+        last_pending = self.packed_pending[-_PENDING.size :][: _INSTANT.size]
+        last_unmet = self.packed_unmet[-ENTRY_BYTES:][: _INSTANT.size]
+        return int.from_bytes(max(last_pending, last_unmet))
+
     def has(self, *causes: Cause) -> bool:
         """Whether a time is unmet for one of these causes. It unpacks nothing, so it is much faster than `unmet`."""
-        stored_causes = self.packed_unmet[_INSTANT.size :: _UNMET.size]
-        return any(map(causes.__contains__, stored_causes))
+        return any(map(entries.causes(self.packed_unmet).__contains__, causes))
 
     def pending(self) -> Iterator[Pending]:
         return map(Pending._make, _PENDING.iter_unpack(self.packed_pending))
@@ -189,20 +172,68 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         return Pending._make(_PENDING.unpack(packed[-_PENDING.size :])) if packed else None
 
     def unmet(self) -> list[Unmet]:
-        return list(starmap(_unpack_unmet, _UNMET.iter_unpack(self.packed_unmet)))
+        return list(entries.unpack(self.packed_unmet))
 
-    def latest(self, causes: frozenset[Cause]) -> Unmet | None:
+    def unmet_at(self, instant: int) -> Unmet | None:
+        return next(entries.unpack(entries.between(self.packed_unmet, instant, instant)), None)
+
+    def unmet_of(self, run: RunId) -> Unmet | None:
+        """The unmet time whose last run this is."""
+        return entries.of_run(self.packed_unmet, run)
+
+    def first(self, causes: Collection[Cause]) -> Unmet | None:
+        """The earliest time that is unmet for one of these causes."""
+        return entries.first_of(self.packed_unmet, causes)
+
+    def latest(self, causes: Collection[Cause]) -> Unmet | None:
         """The latest time that is unmet for one of these causes."""
-        packed = self.packed_unmet
-        for start in range(len(packed) - _UNMET.size, -1, -_UNMET.size):
-            if packed[start + _INSTANT.size] in causes:
-                return _unpack_unmet(*_UNMET.unpack_from(packed, start))
-        return None
+        return entries.last_of(self.packed_unmet, causes)
 
     @property
     def failure(self) -> Unmet | None:
         """The latest time that is unmet because its run has failed."""
         return self.latest(_FAILED)
+
+    def instants_between(self, since: int, until: int) -> list[int]:
+        """The times from `since` to `until` that are pending or have an entry of their own, in order."""
+        packed = self.packed_pending
+        pending = packed[_offset_after(packed, since - 1) : _offset_after(packed, until)]
+        unmet = entries.instants_and_causes(entries.between(self.packed_unmet, since, until))
+        listed = {instant for instant, cause in unmet if cause != Cause.UNLISTED}
+        return sorted(listed.union(instant for instant, _, _ in _PENDING.iter_unpack(pending)))
+
+    @property
+    def entry_count(self) -> int:
+        return len(self.packed_unmet) // ENTRY_BYTES
+
+    @property
+    def unlisted(self) -> Unlisted | None:
+        entry = self.first(_UNLISTED) if self.unlisted_total else None
+        return None if entry is None else Unlisted(entry.first_time, entry.last_time, self.unlisted_total)
+
+    @property
+    def missing_count(self) -> int:
+        """The number of unmet times that somebody wants a run for. It is exact only with `CatchUpSeconds`."""
+        causes = entries.causes(self.packed_unmet)
+        return len(causes) - causes.count(Cause.OVERLAP) - causes.count(Cause.UNLISTED) + self.unlisted_total
+
+    def waiting(self) -> Iterator[Unmet]:
+        """The listed times that the leader will make up, oldest first."""
+        if self.waits_from is not None:
+            for each in entries.unpack(self.packed_unmet, self.waits_from):
+                if each.cause in _MAY_WAIT and each.run is None and not self.runs_for(each.instant):
+                    yield each
+
+    def count_in_progress(self) -> int:
+        """How many missing times wait or have an unfinished run."""
+        if self.waits_from is None and not self.packed_pending:
+            return 0
+        with_run = {instant for instant, _, _ in _PENDING.iter_unpack(self.packed_pending)}
+        waits_from = self.waits_from or END_OF_TIME
+        return sum(
+            cause in MISSING if instant in with_run else instant >= waits_from and cause in _MAY_WAIT
+            for instant, cause in entries.instants_and_causes(self.packed_unmet)
+        )
 
 
 class OwedTable:
@@ -216,6 +247,9 @@ class OwedTable:
         An entry lasts from `ScheduleRemoved` to the `ScheduleAdded` of the same record, so no snapshot needs it.
         """
         self._schedule_of = PackedTable()
+        self._sure_entries = 0
+        self._further_entries = 0
+        """The unmet entries of all rows: up to `SURE_ENTRIES` of each row, and the rest."""
 
     def schedule_of(self, run: RunId) -> ScheduleId | None:
         """The schedule for which this run is pending."""
@@ -228,20 +262,31 @@ class OwedTable:
             return False
         return any(each.run == run and each.claim == Claim.SETTLED for each in self.by_id[schedule].pending())
 
-    def growth(self, schedules: int) -> int:
-        """How many more bytes the table would take if each of this many schedules had a row.
+    def growth(self, schedules: int, catching_up: int) -> int:
+        """How many more bytes the table can take, if `catching_up` of these `schedules` have `CatchUpSeconds`.
 
-        A failure or a skip adds a row, and neither can be refused. So the node sets this memory aside in advance.
+        A failure or a skip adds a row or an entry, and neither can be refused. So the node sets this memory aside.
         """
-        return ROW_BYTES * max(schedules - len(self.by_id), 0)
+        sure = max(SURE_ENTRIES * catching_up - self._sure_entries, 0)
+        further = min(self._free_entries(catching_up), MAX_ENTRIES_PER_SCHEDULE * catching_up)
+        return ROW_BYTES * max(schedules - len(self.by_id), 0) + ENTRY_BYTES * (sure + further)
+
+    def room_for(self, schedule: ScheduleId, catching_up: int) -> int:
+        """How many unmet entries this schedule may have, as one of so many with `CatchUpSeconds`."""
+        own = max(self.by_id.get(schedule, Owed()).entry_count, SURE_ENTRIES)
+        return min(own + self._free_entries(catching_up), MAX_ENTRIES_PER_SCHEDULE)
+
+    def _free_entries(self, catching_up: int) -> int:
+        return max(MAX_ENTRIES - SURE_ENTRIES * catching_up - self._further_entries, 0)
 
     def latest_unmet(self, schedule: ScheduleId) -> Unmet | None:
         owed = self.by_id.get(schedule)
-        return owed.unmet()[-1] if owed is not None and owed.packed_unmet else None
+        return None if owed is None else owed.latest(_ANY_CAUSE)
 
     def enter(self, schedule: ScheduleId, owed: Owed) -> None:
         """Adds the row of a schedule that has none."""
         self.by_id[schedule] = owed
+        self._count_entries(owed, 1)
         for pending in owed.pending():
             self._schedule_of.append(pending.run, schedule)
 
@@ -249,9 +294,14 @@ class OwedTable:
         """Removes the row of a schedule, and returns it."""
         owed = self.by_id.pop(schedule, None)
         if owed is not None:
+            self._count_entries(owed, -1)
             for pending in owed.pending():
                 self._schedule_of.take(pending.run)
         return owed
+
+    def _count_entries(self, owed: Owed, sign: int) -> None:
+        self._sure_entries += sign * min(owed.entry_count, SURE_ENTRIES)
+        self._further_entries += sign * max(owed.entry_count - SURE_ENTRIES, 0)
 
     def add_pending(self, schedule: ScheduleId, pending: Pending) -> None:
         """Adds a run, unless it is pending already."""
@@ -262,6 +312,7 @@ class OwedTable:
         offset = _offset_after(packed, pending.instant)
         owed.packed_pending = b"".join((packed[:offset], _PENDING.pack(*pending), packed[offset:]))
         self._schedule_of.append(pending.run, schedule)
+        _find_first_waiting(owed)
 
     def take_pending(self, run: RunId) -> tuple[ScheduleId, Pending] | None:
         """Removes a run that has ended. Returns its schedule and its time, if it was pending."""
@@ -277,43 +328,86 @@ class OwedTable:
         return schedule, Pending._make(_PENDING.unpack_from(packed, start))
 
     def put_unmet(self, schedule: ScheduleId, unmet: Unmet) -> None:
-        """Adds an unmet time, or replaces its entry.
+        """Adds an unmet time of a schedule without `CatchUpSeconds`, or replaces its entry.
 
         To bound the row, only the first and the last time of each group of causes are kept. If 01:00, 02:00 and 03:00
         fail, 02:00 has no entry. 01:00 tells how late the schedule is, and a success for 03:00 settles all three.
         """
         owed = self.by_id.setdefault(schedule, Owed())
-        packed = owed.packed_unmet
-        new = _pack_unmet([unmet])
-        new_instant = new[: _INSTANT.size]
-        known = (packed[start : start + _UNMET.size] for start in range(0, len(packed), _UNMET.size))
-        of_other_times = (entry for entry in known if not entry.startswith(new_instant))
-        entries = sorted([new, *of_other_times])
-        last_by_group = {_GROUP_OF_CAUSE[entry[_INSTANT.size]]: entry for entry in entries}
-        first_by_group = {_GROUP_OF_CAUSE[entry[_INSTANT.size]]: entry for entry in reversed(entries)}
-        owed.packed_unmet = b"".join(sorted({*first_by_group.values(), *last_by_group.values()}))
+        self._store(schedule, entries.first_and_last_of_groups(entries.with_entries(owed.packed_unmet, [unmet])))
 
-    def drop_unmet(self, schedule: ScheduleId, is_settled: Callable[[Unmet], bool]) -> None:
-        """Removes the unmet times that the function selects."""
+    def list_unmet(self, schedule: ScheduleId, new: list[Unmet], room: int) -> list[Unmet]:
+        """Gives each of these sorted times an entry. Beyond `room` entries, the oldest times are only counted.
+
+        Returns the waiting times that have lost their entries, and so will not be made up.
+        """
+        owed = self.by_id.setdefault(schedule, Owed())
+        self._store(schedule, entries.with_entries(owed.packed_unmet, new))
+        if owed.entry_count <= room:
+            return []
+        listed = _without_unlisted(owed)
+        cut = len(listed) - (room - 1) * ENTRY_BYTES
+        oldest = list(entries.unpack(listed[:cut]))
+        given_up = self.stop_waiting(schedule, through=oldest[-1].instant)
+        # A time among the unlisted ones gets an entry again if its make-up fails. It was counted already.
+        known = owed.unlisted
+        total = sum(known is None or not known.first <= each.instant <= known.last for each in oldest)
+        self._store_with_unlisted(schedule, listed[cut:], Unlisted(oldest[0].instant, oldest[-1].instant, total))
+        return given_up
+
+    def add_unlisted(self, schedule: ScheduleId, times: Unlisted) -> None:
+        """Counts unmet times that get no entries."""
+        self._store_with_unlisted(schedule, _without_unlisted(self.by_id.setdefault(schedule, Owed())), times)
+
+    def _store_with_unlisted(self, schedule: ScheduleId, listed: bytes, further: Unlisted) -> None:
+        owed = self.by_id[schedule]
+        known = owed.unlisted or further._replace(total=0)
+        joined = Unlisted(min(known.first, further.first), max(known.last, further.last), known.total + further.total)
+        owed.unlisted_total = joined.total
+        self._store(schedule, entries.with_entries(listed, [joined.entry()]))
+
+    def start_waiting(self, schedule: ScheduleId, since: int) -> None:
+        """Lets the missed times from this one on wait. Earlier ones that are waiting go on."""
+        owed = self.by_id[schedule]
+        owed.waits_from = min(since, owed.waits_from or since)
+        _find_first_waiting(owed)
+
+    def stop_waiting(self, schedule: ScheduleId, through: int) -> list[Unmet]:
+        """Returns the waiting times up to this one. They stay unmet, but the leader no longer makes them up."""
         owed = self.by_id.get(schedule)
-        if owed is None:
-            return
-        owed.packed_unmet = _pack_unmet([each for each in owed.unmet() if not is_settled(each)])
-        self._drop_if_empty(schedule)
+        if owed is None or owed.waits_from is None or through < owed.waits_from:
+            return []
+        given_up = list(takewhile(lambda each: each.instant <= through, owed.waiting()))
+        owed.waits_from = through + 1
+        owed.skip_notification = SkipNotification.RELEASED  # otherwise a refused one would wait as in `refusals`
+        _find_first_waiting(owed)
+        return given_up
+
+    def drop_time(self, schedule: ScheduleId, instant: int) -> None:
+        """Removes the unmet entry of this time, if it has one."""
+        owed = self.by_id.get(schedule)
+        if owed is not None:
+            self._store(schedule, entries.without(owed.packed_unmet, instant))
+
+    def drop_overlaps(self, schedule: ScheduleId) -> None:
+        """Removes the times that the policy `Forbid` has skipped."""
+        owed = self.by_id.get(schedule)
+        if owed is not None and owed.has(Cause.OVERLAP):
+            self._store(schedule, entries.pack(each for each in owed.unmet() if each.cause is not Cause.OVERLAP))
 
     def settle(self, schedule: ScheduleId, through: int) -> None:
         """Settles this time and all earlier ones. Their unfinished runs stay pending, with the claim `SETTLED`."""
-        owed = self.by_id.get(schedule)
-        if owed is None:
-            return
-        # Overwrite the claim of each of these entries in place, which saves unpacking a long backlog.
-        packed = bytearray(owed.packed_pending)
-        end = _offset_after(owed.packed_pending, through)
-        packed[_INSTANT.size : end : _PENDING.size] = bytes([Claim.SETTLED]) * (end // _PENDING.size)
-        owed.packed_pending = bytes(packed)
-        self.drop_unmet(schedule, lambda each: each.instant <= through)
+        if schedule in self.by_id:
+            self._settle_pending(schedule, 0, through)
+            self._keep_unmet(schedule, through + 1, END_OF_TIME)
 
-    def settle_after(self, schedule: ScheduleId, last: int) -> None:
+    def settle_only(self, schedule: ScheduleId, instant: int) -> None:
+        """Settles this time, and no earlier one."""
+        if schedule in self.by_id:
+            self._settle_pending(schedule, instant, instant)
+            self.drop_time(schedule, instant)
+
+    def settle_after(self, schedule: ScheduleId, last: int, *, lists_all_times: bool) -> None:
         """Settles all times after `last`, because an edit has made the schedule end there.
 
         Say every hour from 01:00 to 05:00 was missed, so that only 01:00 and 05:00 have an entry (see `put_unmet`). If
@@ -322,13 +416,32 @@ class OwedTable:
         owed = self.by_id.get(schedule)
         if owed is None:
             return
-        pending = (each._replace(claim=Claim.SETTLED) if each.instant > last else each for each in owed.pending())
-        owed.packed_pending = b"".join(starmap(_PENDING.pack, pending))
-        missed = [each for each in owed.unmet() if each.cause in MISSED]
-        last_has_entry = any(each.instant == last for each in owed.unmet())
-        self.drop_unmet(schedule, lambda each: each.instant > last)
-        if missed and missed[0].instant < last < missed[-1].instant and not last_has_entry:
-            self.put_unmet(schedule, Unmet(last, missed[0].cause))
+        first_missed = owed.first(_MAY_WAIT)
+        last_missed = owed.latest(_MAY_WAIT)
+        may_lack_entry = not lists_all_times and owed.unmet_at(last) is None
+        self._settle_pending(schedule, last + 1, END_OF_TIME)
+        self._keep_unmet(schedule, 0, last)
+        if may_lack_entry and first_missed and last_missed and first_missed.instant < last < last_missed.instant:
+            self.put_unmet(schedule, Unmet(last, first_missed.cause))
+
+    def _settle_pending(self, schedule: ScheduleId, since: int, until: int) -> None:
+        # Overwrite the claim of each of these entries in place, which saves unpacking a long backlog.
+        owed = self.by_id[schedule]
+        packed = bytearray(owed.packed_pending)
+        start = _offset_after(owed.packed_pending, since - 1)
+        end = _offset_after(owed.packed_pending, until)
+        packed[start + _INSTANT.size : end : _PENDING.size] = bytes([Claim.SETTLED]) * ((end - start) // _PENDING.size)
+        owed.packed_pending = bytes(packed)
+
+    def _keep_unmet(self, schedule: ScheduleId, since: int, until: int) -> None:
+        """Drops the unmet times outside this period. Unlisted ones keep their count while any may lie within it."""
+        owed = self.by_id[schedule]
+        kept = entries.between(_without_unlisted(owed), since, until)
+        unlisted = owed.unlisted
+        if unlisted is not None and since <= unlisted.last and unlisted.first <= until:
+            within = unlisted._replace(first=max(unlisted.first, since), last=min(unlisted.last, until))
+            kept = entries.with_entries(kept, [within.entry()])
+        self._store(schedule, kept)
 
     def dismiss(self, schedule: ScheduleId) -> None:
         """Drops all unmet times. The pending runs need no longer succeed, but if one fails, its time is unmet."""
@@ -337,12 +450,12 @@ class OwedTable:
             return
         pending = (each._replace(claim=Claim.REPEAT) if each.claim == Claim.DUE else each for each in owed.pending())
         owed.packed_pending = b"".join(starmap(_PENDING.pack, pending))
-        self.drop_unmet(schedule, lambda _: True)
+        self._store(schedule, b"")
 
     def mark_outdated(self, schedule: ScheduleId) -> None:
         """Marks the unmet times as outdated, after an edit has changed the schedule's input."""
         owed = self.by_id[schedule]
-        owed.packed_unmet = _pack_unmet([each._replace(is_outdated=True) for each in owed.unmet()])
+        owed.packed_unmet = entries.pack(each._replace(is_outdated=True) for each in owed.unmet())
 
     def rebase(self, at: int) -> None:
         """Follows a clock reset to `at`. The times after `at` will be due again, so they are not owed yet."""
@@ -350,12 +463,22 @@ class OwedTable:
             owed = self.leave(schedule)
             assert owed is not None
             owed.packed_pending = owed.packed_pending[: _offset_after(owed.packed_pending, at)]
-            rows = [each._replace(ended_at=min(each.ended_at, at)) for each in owed.unmet() if each.instant <= at]
-            owed.packed_unmet = _pack_unmet(rows)
+            owed.packed_unmet = entries.pack(each._replace(ended_at=min(each.ended_at, at)) for each in owed.unmet())
             owed.last_pause = clamped(owed.last_pause, at)
             owed.lag = None
             self.enter(schedule, owed)
-            self._drop_if_empty(schedule)
+            self._keep_unmet(schedule, 0, at)
+
+    def _store(self, schedule: ScheduleId, packed_unmet: bytes) -> None:
+        """Replaces a row's unmet entries, and updates what follows from them."""
+        owed = self.by_id[schedule]
+        self._count_entries(owed, -1)
+        owed.packed_unmet = packed_unmet
+        self._count_entries(owed, 1)
+        if owed.unlisted_total and not owed.has(Cause.UNLISTED):
+            owed.unlisted_total = 0
+        _find_first_waiting(owed)
+        self._drop_if_empty(schedule)
 
     def _drop_if_empty(self, schedule: ScheduleId) -> None:
         owed = self.by_id[schedule]
@@ -363,14 +486,15 @@ class OwedTable:
             del self.by_id[schedule]
 
 
-def _unpack_unmet(instant: int, cause: int, run: RunId, ended_at: int, is_outdated: bool) -> Unmet:
-    return Unmet(instant, _CAUSES[cause], None if run == _NO_RUN else run, ended_at, is_outdated)
+def _without_unlisted(owed: Owed) -> bytes:
+    unlisted = owed.unlisted
+    return owed.packed_unmet if unlisted is None else entries.without(owed.packed_unmet, unlisted.entry().instant)
 
 
-def _pack_unmet(rows: list[Unmet]) -> bytes:
-    return b"".join(
-        _UNMET.pack(each.instant, each.cause, each.run or _NO_RUN, each.ended_at, each.is_outdated) for each in rows
-    )
+def _find_first_waiting(owed: Owed) -> None:
+    """Moves `waits_from` past the times that no longer wait. It never moves back, so each is passed only once."""
+    if owed.waits_from is not None:
+        owed.waits_from = next((each.instant for each in owed.waiting()), None)
 
 
 def _offset_of_run(packed: bytes, run: RunId) -> int:

@@ -14,7 +14,8 @@ from itertools import chain
 
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import Owed, Unmet
+from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.unmet import Unmet
 
 
 def owing_schedules(state: State, job: str) -> Iterator[tuple[Schedule, Owed]]:

@@ -14,7 +14,8 @@ from __future__ import annotations
 from slimjobs.projections.schedules.ledger import LastOutcome, TimeStatus
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import Cause, SkipNotification, Unmet
+from slimjobs.projections.work.owed import SkipNotification
+from slimjobs.projections.work.unmet import Cause
 
 
 # The folds clear `missed_at` at a dismissal, a change of the times, a make-up, a run by hand and a full restore.
@@ -28,8 +29,8 @@ def awaits_make_up(state: State, schedule: Schedule) -> bool:
         return False
     if schedule.last_outcome != LastOutcome(TimeStatus.SKIPPED, schedule.missed_at):
         return False
-    refusal = Unmet(schedule.missed_at, Cause.REFUSED)
-    return any(each._replace(is_outdated=False) == refusal for each in owed.unmet())
+    unmet = owed.unmet_at(schedule.missed_at)
+    return unmet is not None and unmet.cause is Cause.REFUSED and unmet.run is None
 
 
 def is_notification_deferred(state: State, schedule: Schedule) -> bool:

@@ -10,10 +10,13 @@ Take a dump whose schedule has fired at 02:30, so that 02:30 is pending. What ha
 
 An *external* caller is one without a role. If 02:30 is unmet, a retry makes it pending again. A later run that someone
 triggers with the schedule's input settles it too, once that run succeeds.
+
+With `CatchUpSeconds`, only a run for 02:30 itself settles that time (see `catch_up`).
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.eventlog.events import runs
@@ -21,17 +24,20 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.faults import FailedRun
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_matcher, is_by_hand, is_written_alike
 from slimjobs.projections.schedules.ledger import LedgerOutcome
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import intended, last_outcomes
+from slimjobs.projections.work import catch_up, intended, last_outcomes
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcome_folds import add_outcome
 from slimjobs.projections.work.outcomes import WORK_LEVEL
-from slimjobs.projections.work.owed import Cause, Claim, Owed, Pending, Unmet
+from slimjobs.projections.work.owed import Claim, Owed, Pending
 from slimjobs.projections.work.queries import owing_schedules
 from slimjobs.projections.work.schedule_folds import mark_pending, mark_unmet
+from slimjobs.projections.work.unmet import Cause, Unmet
 from slimjobs.projections.work.usual_time import USUAL_TIME_LEVEL
 
 SUCCESS_DESPITE_STOP_LEVEL: Final = 8
@@ -60,9 +66,17 @@ def note_enqueued(state: State, event: runs.RunEnqueued, definition: Definition)
 def _remember_triggered_run(state: State, event: runs.RunEnqueued, definition: Definition) -> None:
     """Stores the run with each schedule whose unmet times its success would settle."""
     has_same_input = input_matcher(event, definition, state.level)
-    for schedule, owed in owing_schedules(state, event.job):
+    for schedule, owed in _settled_by_any_run(state, event.job):
         if owed.packed_unmet and has_same_input(schedule.plan.overrides):
             owed.by_hand = event.run
+
+
+def _settled_by_any_run(state: State, job: str) -> Iterator[tuple[Schedule, Owed]]:
+    """The owing schedules of a job for which a run without a scheduled time can do the work."""
+    owing = owing_schedules(state, job)
+    if not catch_up.has_key(state, job):
+        return owing
+    return ((schedule, owed) for schedule, owed in owing if not catch_up.window_ms(state, schedule))
 
 
 def _schedule_of_retry(
@@ -90,9 +104,8 @@ def _schedule_of_retry(
     has_same_input = input_matcher(event, definition, state.level)
     for schedule, owed in owing_schedules(state, event.job):
         if has_same_input(schedule.plan.overrides):
-            unmet_instants = [unmet.instant for unmet in owed.unmet()]
             latest_instants = [row.first for row in schedule.rows()]
-            if instant in unmet_instants or instant in latest_instants:
+            if owed.unmet_at(instant) is not None or instant in latest_instants:
                 return schedule.schedule
     return None
 
@@ -133,7 +146,7 @@ def settle_overlaps(state: State, run: RunId) -> None:
     schedule = state.schedules.waiting_for(run)
     if schedule is None:
         return
-    state.owed.drop_unmet(schedule.schedule, lambda each: each.cause is Cause.OVERLAP)
+    state.owed.drop_overlaps(schedule.schedule)
     if schedule.latest_outcome is LedgerOutcome.OVERLAP:
         state.schedules.settle_skip(schedule)
 
@@ -141,9 +154,9 @@ def settle_overlaps(state: State, run: RunId) -> None:
 def _settle_time_of_stopped_run(state: State, run: Run) -> None:
     """The request to stop the run may have made its time unmet. Now the run has succeeded anyway."""
     for schedule, owed in list(owing_schedules(state, run.job)):
-        for unmet in owed.unmet():
-            if unmet.run == run.run:
-                state.owed.settle(schedule.schedule, unmet.instant)
+        unmet = owed.unmet_of(run.run)
+        if unmet is not None:
+            catch_up.settle(state, schedule.schedule, unmet.instant)
 
 
 def _settle_pending_time(state: State, run: Run) -> None:
@@ -151,7 +164,7 @@ def _settle_pending_time(state: State, run: Run) -> None:
     if taken is None:
         return
     schedule_id, pending = taken
-    state.owed.settle(schedule_id, pending.instant)
+    catch_up.settle(state, schedule_id, pending.instant)
     remaining = state.owed.by_id.get(schedule_id)
     if remaining is not None and pending.claim == Claim.DUE and state.level >= USUAL_TIME_LEVEL:
         remaining.note_lag(run.admitted_at - pending.instant, state.at)
@@ -159,7 +172,7 @@ def _settle_pending_time(state: State, run: Run) -> None:
 
 def _settle_schedules_with_same_input(state: State, run: Run) -> None:
     """A triggered run does the work of the times up to its trigger, for each schedule that has the same input."""
-    schedules = [schedule for schedule, _ in owing_schedules(state, run.job)]
+    schedules = [schedule for schedule, _ in _settled_by_any_run(state, run.job)]
     if not schedules:
         return  # most runs need not decode their input
     definition = state.versions[run.definition].definition
@@ -247,9 +260,7 @@ def _keep_time_owed(state: State, run_id: RunId, run: Run | None, *, has_failed:
     if taken is None:
         return
     schedule_id, pending = taken
-    owed = state.owed.by_id.get(schedule_id)
-    unmet_times = [] if owed is None else owed.unmet()
-    already_unmet = next((each for each in unmet_times if each.instant == pending.instant), None)
+    already_unmet = state.owed.by_id.get(schedule_id, Owed()).unmet_at(pending.instant)
     if already_unmet is not None:
         # The time keeps its cause. If it has no run that a retry could repeat, it gets this one.
         if already_unmet.run is None or already_unmet.is_outdated:
@@ -266,7 +277,13 @@ def _drop_owed_time(state: State, run: RunId) -> None:
     taken = state.owed.take_pending(run)
     if taken is not None:
         schedule_id, pending = taken
-        state.owed.drop_unmet(schedule_id, lambda each: each.instant == pending.instant)
+        give_up_time(state, state.schedules.by_id[schedule_id], pending.instant, GivenUp.CANCELLED)
+
+
+def give_up_time(state: State, schedule: Schedule, instant: int, reason: GivenUp) -> None:
+    """Drops one unmet time, since nobody wants its work."""
+    with catch_up.giving_up(state, schedule, reason):
+        state.owed.drop_time(schedule.schedule, instant)
 
 
 def _drop_times_of_ended_run(state: State, run_id: RunId) -> None:
@@ -275,10 +292,9 @@ def _drop_times_of_ended_run(state: State, run_id: RunId) -> None:
     if run is None:
         return
     for schedule, owed in list(owing_schedules(state, run.job)):
-        if bytes(run_id) not in owed.packed_unmet:
-            continue  # searching the bytes saves unpacking the times of every schedule
-        if any(each.run == run_id for each in owed.unmet()):
-            state.owed.drop_unmet(schedule.schedule, lambda each: each.run == run_id)
+        unmet = owed.unmet_of(run_id)
+        if unmet is not None:
+            give_up_time(state, schedule, unmet.instant, GivenUp.CANCELLED)
             state.work.of(state.versions[run.definition].name).settle(run_id)
 
 

@@ -10,16 +10,21 @@ Take an hourly report:
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
+from slimjobs.projections.notifications.skip_folds import notify_of_listed_times
+from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_of
-from slimjobs.projections.schedules.tables import FORMER_ZONES_LEVEL, MAX_FORMER_ZONES, Schedule
+from slimjobs.projections.schedules.tables import FORMER_PLANS_LEVEL, FormerPlan, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work import intended, last_outcomes
+from slimjobs.projections.work import catch_up, intended, last_outcomes
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcomes import WORK_LEVEL
-from slimjobs.projections.work.owed import Cause, Claim, Pending, Unmet
+from slimjobs.projections.work.owed import Claim, Owed, Pending
+from slimjobs.projections.work.unmet import MISSING, Cause, Unlisted, Unmet
 
 
 def mark_pending(state: State, schedule_id: ScheduleId, pending: Pending) -> None:
@@ -43,21 +48,55 @@ def mark_unmet(state: State, schedule_id: ScheduleId, unmet: Unmet) -> None:
 
     Such a caller could otherwise raise alerts at will, by making its own schedule fail or skip.
     """
-    if state.schedules.by_id[schedule_id].author is not Author.EXTERNAL:
+    if catch_up.counts_every_time(state, schedule_id):
+        notify_of_listed_times(state, schedule_id, catch_up.list_unmet(state, schedule_id, [unmet]))
+    elif state.schedules.by_id[schedule_id].author is not Author.EXTERNAL:
         state.owed.put_unmet(schedule_id, unmet)
 
 
-def note_skip(state: State, event: schedules.ScheduleSkipped) -> None:
-    """Marks skipped times as unmet."""
+def take_over(state: State, schedule_id: ScheduleId, moved: Iterable[int], instant: int) -> None:
+    """Lets a time of the present plan stand for these owed times from before a move. Their faults now wait for it."""
+    for former in moved:
+        unmet = state.owed.by_id.get(schedule_id, Owed()).unmet_at(former)
+        state.owed.settle_only(schedule_id, former)
+        if unmet is not None and unmet.cause in MISSING:
+            mark_unmet(state, schedule_id, unmet._replace(instant=instant, is_outdated=True))
+
+
+def note_skip(state: State, event: schedules.ScheduleSkipped) -> list[Unmet]:
+    """Marks skipped times as unmet. Returns the earlier times that stop waiting because of them."""
     last_outcomes.note_skip(state, event)
     if state.level < WORK_LEVEL or event.reason is schedules.SkipReason.PAUSED:
-        return
+        return []
+    if event.instants:
+        return _list_skipped_times(state, event)
     if event.detail == schedules.RESTORE_DETAIL:
-        return  # the schedule was restored from a backup, and may have fired at these times after that was written
+        # The schedule may have fired at these times after the backup was written. Only a person can find that out.
+        if catch_up.counts_every_time(state, event.schedule):
+            state.owed.add_unlisted(event.schedule, Unlisted(event.first, event.last, event.count))
+        return []
     for instant in sorted({event.first, event.last}):  # `put_unmet` would not keep the times between them
         mark_unmet(state, event.schedule, Unmet(instant, Cause[event.reason.name]))
     if event.reason is not schedules.SkipReason.OVERLAP:
         note_incident(state, state.schedules.by_id[event.schedule], event.first, event.last)
+    return []
+
+
+def _list_skipped_times(state: State, event: schedules.ScheduleSkipped) -> list[Unmet]:
+    for moved in event.instead_of:
+        state.owed.settle_only(event.schedule, moved)
+    given_up = []
+    if event.waiting < event.count:  # the first of these times is too old to wait, and so are all earlier ones
+        given_up = state.owed.stop_waiting(event.schedule, through=event.first)
+    not_named = event.count - len(event.instants)
+    listed = event.instants[1:] if not_named else event.instants
+    cause = Cause[event.reason.name]
+    given_up += catch_up.list_unmet(state, event.schedule, [Unmet(each, cause) for each in listed])
+    if not_named:
+        state.owed.add_unlisted(event.schedule, Unlisted(event.first, event.instants[0], not_named + 1))
+    if event.waiting:
+        state.owed.start_waiting(event.schedule, event.instants[-event.waiting])
+    return given_up
 
 
 def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
@@ -66,13 +105,16 @@ def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
     An edit that changes a schedule's id is logged as a removal and an addition. The removal then names the new id as
     its `successor`, which takes over the owed times.
     """
-    owed = state.owed.leave(event.schedule)
     schedule = state.schedules.by_id[event.schedule]
     if event.successor is not None:
+        owed = state.owed.leave(event.schedule)
         if owed is not None:
             state.owed.enter(event.successor, owed)
         state.owed.edited[event.successor] = schedule
-    elif state.level >= WORK_LEVEL and schedule.is_paused and schedule.source is not Source.API:
+        return
+    with catch_up.giving_up(state, schedule, GivenUp.REMOVED):
+        state.owed.leave(event.schedule)
+    if state.level >= WORK_LEVEL and schedule.is_paused and schedule.source is not Source.API:
         # If the same record declares new schedules for the job, a notice warns that they are not paused.
         version = state.definition_for(schedule.job)
         if version is not None:
@@ -88,7 +130,7 @@ def note_addition(state: State, event: schedules.ScheduleAdded) -> None:
     successor = state.schedules.by_id[event.schedule]
     state.schedules.set_successes(successor, former.successes)
     state.schedules.set_last_outcome(successor, former.last_outcome)
-    successor.former_zones = former.former_zones
+    successor.former_plans = former.former_plans
     note_edit(state, former, event)
 
 
@@ -97,20 +139,37 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
 
     If the edit changes the input, the unmet times are marked as outdated, because a retry would repeat the old input.
     """
-    if event.owed_from is not None:
-        state.owed.settle(event.schedule, through=event.owed_from - 1)
-    if event.owed_until is not None:
-        state.owed.settle_after(event.schedule, event.owed_until)
+    schedule = state.schedules.by_id[event.schedule]
+    lists_all_times = catch_up.counts_every_time(state, event.schedule)
+    with catch_up.giving_up(state, schedule, GivenUp.OUT_OF_BOUNDS):
+        if event.owed_from is not None:
+            state.owed.settle(event.schedule, through=event.owed_from - 1)
+        if event.owed_until is not None:
+            state.owed.settle_after(event.schedule, event.owed_until, lists_all_times=lists_all_times)
     owed = state.owed.by_id.get(event.schedule)
-    if owed is not None and former.plan.time_zone != event.plan.time_zone:  # the times keep their former dates
-        instants = [each.instant for each in owed.pending()] + [each.instant for each in owed.unmet()]
-        note_incident(state, former, min(instants), max(instants))
-        if state.level >= FORMER_ZONES_LEVEL and all(last < max(instants) for last, _ in former.former_zones):
-            zones = (*former.former_zones, (max(instants), former.plan.time_zone))
-            state.schedules.by_id[event.schedule].former_zones = zones[-MAX_FORMER_ZONES:]
-    if owed is not None and input_of(former.plan.overrides) != input_of(event.plan.overrides):
+    if owed is None:
+        return
+    has_other_zone = former.plan.time_zone != event.plan.time_zone
+    if has_other_zone:
+        note_incident(state, former, owed.oldest, owed.newest)
+    needs_former_plan = has_other_zone or (lists_all_times and former.plan.expression != event.plan.expression)
+    if needs_former_plan and state.level >= FORMER_PLANS_LEVEL:
+        schedule.former_plans = _former_plans(former, owed)
+    if input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
         state.undone.mark_outdated(event.job, event.schedule)
+    catch_up.note_change(state, event.schedule)
+
+
+def _former_plans(former: Schedule, owed: Owed) -> tuple[FormerPlan, ...]:
+    """The plan that ends now and the earlier ones, as far as the schedule owes a time of each."""
+    kept = []
+    since = 0
+    for plan in (*former.former_plans, (owed.newest, *former.plan.recurrence)):
+        if since <= plan[0] and owed.instants_between(since, plan[0]):
+            kept.append(plan)
+        since = plan[0] + 1
+    return tuple(kept)
 
 
 def note_resumed_schedule(state: State, schedule: Schedule) -> None:

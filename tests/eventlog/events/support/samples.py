@@ -352,5 +352,19 @@ EVENTS: tuple[Event, ...] = (
         owed_from=AT - 2,
         owed_until=AT + 2,
     ),
+    cluster.DefinitionDeclared(15, "fib", Source.CONFIGURATION, Definition(catch_up_seconds=604_800)),
+    schedules.ScheduleFired(SCHEDULE, AT, RUN, AT + 60_000, instead_of=(AT - 60_000,)),
+    schedules.ScheduleMadeUp(SCHEDULE, AT, RUN, "fib", instead_of=(AT - 60_000,)),
+    schedules.ScheduleSkipped(
+        SCHEDULE,
+        AT - 60_000,
+        AT,
+        2,
+        schedules.SkipReason.NO_LEADER,
+        AT + 60_000,
+        instants=(AT - 60_000, AT),
+        waiting=1,
+        instead_of=(AT - 120_000,),
+    ),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

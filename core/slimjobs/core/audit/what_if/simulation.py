@@ -557,7 +557,7 @@ class WhatIfSimulation:
                 self._declared_plans[event.schedule] = event.plan
                 return event.source is Source.ANNOTATION
             former = state.schedules.by_id[event.schedule] if event.replaces else None
-            skipped = () if former is None else tuple(skip_before_change(former, self._timetables, state.at))
+            skipped = () if former is None else tuple(skip_before_change(state, former, self._timetables, state.at))
             self._apply((*skipped, msgspec.structs.replace(event, unfinished=())))
         elif isinstance(event, ScheduleRemoved):
             if event.schedule in self._declared_plans:

@@ -38,6 +38,10 @@ def read_definition(location: JsonLocation) -> Definition:
                 "a job with 'Requeue' cannot have a 'BackoffLimit'; remove one of them"
             )
         values["backoff_limit"] = 0
+    if values.get("catch_up_seconds") and values.get("replace_queued"):
+        source.members["CatchUpSeconds"].error(
+            "a job with 'ReplaceQueued' drops queued runs, so it cannot have 'CatchUpSeconds'; remove one of them"
+        )
     if values.get("keep_succeeded_output_bytes") == 0 and not values.get("group_of"):
         # An explicit 0 asks to store no output. Record that here, since a definition cannot tell it from the default.
         values.setdefault("store_output_days", 0)

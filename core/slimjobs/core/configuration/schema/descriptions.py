@@ -48,6 +48,9 @@ JOB_KEYS_BY_TOPIC: Final = {
         "OnSuccess": "Up to 10 jobs to start after a run that succeeded.",
         "OnFailure": "Up to 10 jobs to start after a run that failed.",
         "Notify": "The webhooks that get this job's own messages. Alerts for all jobs do not need it.",
+        "CatchUpSeconds": (
+            "Every scheduled time needs a success of its own. A skipped time is made up if it is at most this old."
+        ),
         "ExpectSuccessSeconds": "The job is overdue when no run has succeeded for this long.",
         "TtlSecondsAfterFinished": (
             "How long after its end a run expires. Its pod is then removed, and only the history lists it. A run "

@@ -132,7 +132,7 @@ def _decide_replacement(
     growth = override_bytes(new.plan) - override_bytes(known.plan)
     if growth > 0 and (full := _over_byte_limit(state, command, growth, limits)) is not None:
         return full
-    events = list(skip_before_change(known, calendar, at))
+    events = list(skip_before_change(state, known, calendar, at))
     # A restored schedule waits for its backup's time if that is ahead, so that no instant fires twice.
     keeps_next_due = new.plan.timing == known.plan.timing and not known.needs_retiming and known.next_due > at
     next_due = known.next_due if keeps_next_due else new.next_due

@@ -38,7 +38,7 @@ def with_past_times(
     # A bound may be a day, and an owed time has the date of the zone in which it was due.
     owed = state.owed.by_id.get(former.schedule)
     oldest = at if owed is None else owed.oldest
-    zones = {former.plan.time_zone, *(zone for last, zone in former.former_zones if last >= oldest)}
+    zones = {former.plan.time_zone, *(zone for last, _, zone in former.former_plans if last >= oldest)}
     in_zones = [calendar(replace(edited.plan, time_zone=zone)) for zone in sorted(zones)]
     if edited.plan.not_before is not None:
         edited = replace(edited, owed_from=min(each.first_ms for each in in_zones))
@@ -74,8 +74,8 @@ def _last_time_until(state: State, former: Schedule, calendar: Callable[[Plan], 
     if oldest == NEVER or not oldest <= end < at:
         return end
     # A time from before an earlier move is no instant of the former plan.
-    listed = [] if owed is None else [each.instant for each in owed.pending()] + [each.instant for each in owed.unmet()]
-    return max([calendar(former.plan).latest(end, oldest), *(each for each in listed if each <= end)])
+    listed = [] if owed is None else owed.instants_between(0, end)
+    return max([calendar(former.plan).latest(end, oldest), *listed])
 
 
 def _last_run_for(schedule: Schedule) -> int | None:

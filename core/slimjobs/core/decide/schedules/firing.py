@@ -72,12 +72,20 @@ def decide_due(
     context: FiringContext,
     decide_run: RunFactory,
     replaced: tuple[RunId, ...],
+    *,
+    is_caught_up: bool = False,
 ) -> tuple[Event, ...]:
-    """The events for all due instants of a schedule; always at least one."""
+    """The events for all due instants of a schedule; always at least one.
+
+    `is_caught_up`: the leader will make up the skipped instants. The latest one then stays behind the earlier ones.
+    """
     first, latest = schedule.next_due, timetable.latest(context.at, schedule.next_due)
     if is_too_late(schedule, latest, context.at):
         detail = f"seen {(context.at - latest) / 1000:.0f} s after the last of them"
         return (skip(schedule, timetable, context.at, _late_reason(latest, context), detail),)
+    if first < latest and is_caught_up:
+        detail = "they are made up in order"
+        return (skip(schedule, timetable, context.at, _late_reason(first, context), detail),)
     missed: tuple[Event, ...] = ()
     if first < latest:
         last = timetable.latest(latest - 1, first)

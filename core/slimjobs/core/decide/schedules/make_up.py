@@ -7,7 +7,7 @@
     owed, and no retry can settle it                    a new run, even if it fired or an edit has removed it
     the caller names its latest run, which has failed   a new run, which has the schedule's present input
 
-The state has only a schedule's present plan, and the zones of its owed times. For another instant from before an edit,
+The state has only a schedule's present plan, and the plans of its owed times. For another instant from before an edit,
 the caller names the former expression and zone. They decide whether it is an instant, and which date its run gets.
 
 A schedule remembers only a limited number of outcomes, and many requests in a row push out the earlier ones. So each
@@ -28,6 +28,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import FieldError, Forbidden, Invalid, NotPossible, Refusal
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.core.decide.runs.trigger import previous_outcome
+from slimjobs.core.decide.schedules.catch_up import completed
 from slimjobs.core.decide.schedules.management import Calendar, run_id_for_instant, trigger_of
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -38,7 +39,9 @@ from slimjobs.projections.schedules.ledger import LedgerOutcome, TimeStatus
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work.owed import Unmet
+from slimjobs.projections.work.catch_up import counts_every_time
+from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.unmet import Unmet
 
 
 def decide_make_up(
@@ -66,8 +69,8 @@ def decide_make_up(
     digest = hashlib.blake2b(request, digest_size=DIGEST_BYTES).digest()
     key = IdempotencyKey(digest, digest)
     unmet = _unmet_without_other_remedy(state, schedule, instant, kept_since)
-    known_zone = schedule.plan.time_zone if unmet is None else schedule.zone_of(instant)
-    expression, zone = command.recurrence or (schedule.plan.expression, known_zone)
+    known_plan = schedule.plan if unmet is None else schedule.plan_of(instant)
+    expression, zone = command.recurrence or known_plan.recurrence
     plan = replace(schedule.plan, expression=expression, time_zone=zone)
     timetable = calendar(plan)
     remembered, decision = previous_result(state, key, at), previous_outcome(state, trigger, at)
@@ -83,7 +86,7 @@ def decide_make_up(
         return decision
     after_failure = command.instead_of is not None or (unmet is not None and unmet.run is not None)
     made_up = ScheduleMadeUp(command.schedule, instant, command.run, command.job, after_failure=after_failure)
-    events: tuple[Event, ...] = (*decision.events, made_up)
+    events: tuple[Event, ...] = (*decision.events, completed(state, schedule, made_up, calendar, at))
     definition = command.job if command.job in state.current else DEFAULT_DEFINITION
     if command.key is None and too_many_keys(state, definition, limits, wall_ms) is None:
         events += (key_used(state, key, command.run, definition, limits),)
@@ -93,10 +96,10 @@ def decide_make_up(
 def _unmet_without_other_remedy(state: State, schedule: Schedule, instant: int, kept_since: int) -> Unmet | None:
     """The instant's row, if the schedule owes it, and neither an unfinished run nor a retry can settle it."""
     owed = state.owed.by_id.get(schedule.schedule)
-    if owed is None or NEVER != schedule.next_due <= instant or any(each.instant == instant for each in owed.pending()):
+    if owed is None or NEVER != schedule.next_due <= instant or owed.runs_for(instant):
         return None
-    rows = (each for each in owed.unmet() if each.instant == instant)
-    return next((each for each in rows if each.run_to_retry(kept_since) is None), None)
+    unmet = owed.unmet_at(instant)
+    return unmet if unmet is not None and unmet.run_to_retry(kept_since) is None else None
 
 
 # The state forgets how a run ended, and only the history has its tries and retries. So this trusts the caller, unless
@@ -124,8 +127,9 @@ def with_owed_instant(
     unmet = state.owed.latest_unmet(command.schedule)
     if unmet is None or not command.rights.has_role or not (isinstance(decision, Decision) and decision.events):
         return decision
-    result = replace(decision.result, owed_instant=unmet.instant, owed_run=unmet.run_to_retry(kept_since))
-    return replace(decision, result=result)
+    result = replace(decision.result, owed_instant=unmet.last_time, owed_run=unmet.run_to_retry(kept_since))
+    needs_own_run = counts_every_time(state, command.schedule)
+    return replace(decision, result=replace(result, owed_needs_own_run=needs_own_run))
 
 
 def _with_date(trigger: Trigger, date: str) -> Trigger:
@@ -183,6 +187,9 @@ def _earlier_run(state: State, schedule: Schedule, instant: int, remembered: obj
         return Decision(RunsAccepted((row.run,), replayed=True))
     if isinstance(remembered, bytes):
         return Decision(RunsAccepted((RunId(remembered),), replayed=True))
+    owed = state.owed.by_id.get(schedule.schedule, Owed())
+    if row is None and owed.unmet_at(instant) is not None and owed.runs_for(instant):
+        return Decision(RunsAccepted((owed.runs_for(instant)[-1],), replayed=True))  # later make-ups fill the ledger
     fired = row.run if row is not None else None
     regular = run_id_for_instant(state.cluster, schedule.schedule, instant, state.clock.resets)
     if fired is None and state.run_state(regular) is not None:

@@ -13,6 +13,7 @@ from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.decide import access, commands, errors
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs import trigger as run_trigger
+from slimjobs.core.decide.schedules.catch_up import completed
 from slimjobs.core.decide.schedules.edits import given_up_by_edit, with_past_times
 from slimjobs.core.decide.schedules.pairing import pair_schedules
 from slimjobs.eventlog.events.definitions import Overrides, Source
@@ -36,6 +37,7 @@ from slimjobs.eventlog.events.schedules import (
 )
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 
 Calendar = Callable[[Plan], Timetable]
@@ -64,7 +66,7 @@ def decide_remove_schedule(
     at = max(state.at, wall_ms)
     if command.repeated and found.alias and may_undo_change(state, found, at):
         return errors.OutcomeUnknown()
-    return Decision(commands.ScheduleUpdated(), tuple(_removal(found, calendar, at)))
+    return Decision(commands.ScheduleUpdated(), tuple(_removal(state, found, calendar, at)))
 
 
 def decide_pause(
@@ -79,7 +81,8 @@ def decide_pause(
     at = max(state.at, wall_ms)
     if command.repeated and may_undo_change(state, found, at):
         return errors.OutcomeUnknown()
-    skipped = _skip_due(found, calendar, at, SkipReason.PAUSED)
+    were_due_before = command.paused and window_ms(state, found) > 0
+    skipped = _skip_due(state, found, calendar, at, SkipReason.NO_LEADER if were_due_before else SkipReason.PAUSED)
     if command.paused:
         return Decision(commands.ScheduleUpdated(), (*skipped, SchedulePaused(command.schedule, command.job)))
     next_due = next_instant(calendar(found.plan), at)
@@ -91,18 +94,20 @@ def may_undo_change(state: State, schedule: Schedule, at: int) -> bool:
     return state.schedules.changed_at(schedule) > at - run_trigger.REPEATED_WITHIN_MS
 
 
-def skip_before_change(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]:
+def skip_before_change(state: State, schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]:
     """Skip the due instants of a schedule whose plan ends now."""
     reason, detail = (SkipReason.PAUSED, "") if schedule.is_paused else (SkipReason.NO_LEADER, REMOVAL_DETAIL)
-    return _skip_due(schedule, calendar, at, reason, detail)
+    return _skip_due(state, schedule, calendar, at, reason, detail)
 
 
 # A new leader may handle a command before it checks the schedules. Overdue instants must still be recorded.
-def _skip_due(schedule: Schedule, calendar: Calendar, at: int, reason: SkipReason, detail: str = "") -> Iterator[Event]:
+def _skip_due(
+    state: State, schedule: Schedule, calendar: Calendar, at: int, reason: SkipReason, detail: str = ""
+) -> Iterator[Event]:
     """Skip the instants of a schedule that are due and undecided."""
     schedule = _with_next_instant(schedule, calendar)
     if schedule.next_due != NEVER and schedule.next_due <= at:
-        yield skip(schedule, calendar(schedule.plan), at, reason, detail)
+        yield completed(state, schedule, skip(schedule, calendar(schedule.plan), at, reason, detail), calendar, at)
 
 
 def _with_next_instant(schedule: Schedule, calendar: Calendar) -> Schedule:
@@ -113,8 +118,10 @@ def _with_next_instant(schedule: Schedule, calendar: Calendar) -> Schedule:
     return msgspec.structs.replace(schedule, next_due=next_due, needs_retiming=False)
 
 
-def _removal(schedule: Schedule, calendar: Calendar, at: int, successor: ScheduleId | None = None) -> Iterator[Event]:
-    yield from skip_before_change(schedule, calendar, at)
+def _removal(
+    state: State, schedule: Schedule, calendar: Calendar, at: int, successor: ScheduleId | None = None
+) -> Iterator[Event]:
+    yield from skip_before_change(state, schedule, calendar, at)
     yield ScheduleRemoved(schedule.schedule, schedule.job, successor)
 
 
@@ -187,10 +194,12 @@ def decide_declared(
     new = {each: entry for each, entry in desired.items() if each not in known}
     predecessors = _predecessors(removed, new)
     successors = {old: each for each, old in predecessors.items()} if state.level >= WORK_LEVEL else {}
-    events = [event for each in removed for event in _removal(each, calendar, at, successors.get(each.schedule))]
+    events = [event for old in removed for event in _removal(state, old, calendar, at, successors.get(old.schedule))]
     for schedule, (job, plan) in new.items():
         previous = _with_next_instant(known[predecessors[schedule]], calendar) if schedule in predecessors else None
         due = _continued_instant(previous, plan, calendar, at)
+        if previous is not None and due is not None and NEVER != due <= at and window_ms(state, previous):
+            due = None  # the removal has listed the overdue instants, and the successor makes them up
         if due is None:
             due = instants.get(plan.timing) or next_instant(calendar(plan), at)
         added = ScheduleAdded(schedule, job, source, plan, due)

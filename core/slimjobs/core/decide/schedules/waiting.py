@@ -5,42 +5,88 @@ Take a report that is scheduled for 09:00, and may start six hours late:
     09:00  the queue is full          the time is skipped as refused. It is owed, and *waits*
     09:02  the queue is under half    the leader queues its run
 
-A time waits for one of two reasons. Its trigger was refused, or `Forbid` skipped it in a schedule that `catches_up`.
-Only a schedule's latest time can wait, and only until its starting deadline.
+A time waits for one of three reasons:
+
+- Its trigger was refused, or `Forbid` skipped it in a schedule that `catches_up`. Only a schedule's latest time can
+  wait for that, and only until its starting deadline.
+- It was skipped in a job with `CatchUpSeconds`. Such times are *listed*, and wait until the window is over.
 """
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import NamedTuple
 
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.decide.schedules.catch_up import moved_to
 from slimjobs.core.decide.schedules.firing import is_too_late
+from slimjobs.core.decide.schedules.management import Calendar
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import window_ms
+from slimjobs.projections.work.owed import SkipNotification
 from slimjobs.projections.work.refusals import awaits_make_up, is_notification_deferred
 
 
 class WaitingTime(NamedTuple):
     instant: int
     was_refused: bool
-    """Otherwise `Forbid` has skipped it."""
+    """It is listed or was refused. Otherwise `Forbid` has skipped it."""
+    is_listed: bool = False
 
 
-def may_wait(schedule: Schedule, at: int) -> bool:
+def first_listed(state: State, schedule: Schedule) -> int | None:
+    """The oldest listed time that waits."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    return None if owed is None else owed.waits_from
+
+
+def may_wait(state: State, schedule: Schedule) -> bool:
     """A fast test that is true for every schedule with a `waiting_time`, and for few others."""
-    is_in_time = schedule.missed_at != NEVER and not is_too_late(schedule, schedule.missed_at, at)
-    return is_in_time or schedule.blocked_instant is not None
+    is_in_time = schedule.missed_at != NEVER and not is_too_late(schedule, schedule.missed_at, state.at)
+    return is_in_time or schedule.blocked_instant is not None or first_listed(state, schedule) is not None
 
 
-def waiting_time(state: State, schedule: Schedule, at: int) -> WaitingTime | None:
-    """The time of this schedule that waits for its run."""
+def waiting_time(state: State, schedule: Schedule, calendar: Calendar, at: int) -> WaitingTime | None:
+    """The time of this schedule that is next to get its run."""
+    is_superseded = NEVER != schedule.next_due <= at
+    if schedule.is_paused or is_superseded:
+        return None
+    listed = first_listed(state, schedule)
+    if listed is not None:
+        window = window_ms(state, schedule)
+        is_in_window = window > 0 and at - listed <= window
+        will_be_taken_over = (moved_to(schedule, calendar, listed) or 0) > at
+        return WaitingTime(listed, True, is_listed=True) if is_in_window and not will_be_taken_over else None
     was_refused = awaits_make_up(state, schedule)
     instant = schedule.missed_at if was_refused else schedule.blocked_instant
-    if instant is None or instant > at or schedule.is_paused or is_too_late(schedule, instant, at):
+    if instant is None or instant > at or is_too_late(schedule, instant, at):
         return None
-    is_superseded = NEVER != schedule.next_due <= at
-    return None if is_superseded else WaitingTime(instant, was_refused)
+    return WaitingTime(instant, was_refused)
+
+
+def expiry(state: State, schedule: Schedule) -> int | None:
+    """From when the leader must give up a time of this schedule. None if it need not log that."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    if owed is None:
+        return None
+    if owed.waits_from is not None:
+        window = window_ms(state, schedule)
+        return None if schedule.is_paused and window else owed.waits_from + window + 1
+    if schedule.missed_at == NEVER or owed.skip_notification is not SkipNotification.DEFERRED:
+        return None
+    return schedule.missed_at + 1000 * schedule.plan.starting_deadline_seconds + 1
+
+
+def give_up_expired(state: State, schedule: Schedule, at: int) -> tuple[MakeUpGivenUp, ...]:
+    """The event for a schedule whose `expiry` has come."""
+    owed = state.owed.by_id[schedule.schedule]
+    if owed.waits_from is None:
+        return give_up(state, schedule)
+    oldest_in_window = at - window_ms(state, schedule)
+    *_, last = takewhile(lambda each: each.instant < oldest_in_window, owed.waiting())
+    return (MakeUpGivenUp(schedule.schedule, last.instant, schedule.job),)
 
 
 def give_up(state: State, schedule: Schedule) -> tuple[MakeUpGivenUp, ...]:

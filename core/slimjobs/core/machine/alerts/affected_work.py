@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.notifications.undone import Undone, UndoneList
 from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import counts_every_time
 from slimjobs.projections.work.queries import failed_schedules
 
 MAX_LATE_RUNS: Final = 10
@@ -47,7 +48,10 @@ def _missing_from(state: State, fault: Sighting, recorded: UndoneList) -> Iterat
     if fault.kind == AttentionKind.RUN_FAILED and _has_fold_recorded_failure(state, fault, recorded):
         return
     for work in _work_of(state, fault):
-        is_recorded = any(_covers(undone, work) for undone in recorded.undone)
+        if counts_every_time(state, work.schedule):
+            is_recorded = recorded.follows_owed_times
+        else:
+            is_recorded = any(_covers(undone, work) for undone in recorded.undone)
         if not is_recorded and not state.owed.is_settled(parse_run_id(work.id)):
             yield work
 

@@ -21,7 +21,12 @@ from slimjobs.core.machine.alerts.growth import failing_schedules
 from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
 from slimjobs.core.machine.alerts.problems import MAX_TEXT_LENGTH
 from slimjobs.core.machine.alerts.sightings import Sighting
-from slimjobs.core.machine.attention.extent import OF_OWED_TIMES, make_up_command, schedule_of
+from slimjobs.core.machine.attention.extent import (
+    OF_OWED_TIMES,
+    make_up_command,
+    schedule_of,
+    with_missing_times,
+)
 from slimjobs.core.machine.stepping import UNLIMITED, at_once
 from slimjobs.eventlog.events.faults import Fault, FaultOutcome, ReportedFault
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
@@ -59,18 +64,22 @@ class FaultDescriber:
         """The entry of a fault that begins or goes on, or of a notice."""
         entry = self._basic_entry(fault)
         is_notice = isinstance(fault, Sighting) and fault.is_notice
-        if fault.kind in OF_OWED_TIMES and not is_notice:
+        is_of_owed_times = fault.kind in OF_OWED_TIMES and not is_notice
+        if is_of_owed_times:
             entry = replace(entry, make_up_command=self._make_up_command(fault.job))
         if isinstance(fault, ReportedFault):
-            return self._with_remedy_for_row(self._with_undone_run(entry), fault)
-        if fault.kind == AttentionKind.RUN_FAILED:
-            return self._with_retry_command(entry, fault)
-        return entry
+            entry = self._with_remedy_for_row(self._with_undone_run(entry), fault)
+        elif fault.kind == AttentionKind.RUN_FAILED:
+            entry = self._with_retry_command(entry, fault)
+        if not is_of_owed_times:
+            return entry
+        kept_since = self._outcomes.kept_since
+        return at_once(with_missing_times(self._state, entry, fault.job, fault.schedule, kept_since, UNLIMITED))
 
     def _with_remedy_for_row(self, entry: Fault, row: ReportedFault) -> Fault:
         """For a fault that is open without a sighting that is due, and so lacks the remedy of `GET /attention`."""
         remedy = self._outcomes.remedy(row)
-        if remedy or not self._outcomes.must_stay_open(row, ()):
+        if remedy or self._outcomes.has_missing_times(row) or not self._outcomes.must_stay_open(row, ()):
             return replace(entry, remedy=remedy)
         remedy = f"slimjobs list {row.job}; if its run is meant to go on: slimjobs dismiss {row.job}"
         return replace(entry, text=f"{entry.text}; a run for its work has not ended yet", remedy=remedy)

@@ -26,10 +26,13 @@ from slimjobs.core.machine.alerts.sightings import (
 )
 from slimjobs.core.machine.attention.failures import Failures, failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
+from slimjobs.core.machine.attention.missing_times import count_of_job
+from slimjobs.core.machine.stepping import UNLIMITED, at_once
 from slimjobs.eventlog.events.faults import FailedRun, ReportedFault, failure_key
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.notifications.undone_folds import is_unfinished
 from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.outcomes import Outcome
 from slimjobs.projections.work.queries import failed_schedules
 
@@ -39,7 +42,7 @@ class FailingSchedules(NamedTuple):
 
     total: int
     all_due_by: float
-    """When each of them will have been due again (Unix ms); `inf` if one never will, or if there are none."""
+    """When each of them will have had a run that can end its failure (Unix ms); `inf` if one never will."""
 
 
 class FailureSightings:
@@ -67,7 +70,8 @@ class FailureSightings:
             sighting = sighting_of_item(item)
         else:
             sighting = self._last_run_sighting(item, last_run)
-        return sighting._replace(next_run_at=failing.all_due_by, failing_schedules=failing.total)
+        missing = at_once(count_of_job(self._state, job, UNLIMITED)) if failing.total else 0
+        return sighting._replace(next_run_at=failing.all_due_by, failing_schedules=failing.total, missing_times=missing)
 
     def _should_name_schedule(self, job: str, last_run: Outcome, failing_count: int) -> bool:
         """Whether a message should name a failing schedule. Usually it names the job's last run instead."""
@@ -132,5 +136,5 @@ def reported_schedules(row: ReportedFault) -> int:
 
 
 def _failing_schedules(state: State, job: str) -> FailingSchedules:
-    next_runs = [next_run_at(schedule) for schedule, _ in failed_schedules(state, job)]
+    next_runs = [inf if window_ms(state, each) else next_run_at(each) for each, _ in failed_schedules(state, job)]
     return FailingSchedules(len(next_runs), max(next_runs, default=inf))

@@ -20,11 +20,12 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.machine.alerts.failure_sightings import FailureSightings
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key, next_run_at, sighting_of, sighting_of_item
+from slimjobs.core.machine.attention import missing_times
 from slimjobs.core.machine.attention.failures import failure_entry
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
 from slimjobs.core.machine.attention.pace import HOUR_MS
-from slimjobs.core.machine.attention.schedules import first_missed_at, missed_with_settling_run, possibly_missed
+from slimjobs.core.machine.attention.schedules import first_missed_at, missed_but_not_listed, possibly_missed
 from slimjobs.core.machine.attention.state_entries import StateEntries
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.stepping import at_once
@@ -116,6 +117,7 @@ class SightingFinder:
             schedule=schedule.schedule,
             next_run_at=next_run_at(schedule),
             began_at=first_missed_at(self._state, schedule.schedule) or item.at,
+            missing_times=missing_times.count_of(self._state, schedule),
         )
 
     def _skips_being_made_up(self, skip_keys: Mapping[ScheduleId, str]) -> Iterator[Sighting]:
@@ -127,7 +129,7 @@ class SightingFinder:
         kinds_without_row = dict(self._state.faults.others)
         if AttentionKind.SCHEDULE_SKIPPED not in kinds_without_row:
             return
-        for schedule in missed_with_settling_run(self._state):
+        for schedule in missed_but_not_listed(self._state):
             if not schedule.is_paused and schedule.schedule not in skip_keys:
                 entry = AttentionEntry(AttentionKind.SCHEDULE_SKIPPED, AttentionSeverity.FAULT, "", "", schedule.job)
                 yield sighting_of(entry, due_at=None)._replace(key=_new_skip_key(schedule))

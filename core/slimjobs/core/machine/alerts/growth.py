@@ -1,6 +1,7 @@
 """Tells whether a job's failures have doubled since they were last reported.
 
 A job has one fault for all its failures. Without this rule, its first failure would mute all others for a day.
+With `CatchUpSeconds`, the missing times count in place of the failing schedules, and a skip can double too.
 """
 
 from __future__ import annotations
@@ -29,14 +30,18 @@ bad input would cause messages all day.
 """
 
 
+def can_grow(fault: AnyFault) -> bool:
+    return fault.kind == AttentionKind.RUN_FAILED or _extent(fault) > 0
+
+
 def has_doubled(state: State, fault: AnyFault) -> bool:
     """The fault must have a row. Schedules count only while it is open: `holding` decides about those that return."""
-    if fault.kind != AttentionKind.RUN_FAILED or state.level < GROWTH_LEVEL:
+    if not can_grow(fault) or state.level < GROWTH_LEVEL:
         return False
     row = state.faults.by_key[fault.key]
     if _failed_runs(state, fault) >= max(2 * row.peak_failures, MIN_FAILED_RUNS):
         return True
-    return row.ended_at is None and failing_schedules(fault) >= max(2 * reported_schedules(row), 1)
+    return row.ended_at is None and _extent(fault) >= max(2 * reported_schedules(row), 1)
 
 
 def with_counts(comparison: Comparison, fault: AnyFault, row: ReportedFault) -> ReportedFault:
@@ -60,7 +65,7 @@ def _schedules_to_record(comparison: Comparison, fault: AnyFault) -> int:
     Otherwise two jobs with a flaky schedule would take turns: the early message of each lets the other double again.
     """
     reported = comparison.state.faults
-    count = failing_schedules(fault)
+    count = _extent(fault)
     row = reported.by_key.get(fault.key)
     is_first_of_day = reported.reminded_at // DAY_MS != comparison.now_ms // DAY_MS
     if is_first_of_day or row is None or row.ended_at is not None:
@@ -72,6 +77,10 @@ def failing_schedules(fault: AnyFault) -> int:
     return fault.failing_schedules if isinstance(fault, Sighting) else 0
 
 
+def _extent(fault: AnyFault) -> int:
+    return max(fault.failing_schedules, fault.missing_times) if isinstance(fault, Sighting) else 0
+
+
 def _failed_runs(state: State, fault: AnyFault) -> int:
-    failures = state.faults.failures.get(fault.job)
+    failures = state.faults.failures.get(fault.job) if fault.kind == AttentionKind.RUN_FAILED else None
     return 0 if failures is None else failures.triggered

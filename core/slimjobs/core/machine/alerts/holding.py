@@ -24,6 +24,7 @@ from slimjobs.core.machine.attention.pace import HOUR_MS
 from slimjobs.eventlog.events.faults import ReportedFault
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.queries import failed_schedules
 
 HOLD_MS: Final = HOUR_MS
@@ -67,8 +68,9 @@ def _next_runs_of_own_schedules(state: State, job: str, due_by: int, now_ms: int
         owed = state.owed.by_id[schedule.schedule]
         unfinished_times = (each.instant for each in owed.pending() if each.instant >= failure.instant)
         due_at = next(unfinished_times, failure.instant)  # a run that a caller has triggered has no time of its own
-        is_under_way = due_at <= due_by and has_settling_run(state, owed, failure)
-        yield NextRun(is_under_way, _is_due_soon(schedule, now_ms))
+        is_under_way = due_at <= due_by and has_settling_run(state, schedule, failure)
+        is_settled_by_next_time = not window_ms(state, schedule)
+        yield NextRun(is_under_way, is_settled_by_next_time and _is_due_soon(schedule, now_ms))
 
 
 def _next_run_through_parents(state: State, job: str, due_by: int, now_ms: int) -> NextRun | None:

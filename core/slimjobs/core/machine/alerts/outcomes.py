@@ -11,7 +11,7 @@ Had someone retried A successfully at 09:05 instead, the fault would be *resolve
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from functools import lru_cache
 from itertools import chain, islice
 from typing import Final, NamedTuple
@@ -25,10 +25,11 @@ from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, ReportedFault
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.notifications.undone import Undone, UndoneList
+from slimjobs.projections.notifications.undone import GivenUp, Undone, UndoneList
 from slimjobs.projections.notifications.undone_folds import ComparableRun, comparable_run, is_unfinished
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work.catch_up import counts_every_time, has_key
 
 MAX_EXAMINED: Final = 200
 """The most unfinished runs of a job that are searched for one that repeats its undone work.
@@ -49,6 +50,13 @@ _KINDS_ABOUT_WORK: Final = frozenset(
 )
 """The kinds that only a success resolves. A pause or a condition of the service is resolved when it is gone."""
 
+_WHY_GIVEN_UP: Final = {
+    GivenUp.CANCELLED: "the run of a missing time was cancelled or deleted, and its work was not done",
+    GivenUp.DISMISSED: "it was dismissed, and its work was not done",
+    GivenUp.OUT_OF_BOUNDS: "its schedule's NotBefore or NotAfter was changed, so its work is no longer due",
+    GivenUp.REMOVED: "its schedule was removed, and its work was not done",
+}
+
 AnyFault = Sighting | ReportedFault
 """A fault as it is seen now, or as the state remembers it from the message that reported it."""
 
@@ -67,7 +75,7 @@ class Outcomes:
 
     def __init__(self, state: State, kept_since: int) -> None:
         self._state = state
-        self._kept_since = kept_since
+        self.kept_since = kept_since
         self._unfinished_runs = lru_cache(1)(self._find_unfinished_runs)
 
     def must_stay_open(self, fault: ReportedFault, present: Collection[str]) -> bool:
@@ -76,6 +84,8 @@ class Outcomes:
         It is too early while a run for the fault's work is unfinished, or while a schedule still awaits a success for
         it. It is also too early while another fault is about the same work, as when a hung run has finally failed.
         """
+        if self.has_missing_times(fault):
+            return True
         work = self._work(fault)
         if work is None or self._was_dismissed(fault.job, work):
             return False
@@ -88,6 +98,20 @@ class Outcomes:
                 return True
         return False
 
+    def has_missing_times(self, fault: AnyFault) -> bool:
+        return any(not each.is_paused for each in self._with_missing_times(fault))
+
+    def _with_missing_times(self, fault: AnyFault) -> Iterator[Schedule]:
+        """With `CatchUpSeconds`: the schedules that must have all their times done before this fault is resolved."""
+        state = self._state
+        work = self._work(fault)
+        if not is_about_work(fault) or not (has_key(state, fault.job) if work is None else work.follows_owed_times):
+            return
+        for schedule_id in state.schedules.by_job.get(fault.job, ()) if fault.schedule is None else (fault.schedule,):
+            owed = state.owed.by_id.get(schedule_id)
+            if owed is not None and owed.missing_count:
+                yield state.schedules.by_id[schedule_id]
+
     def _is_under_way(self, undone: Undone) -> bool:
         """Whether an unfinished run will do this work if it succeeds."""
         state = self._state
@@ -95,7 +119,8 @@ class Outcomes:
         latest = None if owed is None else owed.latest_pending()
         if owed is not None and owed.runs_for(undone.scheduled_at or 0):
             return True
-        if latest is not None and not undone.requested_date and latest.instant > (undone.scheduled_at or 0):
+        needs_own_run = undone.requested_date or counts_every_time(state, undone.schedule)
+        if latest is not None and not needs_own_run and latest.instant > (undone.scheduled_at or 0):
             return True  # a success for a later time of the schedule counts too
         if is_unfinished(state, undone.run) or is_unfinished(state, undone.next_run):
             return True
@@ -128,14 +153,18 @@ class Outcomes:
             return Closure("a dropped follow-up does not start by itself", for_dropped_follow_up(self._state, job))
         if self._state.level < OUTCOMES_LEVEL or not is_about_work(fault):
             return None
+        if any(self._with_missing_times(fault)):
+            return Closure("its schedule was paused, and still has missing times", f"slimjobs schedule list {job}")
         work = self._work(fault)
+        if work is not None and work.given_up is not None and not work.undone:
+            return Closure(_WHY_GIVEN_UP[work.given_up], "")
         if work is None or (not work.undone and not work.is_complete):  # the state has not recorded all its work
             since = None if work is None else work.first_at
             return Closure("it is unknown whether all its work was done", failures_command(job, since))
         if not work.undone:
             return None
         if all(map(self._is_out_of_bounds, work.undone)):
-            return Closure("its schedule's NotBefore or NotAfter was changed, so its work is no longer due", "")
+            return Closure(_WHY_GIVEN_UP[GivenUp.OUT_OF_BOUNDS], "")
         remedy = self.remedy(fault) or f"wait for its run: slimjobs list {job}"
         return Closure(self._why_closed(fault, work), remedy)
 
@@ -152,7 +181,7 @@ class Outcomes:
             cause = "its ExpectSuccessSeconds was changed"
         elif fault.kind != AttentionKind.RUN_FAILED or schedule is not None:
             cause = "its run has ended without success"
-        elif work.last_at < self._kept_since:
+        elif work.last_at < self.kept_since:
             cause = "the run is older than the retention"
         else:
             cause = "another run has succeeded"
@@ -170,7 +199,7 @@ class Outcomes:
             return ""
         if self._is_removed(fault.job, work):
             return for_removed_job(undone[-1])
-        return for_undone(self._state, fault.job, work, undone, self._kept_since)
+        return for_undone(self._state, fault.job, work, undone, self.kept_since)
 
     def schedule_of(self, fault: AnyFault) -> Schedule | None:
         """The schedule that a fault is about, if it has one that still exists."""

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.affected_work import unrecorded_work
 from slimjobs.core.machine.alerts.changes import Changes
-from slimjobs.core.machine.alerts.growth import with_counts
+from slimjobs.core.machine.alerts.growth import can_grow, with_counts
 from slimjobs.core.machine.alerts.steps import Comparison, Move, Step
 from slimjobs.eventlog.events.faults import FaultsChanged, ReportedFault
 
@@ -20,7 +20,8 @@ def event_with_message(comparison: Comparison, changes: Changes, webhooks: tuple
     reported = comparison.state.faults
     failures = _counted_failures(changes)
     forgotten = {*changes.expired, *(key for each in changes.tallies for key in each.evicted)}
-    counted = {*changes.survey.failing, *(each.fault.job for each in failures)}
+    failed_jobs = (each.fault.job for each in failures if each.fault.kind == AttentionKind.RUN_FAILED)
+    counted = {*changes.survey.failing, *failed_jobs}
     event = replace(
         _event(comparison, changes, _noted_rows(changes) | _sent_rows(comparison, changes)),
         webhooks=webhooks,
@@ -41,9 +42,9 @@ def event_without_message(comparison: Comparison, changes: Changes) -> FaultsCha
 
 
 def _counted_failures(changes: Changes) -> list[Step]:
-    """The steps whose failures the message counts."""
+    """The steps whose failures or missing times the message counts."""
     in_message = (each for each in changes.steps if changes.is_daily or each.move in (Move.BEGINS, Move.ENDS))
-    return [each for each in in_message if each.fault.kind == AttentionKind.RUN_FAILED]
+    return [each for each in in_message if can_grow(each.fault)]
 
 
 def _sent_rows(comparison: Comparison, changes: Changes) -> dict[str, ReportedFault]:

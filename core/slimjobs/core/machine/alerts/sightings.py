@@ -48,6 +48,8 @@ class Sighting(NamedTuple):
     """For a failure: how many of the job's schedules have failed, and have not succeeded since."""
     began_at: int | None = None
     """For a skip: the first time that the schedule has missed. Further skips change `at`, but are no new fault."""
+    missing_times: int = 0
+    """With `CatchUpSeconds`: the missing times of a skip's schedule, or of a failure's job."""
 
 
 def fault_key(kind: str, job: str = "", subject: str = "") -> str:

@@ -7,36 +7,60 @@ here adds the 37, and a command for the days that they owe.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from datetime import date, datetime
-from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from datetime import date
+from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind
 from slimjobs.core.decide import access
+from slimjobs.core.machine.attention import missing_times
 from slimjobs.core.machine.attention.failures import Failures
 from slimjobs.core.machine.attention.late_times import has_settling_run
+from slimjobs.core.machine.attention.missing_times import MissingTimes, period_command, possible_days
 from slimjobs.core.machine.attention.pace import DAY_MS
 from slimjobs.core.machine.stepping import VISITS_PER_JOB, StepBudget, Steps, remaining_schedules
+from slimjobs.eventlog.events.faults import Fault
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.projections.schedules import ledger
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import Cause
+from slimjobs.projections.work.unmet import MISSING
 
 SETTLED_MISS_MS: Final = DAY_MS
 """A settled skip or failure that is so close to the owed times is taken to be from the same incident."""
-
-MAX_ZONE_OFFSET_MS: Final = DAY_MS
-"""No time zone is this far from UTC."""
 
 OF_OWED_TIMES: Final = frozenset(
     {AttentionKind.RUN_FAILED, AttentionKind.SCHEDULE_SKIPPED, AttentionKind.WORK_LATE, AttentionKind.JOB_OVERDUE}
 )
 """The kinds of fault that an owed time can cause."""
+
+_Entry = TypeVar("_Entry", AttentionEntry, Fault)
+
+
+def with_missing_times(
+    state: State, entry: _Entry, job: str, schedule: ScheduleId | None, kept_since: int, budget: StepBudget
+) -> Steps[_Entry]:
+    """With `CatchUpSeconds`, a fault `OF_OWED_TIMES` gets their count and their command.
+
+    A skip counts the missing times of its `schedule`, and any other fault those of the whole job.
+    """
+    if entry.kind != AttentionKind.SCHEDULE_SKIPPED:
+        missing = yield from missing_times.of_job(state, job, budget)
+    elif schedule in state.schedules.by_id:
+        missing = missing_times.of_schedule(state, state.schedules.by_id[schedule])
+    else:
+        missing = None
+    if missing is None:
+        return entry
+    entry = replace(entry, text=entry.text + missing.text)
+    if entry.kind == AttentionKind.SCHEDULE_SKIPPED or not entry.remedy:
+        return replace(entry, remedy=missing.remedy(kept_since))
+    if missing.needs_person:
+        return replace(entry, remedy=f"{entry.remedy}; to make up what is missing: {missing.remedy(kept_since)}")
+    return entry
 
 
 def make_up_command(state: State, job: str, budget: StepBudget) -> Steps[str]:
@@ -44,20 +68,32 @@ def make_up_command(state: State, job: str, budget: StepBudget) -> Steps[str]:
 
     Like the command, this leaves out paused schedules, and times that `Forbid` has skipped.
     """
-    periods: dict[str, tuple[int, int]] = {}  # the first and last owed time in each zone
+    periods: dict[str, tuple[int, int]] = {}  # the first and last owed time in each zone, without `CatchUpSeconds`
+    listed: MissingTimes | None = None
     without_run = 0
     for schedule in remaining_schedules(state, job):
         owed = state.owed.by_id.get(schedule.schedule)
-        unmet = [] if owed is None else [each for each in owed.unmet() if each.cause is not Cause.OVERLAP]
-        if owed is not None and unmet and not schedule.is_paused:
-            if not has_settling_run(state, owed, unmet[-1]):
-                without_run += 1
-            first, last = unmet[0].instant, unmet[-1].instant
-            earliest, latest = periods.get(schedule.plan.time_zone, (first, last))
-            periods[schedule.plan.time_zone] = min(earliest, first), max(latest, last)
-        yield from budget.spend()
+        unmet = None if owed is None or schedule.is_paused else owed.latest(MISSING)
+        own = None if unmet is None else missing_times.of_schedule(state, schedule)
+        if own is not None:
+            without_run += own.needs_person
+            listed = own.plus(listed)
+        elif owed is not None and unmet is not None:
+            without_run += not has_settling_run(state, schedule, unmet)
+            first = (owed.first(MISSING) or unmet).first_time
+            earliest, latest = periods.get(schedule.plan.time_zone, (first, unmet.last_time))
+            periods[schedule.plan.time_zone] = min(earliest, first), max(latest, unmet.last_time)
+        yield from budget.spend(1 if own is None else own.visits)
     if without_run < 2:
         return ""
+    days = [] if listed is None else [listed.first_day, listed.last_day]
+    if periods:
+        days += yield from _days_around(state, job, periods, budget)
+    return period_command(job, min(days), max(days))
+
+
+def _days_around(state: State, job: str, periods: dict[str, tuple[int, int]], budget: StepBudget) -> Steps[list[date]]:
+    """The days of these owed times, and of the settled ones that belong to the same incident."""
     oldest_owed = min(first for first, _ in periods.values())
     newest_owed = max(last for _, last in periods.values())
     for schedule in remaining_schedules(state, job):
@@ -66,9 +102,9 @@ def make_up_command(state: State, job: str, budget: StepBudget) -> Steps[str]:
             earliest, latest = periods.get(schedule.plan.time_zone, (instant, instant))
             periods[schedule.plan.time_zone] = min(earliest, instant), latest
         yield from budget.spend()
-    days = [day for zone, period in periods.items() for instant in period for day in _possible_days(instant, zone)]
+    days = [day for zone, period in periods.items() for instant in period for day in possible_days(instant, zone)]
     days += _days_of_incidents(state, job, oldest_owed - SETTLED_MISS_MS, newest_owed + SETTLED_MISS_MS)
-    return f"slimjobs schedule run --from {min(days)} --to {max(days)} {job}"
+    return days
 
 
 def _days_of_incidents(state: State, job: str, since: int, until: int) -> Iterator[date]:
@@ -81,8 +117,8 @@ def _days_of_incidents(state: State, job: str, since: int, until: int) -> Iterat
     for zone, incidents in by_zone.items():
         for first, last in incidents:
             if since < last and first <= until:
-                yield from _possible_days(max(first, since), zone)
-                yield from _possible_days(last, zone)
+                yield from possible_days(max(first, since), zone)
+                yield from possible_days(last, zone)
 
 
 # A schedule's next success settles what it owed, although the missed day still has no run. Without these times, the
@@ -93,13 +129,6 @@ def _settled_miss(schedule: Schedule, oldest_owed: int) -> int | None:
     if missed is not None and missed[1] > oldest_owed - SETTLED_MISS_MS and not schedule.is_paused:
         return missed[0]
     return None
-
-
-def _possible_days(instant: int, zone: str) -> list[date]:
-    try:
-        return [datetime.fromtimestamp(instant // 1000, ZoneInfo(zone)).date()]
-    except ZoneInfoNotFoundError:  # this node lacks the zone
-        return _possible_days(instant - MAX_ZONE_OFFSET_MS, "UTC") + _possible_days(instant + MAX_ZONE_OFFSET_MS, "UTC")
 
 
 def schedule_of(state: State, job: str, subject: str, budget: StepBudget) -> Steps[ScheduleId | None]:
@@ -121,10 +150,11 @@ def schedule_of(state: State, job: str, subject: str, budget: StepBudget) -> Ste
 class Extent:
     """Adds to one caller's entries what it may know about the schedules of their jobs."""
 
-    def __init__(self, state: State, viewer: Rights, failures: Failures, budget: StepBudget) -> None:
+    def __init__(self, state: State, viewer: Rights, failures: Failures, kept_since: int, budget: StepBudget) -> None:
         self._state = state
         self._viewer = viewer
         self._failures = failures
+        self._kept_since = kept_since
         self._budget = budget
         self._make_up_commands: dict[str, str] = {}
 
@@ -141,6 +171,7 @@ class Extent:
         job = self._triggered_name(entry)
         if job not in state.schedules.by_job or not access.may_use_job(state, self._viewer, Right.READ, job):
             return entry
+        schedule = None
         if self._viewer.has_role:
             schedule = yield from schedule_of(state, job, entry.subject, self._budget)
             if schedule is not None:
@@ -153,6 +184,7 @@ class Extent:
             if job not in self._make_up_commands:
                 self._make_up_commands[job] = yield from make_up_command(state, job, self._budget)
             entry = replace(entry, make_up_command=self._make_up_commands[job])
+            entry = yield from with_missing_times(state, entry, job, schedule, self._kept_since, self._budget)
         return entry
 
     def _triggered_name(self, entry: AttentionEntry) -> str:

@@ -16,8 +16,8 @@ from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.outcomes import Outcome
-from slimjobs.projections.work.owed import Cause, Unmet
 from slimjobs.projections.work.queries import failure_of
+from slimjobs.projections.work.unmet import Cause, Unmet
 
 
 def failure_entry(job: str, run: str, ended_at: int) -> AttentionEntry:
@@ -117,8 +117,8 @@ class Failures:
             failure = failure_of(state, schedule)
             if failure is not None:
                 count += self._is_public_at(job, failure.ended_at)
-                unmet = state.owed.by_id[schedule.schedule].unmet()
-                newness = min(each.ended_at for each in unmet if each.cause is Cause.FAILED), failure.run == last_run
+                first = state.owed.by_id[schedule.schedule].first((Cause.FAILED,)) or failure
+                newness = min(first.ended_at, failure.ended_at), failure.run == last_run
                 if newest is None or newness > highest_newness:
                     newest = schedule, failure
                     highest_newness = newness

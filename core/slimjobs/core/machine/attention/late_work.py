@@ -29,7 +29,7 @@ from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.runs.why import why_queued
 from slimjobs.projections.state import State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus, Why, WhyKind
-from slimjobs.projections.work.owed import Cause
+from slimjobs.projections.work.unmet import Cause
 
 _KINDS_THAT_EXPLAIN_LATENESS: Final = (
     AttentionKind.JOB_OVERDUE,

@@ -98,7 +98,7 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
         *(each for each in of_service if each.job),
     ]
     entries.sort(key=lambda each: (not each.is_fault, each.job, each.kind == AttentionKind.WORK_LATE))
-    entries = yield from Extent(state, query.rights, of_state.failures, budget).add_to(entries)
+    entries = yield from Extent(state, query.rights, of_state.failures, kept_since, budget).add_to(entries)
     if query.rights.has_role:
         return entries
     still_public = set(access.usable_jobs(state, query.rights, Right.SEE, {each.job for each in entries}))

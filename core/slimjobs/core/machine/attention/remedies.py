@@ -13,7 +13,8 @@ from slimjobs.eventlog.events.schedules import Author, schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import Pending, Unmet
+from slimjobs.projections.work.owed import Pending
+from slimjobs.projections.work.unmet import Unmet
 
 
 class Remedies(NamedTuple):
@@ -50,8 +51,8 @@ class Remedies(NamedTuple):
                 pending = next(owed.pending())
                 oldest_pending = min(pending, oldest_pending or pending)
             else:
-                unmet = owed.unmet()[-1]
-                if latest_unmet is None or unmet.instant > latest_unmet[1].instant:
+                unmet = state.owed.latest_unmet(schedule.schedule)
+                if unmet is not None and (latest_unmet is None or unmet.instant > latest_unmet[1].instant):
                     latest_unmet = schedule, unmet
             yield from budget.spend()
         if oldest_pending is not None:

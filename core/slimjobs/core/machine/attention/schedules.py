@@ -19,8 +19,9 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.configuration.cron import bounds
+from slimjobs.core.machine.attention import missing_times
 from slimjobs.core.machine.attention.item import AttentionItem
-from slimjobs.core.machine.attention.late_times import has_settling_run
+from slimjobs.core.machine.attention.late_times import missed_to_list
 from slimjobs.core.machine.attention.pace import DAY_MS
 from slimjobs.core.machine.attention.remedies import Remedies, make_up
 from slimjobs.core.machine.stepping import StepBudget, Steps, still_in
@@ -30,7 +31,8 @@ from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.owed import MISSED, Owed
+from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.unmet import MISSED, Cause
 
 LOST_PAUSE_LISTED_MS: Final = DAY_MS
 """Long enough for a daily look. The new schedules may be meant to run, so the notice must end by itself."""
@@ -71,19 +73,23 @@ def count_missed(state: State, budget: StepBudget) -> Steps[int]:
     return count
 
 
-def missed_with_settling_run(state: State) -> Iterator[Schedule]:
-    """The schedules whose missed time is not listed now, because an unfinished run may still do its work."""
+def missed_but_not_listed(state: State) -> Iterator[Schedule]:
+    """The schedules whose skip is not listed now, although its work may still be missing.
+
+    An unfinished run may do that work. With `CatchUpSeconds`, the run that was to do it may also have failed.
+    """
     for schedule_id, owed in state.owed.by_id.items():
-        missed = owed.latest(MISSED)
-        if missed is not None and has_settling_run(state, owed, missed):
-            yield state.schedules.by_id[schedule_id]
+        schedule = state.schedules.by_id[schedule_id]
+        is_missing = owed.has(*MISSED) or missing_times.count_of(state, schedule) > 0
+        if is_missing and missed_to_list(state, schedule, owed) is None:
+            yield schedule
 
 
 def first_missed_at(state: State, schedule: ScheduleId) -> int | None:
     """The schedule's first missed time that no success has settled yet."""
     owed = state.owed.by_id.get(schedule)
-    unmet = () if owed is None else owed.unmet()
-    return next((each.instant for each in unmet if each.cause in MISSED), None)
+    first = None if owed is None else owed.first(MISSED)
+    return None if first is None else first.first_time
 
 
 def schedule_items(
@@ -131,10 +137,9 @@ def _skip_to_list(state: State, schedule: Schedule) -> Skip | None:
     if schedule.is_paused:
         return None
     owed = state.owed.by_id.get(schedule.schedule)
-    if owed is not None:
-        missed = owed.latest(MISSED)
-        if missed is not None and not has_settling_run(state, owed, missed):
-            return Skip(missed.instant, LedgerOutcome[missed.cause.name], is_fault=True)
+    missed = None if owed is None else missed_to_list(state, schedule, owed)
+    if missed is not None:
+        return Skip(missed.last_time, LedgerOutcome.__members__.get(missed.cause.name), is_fault=True)
     instant = schedule.skipped_at
     if instant == NEVER:
         return None
@@ -174,10 +179,13 @@ def _skipped_entry(state: State, schedule: Schedule, skip: Skip, remedies: Remed
         remedy = f"unless it ran before a restore: {remedy}"
     elif skip.outcome is LedgerOutcome.OVERLAP:
         remedy = f"if you need it, wait for that run, then: {remedy}"
+    text = f"its run for {utc_offset_seconds(skip.instant)} was skipped{cause}"
+    if missed is not None and missed.cause is Cause.UNLISTED:
+        text = f"no success is recorded for {utc_offset_seconds(skip.instant)}"
     return AttentionEntry(
         AttentionKind.SCHEDULE_SKIPPED,
         AttentionSeverity.FAULT if skip.is_fault else AttentionSeverity.NOTICE,
-        f"its run for {utc_offset_seconds(skip.instant)} was skipped{cause}",
+        text,
         remedy,
         job=schedule.job,
         subject=schedule_id_text(schedule.schedule),

@@ -11,7 +11,7 @@ from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Queue, QueuedRun, Run
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work.owed import Cause, Unmet
+from slimjobs.projections.work.unmet import Cause, Unmet
 
 WORKER_RESTART_MS: Final = DAY_MS
 """A worker that has stopped is expected to be restarted within this time. After that, its work is simply late."""

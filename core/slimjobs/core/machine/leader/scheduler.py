@@ -18,7 +18,7 @@ from slimjobs.core.decide.errors import HALF_FULL, QueueFull, Refusal
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.stopping import keeping_owed
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules import firing, waiting
+from slimjobs.core.decide.schedules import catch_up, firing, waiting
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
@@ -29,12 +29,25 @@ from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, sole
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy, ScheduleId, ScheduleMadeUp, schedule_id_text
+from slimjobs.eventlog.events.schedules import (
+    Author,
+    ConcurrencyPolicy,
+    ScheduleId,
+    ScheduleMadeUp,
+    ScheduleSkipped,
+    schedule_id_text,
+)
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 
 MAX_FIRES_PER_BATCH: Final = 256
 """At most this many per call; the rest wait for the next one. Ten thousand would delay heartbeats by a second."""
+
+MAX_LISTED_PER_BATCH: Final = 2_000
+"""A call also ends once its skips have named this many times."""
+
+CONFIGURATION_WAIT_MS: Final = 5_000
+"""A new leader makes up no listed time for this long. The configuration may have been edited during the outage."""
 
 BACKUP_WAIT_NS: Final = 30_000_000_000
 """How long a leader holds schedules back for the backup that a new cluster expects. It may never be restored."""
@@ -87,6 +100,7 @@ class Scheduler:
         self._leader_since_ms = self._elected_ns = 0
         self._to_recheck: list[ScheduleId] = []
         self._waiting = WaitingTimes()
+        self._listed_in_batch = 0
         self.has_more = False
 
     def on_elected(self, now: Now) -> None:
@@ -117,10 +131,13 @@ class Scheduler:
         state, context = self._journal.state, self._context(now)
         self._recheck_time_zones(context.at, now)
         self.has_more = bool(self._to_recheck)
+        self._listed_in_batch = 0
         for _ in range(MAX_FIRES_PER_BATCH):
             due = state.schedules.next_due()
             if due is None or due[0] > context.at or self._journal.has_backlog(causes.SCHEDULE_PREFIX):
                 return
+            if self._listed_in_batch >= MAX_LISTED_PER_BATCH:
+                break
             schedule = state.schedules.by_id[due[1]]
             if not is_time_zone(schedule.plan.time_zone):
                 state.schedules.ignore_next_due()
@@ -161,12 +178,17 @@ class Scheduler:
 
     def _make_up(self, schedule: Schedule, context: firing.FiringContext, now: Now) -> TryResult:
         """Queue the run of the schedule's waiting time, if it has one and the run is accepted."""
-        time = waiting.waiting_time(self._journal.state, schedule, context.at)
+        time = waiting.waiting_time(self._journal.state, schedule, self._timetables, context.at)
         is_blocked = schedule.plan.concurrency is ConcurrencyPolicy.FORBID and bool(schedule.unfinished)
-        if time is None or is_blocked or not is_time_zone(schedule.plan.time_zone):
+        if time is None or is_blocked:
             return TryResult.DONE
+        plan = schedule.plan_of(time.instant) if time.is_listed else schedule.plan
+        if not is_time_zone(plan.time_zone):
+            return TryResult.DONE
+        if time.is_listed and context.at < context.leader_since + CONFIGURATION_WAIT_MS:
+            return TryResult.NO_ROOM
         decide_run = self._run_factory(schedule, now, was_refused=time.was_refused)
-        request = firing.run_request(schedule, self._timetables(schedule.plan), time.instant, context)
+        request = firing.run_request(schedule, self._timetables(plan), time.instant, context)
         cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=time.instant))
         decision = decide_run(request)
@@ -183,7 +205,9 @@ class Scheduler:
             return TryResult.DONE
         made_up = ScheduleMadeUp(schedule.schedule, time.instant, request.run, schedule.job, time.was_refused, replaced)
         position = self._journal.append((*decision.events, made_up), cause, now.wall_ms, new_work=True, actors=actors)
-        return TryResult.NO_ROOM if position is None else TryResult.DONE
+        if position is None:
+            return TryResult.NO_ROOM
+        return TryResult.DONE if waiting.first_listed(self._journal.state, schedule) is None else TryResult.MORE
 
     def _run_factory(self, schedule: Schedule, now: Now, *, was_refused: bool = False) -> firing.RunFactory:
         """A run that `was_refused` stops at half of each limit. It replaces no queued run, which would be newer."""
@@ -223,8 +247,12 @@ class Scheduler:
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
         if not all(self._delete(schedule.job, run, cause, actors, now) for run in replaced):
             return False
-        given_up = waiting.give_up(self._journal.state, schedule)
-        events = (*given_up, *firing.decide_due(schedule, timetable, context, decide_run, replaced))
+        state = self._journal.state
+        is_caught_up = catch_up.is_gap_caught_up(state, schedule, schedule.next_due, context.at)
+        decided = firing.decide_due(schedule, timetable, context, decide_run, replaced, is_caught_up=is_caught_up)
+        completed = [catch_up.completed(state, schedule, each, self._timetables, context.at) for each in decided]
+        self._listed_in_batch += sum(len(each.instants) for each in completed if isinstance(each, ScheduleSkipped))
+        events = (*waiting.give_up(state, schedule), *completed)
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 
     def _delete(self, job: str, run: RunId, cause: str, actors: RecordActors, now: Now) -> bool:

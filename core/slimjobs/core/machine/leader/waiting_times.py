@@ -6,6 +6,9 @@ Take 10,000 reports that were refused at 09:00. Each is tried once, and then wai
     its input is invalid     it is forgotten, until its schedule or a definition changes
     a run blocks it          it is forgotten, until that run ends
 
+A schedule with several waiting times gets one run, and then goes to the end of its list. So the oldest times of all
+schedules come first.
+
 The lists only hold candidates. The state decides which times wait, so a new leader finds them all again.
 """
 
@@ -16,11 +19,11 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from slimjobs.core.decide.schedules.waiting import give_up, may_wait
+from slimjobs.core.decide.schedules.waiting import expiry, first_listed, give_up_expired, may_wait
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp, ScheduleId
-from slimjobs.projections.schedules.tables import NEVER, Schedule
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
-from slimjobs.projections.work.owed import SkipNotification
+from slimjobs.projections.work.owed import SURE_ENTRIES
 
 TRIES_PER_TURN: Final = 8
 RETRY_INTERVAL_MS: Final = 1000
@@ -30,12 +33,13 @@ class TryResult(enum.Enum):
     """What came of trying to make up a schedule's time."""
 
     DONE = enum.auto()  # it has its run, or does not wait, or waits for a change that `Schedules.changed` reports
+    MORE = enum.auto()  # it has its run, and a further time of the schedule waits
     HALF_FULL = enum.auto()  # no refused time of its job is made up now
     NO_ROOM = enum.auto()  # its run does not fit into the queue, the memory or the disk. A smaller one may
 
 
 class WaitingTimes:
-    """The schedules whose latest time may wait for its run, on the leader."""
+    """The schedules with a time that may wait for its run, on the leader."""
 
     def __init__(self) -> None:
         self._by_definition: dict[str, list[ScheduleId]] = {}
@@ -45,7 +49,7 @@ class WaitingTimes:
         self._tried_queue: tuple[int, ...] | None = None
         """The `_queue_version` at the last retry. The next retry waits until it changes, unless this is None."""
         self._next_expiry: int | None = None
-        """No time with a deferred notification expires before this. None if there is no such time."""
+        """No schedule has an `expiry` before this. None if none has one."""
 
     def on_elected(self) -> None:
         self._searched_rules = ()
@@ -58,27 +62,32 @@ class WaitingTimes:
         return min((each for each in (self._retry_ms(state), self._next_expiry) if each is not None), default=None)
 
     def expired(self, state: State, at: int, limit: int) -> list[MakeUpGivenUp]:
-        """The events for up to `limit` times whose starting deadline has passed. It repeats any that are not logged."""
+        """The events for up to `limit` schedules whose `expiry` has come. It repeats any that are not logged.
+
+        A schedule with a long list of times counts as several.
+        """
         self._collect(state)
         events: list[MakeUpGivenUp] = []
         if self._next_expiry is None or at < self._next_expiry:
             return events
         self._next_expiry = None
+        cost = 0
         for schedule in state.schedules.by_id.values():
-            expiry = _expiry(state, schedule)
-            if expiry is not None and expiry <= at:
-                events += give_up(state, schedule)
+            expires_at = expiry(state, schedule)
+            if expires_at is not None and expires_at <= at:
+                events += give_up_expired(state, schedule, at)
+                cost += 1 + state.owed.by_id[schedule.schedule].entry_count // SURE_ENTRIES
             else:
-                self._note_expiry(expiry)
-            if len(events) == limit:
+                self._note_expiry(expires_at)
+            if events and cost >= limit:
                 break
         if events:
             self._next_expiry = at  # more may have expired, or the disk may be too full for these events
         return events
 
-    def _note_expiry(self, expiry: int | None) -> None:
-        if expiry is not None and (self._next_expiry is None or expiry < self._next_expiry):
-            self._next_expiry = expiry
+    def _note_expiry(self, expires_at: int | None) -> None:
+        if expires_at is not None and (self._next_expiry is None or expires_at < self._next_expiry):
+            self._next_expiry = expires_at
 
     def try_some(self, state: State, at: int, try_one: Callable[[Schedule], TryResult]) -> None:
         """Try at most `TRIES_PER_TURN` schedules. The definitions take turns."""
@@ -100,8 +109,9 @@ class WaitingTimes:
         if result is TryResult.HALF_FULL:
             return
         first = candidates.pop(0)
-        if result is TryResult.NO_ROOM:
+        if result is not TryResult.DONE:
             candidates.append(first)
+        if result is TryResult.NO_ROOM:
             self._tried_queue = None
         elif candidates:
             self._to_try.append(definition)
@@ -134,26 +144,18 @@ class WaitingTimes:
         self._retried_at = 0  # the clock may have been reset
         by_id = state.schedules.by_id
         self._add(state, map(by_id.__getitem__, sorted(by_id)))
-        for candidates in self._by_definition.values():
-            candidates.sort(key=lambda each: by_id[each].missed_at)  # now they are in the order in which they were due
+        for candidates in self._by_definition.values():  # into the order in which they were due
+            candidates.sort(key=lambda each: first_listed(state, by_id[each]) or by_id[each].missed_at)
 
     def _add(self, state: State, schedules: Iterable[Schedule]) -> None:
         for schedule in schedules:
-            self._note_expiry(_expiry(state, schedule))
-            if may_wait(schedule, state.at):
+            self._note_expiry(expiry(state, schedule))
+            if may_wait(state, schedule):
                 definition = schedule.job if schedule.job in state.current else DEFAULT_DEFINITION
                 if definition not in self._by_definition:
                     self._by_definition[definition] = []
                     self._to_try.append(definition)
                 self._by_definition[definition].append(schedule.schedule)
-
-
-def _expiry(state: State, schedule: Schedule) -> int | None:
-    """From when the schedule's refused time is too late to start. None if no notification can be waiting for that."""
-    owed = None if schedule.missed_at == NEVER else state.owed.by_id.get(schedule.schedule)
-    if owed is None or owed.skip_notification is not SkipNotification.DEFERRED:
-        return None
-    return schedule.missed_at + 1000 * schedule.plan.starting_deadline_seconds + 1
 
 
 def _rules_version(state: State) -> tuple[int, ...]:

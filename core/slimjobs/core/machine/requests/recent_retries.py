@@ -70,8 +70,9 @@ class RecentRetries:
 def failures_made_up_by(command: RunSchedule, state: State) -> list[RunId]:
     """The runs whose work a make-up takes over. `state` must not have the make-up yet."""
     owed = state.owed.by_id.get(command.schedule)
-    last_runs = [] if owed is None else [unmet.run for unmet in owed.unmet() if unmet.instant == command.instant]
-    return sorted(run for run in {command.instead_of, *last_runs} if run is not None)
+    unmet = None if owed is None or command.instant is None else owed.unmet_at(command.instant)
+    last_run = None if unmet is None else unmet.run
+    return sorted(run for run in {command.instead_of, last_run} if run is not None)
 
 
 def _repeated_runs(trigger: Trigger) -> Iterator[RunId]:

@@ -30,12 +30,9 @@ from slimjobs.projections.schedules.listing import schedule_row, shown_parameter
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.views import FoundSchedule, OwingJob, SchedulePage
-from slimjobs.projections.work.owed import MISSED, Cause
+from slimjobs.projections.work.unmet import MISSING
 
 MAX_JOB_NAMES: Final = 1000
-
-_OWED_CAUSES: Final = (Cause.FAILED, *MISSED, Cause.STOPPED, Cause.INTERRUPTED)
-"""`OVERLAP` is left out. Healthy schedules with `Forbid` have such times until the run that blocked them succeeds."""
 
 _TIME_OF_DAY: Final = re.compile(r"(?:at )?([0-9]{1,2}):([0-9]{2})")
 
@@ -139,15 +136,15 @@ def _matches(state: State, query: SearchSchedules, jobs: Iterable[str], now_ms: 
 def _owes_time(state: State, schedule: Schedule) -> bool:
     """Whether one of its times lacks a success, and no run is working on that time."""
     owed = state.owed.by_id.get(schedule.schedule)
-    return owed is not None and owed.has(*_OWED_CAUSES)
+    return owed is not None and owed.has(*MISSING)
 
 
 def _found(state: State, schedule: Schedule) -> FoundSchedule:
     owed = state.owed.by_id.get(schedule.schedule)
-    unmet = [] if owed is None else owed.unmet()
+    first = None if owed is None else owed.first(MISSING)
     return FoundSchedule(
         row=schedule_row(schedule, shown_parameters(state, schedule.job), state.level),
-        owed_since=next((each.instant for each in unmet if each.cause in _OWED_CAUSES), None),
+        owed_since=None if first is None else first.first_time,
         is_external=schedule.author is Author.EXTERNAL,
     )
 

@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.recovery import hold_back, recover
+from slimjobs.core.decide.recovery import hold_back, hold_back_catch_up, recover
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text, sole_actor
@@ -94,7 +94,8 @@ def _recover(storage: Storage, name: str, is_backup: bool) -> Recovered:
     term = Term(max(storage.hard_state.term, last_term) + 1)
     at = max(state.at, time.time_ns() // 1_000_000)
     actors = sole_actor(Actor(ActorKind.OFFLINE, user=_user(), node=name))
-    held = tuple(hold_back(state, TimetableCache(lambda: state.level), at)) if is_backup else ()
+    hold = hold_back if is_backup else hold_back_catch_up
+    held = tuple(hold(state, TimetableCache(lambda: state.level), at))
     batches = [held[start : start + EVENTS_PER_RECORD] for start in range(0, len(held), EVENTS_PER_RECORD)]
     payloads = [(EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
     for events in (*batches, recover(state, cluster, name, node)):

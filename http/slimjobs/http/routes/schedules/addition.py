@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.advice.bound_warnings import bound_warnings
+from slimjobs.core.configuration.advice.combinations import catch_up_warnings
 from slimjobs.core.configuration.advice.job_warnings import expression_warnings
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.decide import commands, errors
@@ -158,7 +159,10 @@ def _administrator(context: RequestContext) -> str:
 def _plan_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:
     of_expression = (each.text for each in expression_warnings(job, parse_cron(plan.expression)))
     of_bounds = (each.text for each in bound_warnings(job, plan, api.service.wall_ms))
-    return (*of_expression, *of_bounds, *run_warnings(api, context, [(job, plan.overrides)]))
+    version = api.service.definition_for(job)
+    of_policy = () if version is None else catch_up_warnings(job, version.definition, plan.concurrency)
+    of_runs = run_warnings(api, context, [(job, plan.overrides)])
+    return (*of_expression, *of_bounds, *(each.text for each in of_policy), *of_runs)
 
 
 def _passed_over_warnings(job: str, schedule: str, instant: int | None) -> Iterator[str]:

@@ -327,6 +327,8 @@ def _owed_warnings(job: str, schedule: str, accepted: commands.RunsAccepted) -> 
     make_up = f"schedule run {job}/{schedule} --for {time}"
     if accepted.owed_run is not None:
         make_up = f"retry {job}/{run_id_text(accepted.owed_run)}"
+    if accepted.owed_needs_own_run:
+        return (f"{time} stays missing, since an extra run has no scheduled time; for that, use 'slimjobs {make_up}'",)
     return (
         f"the schedule owes a run for {time}. This run settles that if it succeeds, but does not get that time as "
         f"SLIMFAAS_SCHEDULED_AT, and a later make-up would run it again. If the job needs the time, use "

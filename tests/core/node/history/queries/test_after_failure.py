@@ -26,7 +26,7 @@ from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.projections.history.views import HistoryStart, HistoryStatus, RetrySkips, RunExtras, RunFilter
-from slimjobs.projections.work.owed import Cause
+from slimjobs.projections.work.unmet import Cause
 from tests.core.audit.archive.support.archives import AT, run_id
 from tests.core.audit.archive.support.indexes import IndexedArchive
 from tests.core.machine.support.work_scene import HOUR, JOB, Scene, plan

@@ -103,7 +103,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters "
     "aliases",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
-    "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification",
+    "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification waits_from unlisted_total",
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
@@ -117,7 +117,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "RunFailure": "run parameters schedule scheduled_at",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "
-    "needs_retiming owner administrator missed_at was_run_by_hand successes alias:secret_or_empty former_zones",
+    "needs_retiming owner administrator missed_at was_run_by_hand successes alias:secret_or_empty former_plans",
     "SentAlias": "schedule alias:secret",
     "SentValue": "name value:secret",
     "SkippedInstants": "schedule first last count",

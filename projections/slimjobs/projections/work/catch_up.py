@@ -1,0 +1,111 @@
+"""The rules for a job with `CatchUpSeconds`, whose every scheduled time needs a success of its own.
+
+Take a daily report with a window of a week, and a service that is down on Monday and Tuesday:
+
+    Wed 08:00  both times are skipped    each gets an unmet entry (see `owed`), and both *wait*
+    Wed 08:00  the leader makes them up  they no longer wait, but stay unmet
+    Wed 08:05  Tuesday's run succeeds    Tuesday is settled
+    Wed 08:06  Monday's run fails        Monday stays unmet, also when later days succeed
+    Fri 10:00  someone dismisses it      Monday is *given up*, so its fault is closed instead of resolved
+
+The key applies unless a schedule asks to drop times, with `Forbid` or `Replace`, or comes from an external caller.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy, ScheduleId
+from slimjobs.projections.notifications.undone import GivenUp
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import State
+from slimjobs.projections.work.owed import Owed, SkipNotification
+from slimjobs.projections.work.unmet import Unmet
+
+
+def has_key(state: State, job: str) -> bool:
+    """Whether the definition that runs this job has `CatchUpSeconds`."""
+    version = state.definition_for(job)
+    return version is not None and version.definition.catch_up_seconds is not None
+
+
+def window_ms(state: State, schedule: Schedule) -> int:
+    """How late the leader still makes up a skipped time of this schedule; 0 if the key does not apply."""
+    version = state.definition_for(schedule.job)
+    if version is None or schedule.author is Author.EXTERNAL:
+        return 0
+    if not applies(version.definition, schedule.plan.concurrency):
+        return 0
+    return 1000 * max(version.definition.catch_up_seconds or 0, schedule.plan.starting_deadline_seconds)
+
+
+def applies(definition: Definition, policy: ConcurrencyPolicy) -> bool:
+    return definition.catch_up_seconds is not None and policy is ConcurrencyPolicy.ALLOW
+
+
+def counts_every_time(state: State, schedule_id: ScheduleId | None) -> bool:
+    """Whether this schedule exists, and the key applies to it."""
+    schedule = None if schedule_id is None else state.schedules.by_id.get(schedule_id)
+    return schedule is not None and window_ms(state, schedule) > 0
+
+
+def count_schedules(state: State) -> int:
+    """The number of schedules of the jobs with the key. They share the room for unmet entries."""
+    return sum(len(schedules) for job, schedules in state.schedules.by_job.items() if has_key(state, job))
+
+
+def room_for(state: State, schedule: ScheduleId) -> int:
+    """How many unmet entries this schedule may have."""
+    return state.owed.room_for(schedule, count_schedules(state))
+
+
+def list_unmet(state: State, schedule: ScheduleId, new: list[Unmet]) -> list[Unmet]:
+    """See `OwedTable.list_unmet`."""
+    return state.owed.list_unmet(schedule, new, room_for(state, schedule))
+
+
+def settle(state: State, schedule: ScheduleId, instant: int) -> None:
+    """Settles what a success for this time has done. Without the key, that includes all earlier times."""
+    if not counts_every_time(state, schedule):
+        state.owed.settle(schedule, instant)
+        return
+    unmet = state.owed.by_id.get(schedule, Owed()).unmet_at(instant)
+    version = state.definition_for(state.schedules.by_id[schedule].job)
+    if unmet is not None and unmet.run is not None and version is not None:
+        state.work.of(version.name).settle(unmet.run)  # after a move, it may be for a later time than this success
+    state.owed.settle_only(schedule, instant)
+    state.owed.drop_overlaps(schedule)  # from before an edit of its policy
+
+
+def note_change(state: State, schedule: ScheduleId) -> None:
+    """Has the leader look at a schedule's waiting times again."""
+    owed = state.owed.by_id.get(schedule)
+    if owed is not None and owed.waits_from is not None:
+        state.schedules.changed.append(schedule)
+
+
+def end_waits(state: State) -> None:
+    """After a recovery, no listed time starts, since the former cluster may have made it up. Each stays unmet."""
+    for owed in state.owed.by_id.values():
+        if owed.waits_from is not None:
+            owed.waits_from = None
+            owed.skip_notification = SkipNotification.RELEASED
+
+
+@contextmanager
+def giving_up(state: State, schedule: Schedule, reason: GivenUp) -> Iterator[None]:
+    """If the block drops a missing time of this schedule, the faults about that time can no longer be resolved."""
+    before = _count_missing(state, schedule)
+    yield
+    if _count_missing(state, schedule) < before:
+        for key, work in state.undone.get(schedule.job, {}).items():
+            row = state.faults.by_key.get(key)
+            if work.follows_owed_times and (row is None or row.schedule in (None, schedule.schedule)):
+                work.given_up = reason
+
+
+def _count_missing(state: State, schedule: Schedule) -> int:
+    owed = state.owed.by_id.get(schedule.schedule)
+    return 0 if owed is None else owed.missing_count

@@ -1,0 +1,169 @@
+"""A schedule's unmet times (see `owed`), and how they are packed into bytes.
+
+An entry takes 28 bytes, and the entries are sorted by time. A schedule may have thousands, so these functions search
+the bytes and unpack only what they return.
+"""
+
+from __future__ import annotations
+
+import enum
+import struct
+from bisect import bisect_left
+from collections.abc import Collection, Iterable, Iterator
+from itertools import starmap
+from typing import Final, NamedTuple
+
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+
+# An entry begins with the time, in big-endian order, so that sorting entries as bytes sorts them by time.
+_ENTRY: Final = struct.Struct(">QB10sq?")
+_INSTANT: Final = struct.Struct(">Q")
+_INSTANT_AND_CAUSE: Final = struct.Struct(">QB19x")
+_NO_RUN: Final = bytes(RUN_ID_BYTES)
+
+ENTRY_BYTES: Final = _ENTRY.size
+
+END_OF_TIME: Final = 1 << 62
+"""Later than every scheduled time."""
+
+
+class Cause(enum.IntEnum):
+    """Why a time is unmet. Snapshots have the numbers, so they must never change."""
+
+    FAILED = 0  # its run has failed for good
+    NO_LEADER = 1  # skipped, because the cluster had no leader
+    DEADLINE = 2  # skipped, because the schedule's starting deadline had passed
+    REFUSED = 3  # skipped, because the run was refused, for example by a full queue
+    OVERLAP = 4  # skipped by the policy `Forbid`, because an earlier run was unfinished
+    STOPPED = 5  # its run was replaced, or ended by an external caller, before the program started
+    INTERRUPTED = 6  # like `STOPPED`, but the program was running
+    UNLISTED = 7  # the entry stands for several times (see `Unlisted`)
+
+
+MISSED: Final = frozenset({Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED, Cause.UNLISTED})
+"""The causes for which the service could not start a run. `OVERLAP` is not one, since `Forbid` asks for that skip."""
+
+MISSING: Final = frozenset(Cause) - {Cause.OVERLAP}
+"""The causes for which somebody wants a run. Healthy schedules with `Forbid` have times with `OVERLAP`."""
+
+_CAUSES: Final = tuple(Cause)
+_GROUP_OF_CAUSE: Final = {each.value: (each is Cause.FAILED, each in MISSED) for each in Cause}
+"""Sorts the causes into three groups for `first_and_last_of_groups`: failed, missed, and all others."""
+
+
+class Unmet(NamedTuple):
+    """A time (Unix ms) whose work was not done."""
+
+    instant: int
+    cause: Cause
+    run: RunId | None = None
+    """Its last run; None if it never had one."""
+    ended_at: int = 0
+    """When that run ended or was stopped; 0 without a run."""
+    is_outdated: bool = False
+    """The schedule's input has been edited since that run, so a retry would repeat the old input."""
+
+    @property
+    def first_time(self) -> int:
+        return self.instant - 1 if self.cause is Cause.UNLISTED else self.instant
+
+    @property
+    def last_time(self) -> int:
+        return self.ended_at if self.cause is Cause.UNLISTED else self.instant
+
+    def run_to_retry(self, kept_since: int) -> RunId | None:
+        """The run to retry for this time, or None if the time needs a new run.
+
+        A retry needs the run from the history, which has only the runs that ended since `kept_since`.
+        """
+        return None if self.is_outdated or self.ended_at < kept_since else self.run
+
+
+class Unlisted(NamedTuple):
+    """Unmet times that are only counted, because the list was full or a restore has skipped them."""
+
+    first: int
+    last: int
+    total: int
+
+    def entry(self) -> Unmet:
+        """Its instant is 1 ms late. No scheduled time has that, so no run can settle or replace the entry."""
+        return Unmet(self.first + 1, Cause.UNLISTED, ended_at=self.last)
+
+
+def pack(entries: Iterable[Unmet]) -> bytes:
+    return b"".join(
+        _ENTRY.pack(each.instant, each.cause, each.run or _NO_RUN, each.ended_at, each.is_outdated) for each in entries
+    )
+
+
+def unpack(packed: bytes, since: int = 0) -> Iterator[Unmet]:
+    """The entries from this time on."""
+    return starmap(_to_unmet, _ENTRY.iter_unpack(memoryview(packed)[_offset(packed, since) :]))
+
+
+def instants_and_causes(packed: bytes) -> Iterator[tuple[int, int]]:
+    """It is five times as fast as `unpack`."""
+    return _INSTANT_AND_CAUSE.iter_unpack(packed)
+
+
+def causes(packed: bytes) -> bytes:
+    """One byte for each entry."""
+    return packed[_INSTANT.size :: ENTRY_BYTES]
+
+
+def first_of(packed: bytes, wanted: Collection[Cause]) -> Unmet | None:
+    found = (position for position in map(causes(packed).find, wanted) if position >= 0)
+    return _at_position(packed, min(found, default=-1))
+
+
+def last_of(packed: bytes, wanted: Collection[Cause]) -> Unmet | None:
+    return _at_position(packed, max(map(causes(packed).rfind, wanted)))
+
+
+def of_run(packed: bytes, run: RunId) -> Unmet | None:
+    """The entry whose last run this is."""
+    run_offset = _INSTANT.size + 1
+    found = packed.find(run)
+    while found >= 0 and found % ENTRY_BYTES != run_offset:  # the same bytes may also occur across two fields
+        found = packed.find(run, found + 1)
+    return None if found < 0 else _at_position(packed, found // ENTRY_BYTES)
+
+
+def between(packed: bytes, since: int, until: int) -> bytes:
+    """The entries from `since` to `until`, both included."""
+    return packed[_offset(packed, since) : _offset(packed, until + 1)]
+
+
+def without(packed: bytes, instant: int) -> bytes:
+    return packed[: _offset(packed, instant)] + packed[_offset(packed, instant + 1) :]
+
+
+def with_entries(packed: bytes, new: list[Unmet]) -> bytes:
+    """Adds entries, which are sorted. Each replaces the entry of its time."""
+    start = _offset(packed, new[0].instant)
+    end = _offset(packed, new[-1].instant + 1)
+    by_instant = {each.instant: each for each in (*unpack(packed[start:end]), *new)}
+    return packed[:start] + pack(map(by_instant.__getitem__, sorted(by_instant))) + packed[end:]
+
+
+def first_and_last_of_groups(packed: bytes) -> bytes:
+    """At most six entries. If 01:00, 02:00 and 03:00 have failed, 02:00 is left out."""
+    entries = [packed[start : start + ENTRY_BYTES] for start in range(0, len(packed), ENTRY_BYTES)]
+    last_by_group = {_GROUP_OF_CAUSE[entry[_INSTANT.size]]: entry for entry in entries}
+    first_by_group = {_GROUP_OF_CAUSE[entry[_INSTANT.size]]: entry for entry in reversed(entries)}
+    return b"".join(sorted({*first_by_group.values(), *last_by_group.values()}))
+
+
+def _to_unmet(instant: int, cause: int, run: RunId, ended_at: int, is_outdated: bool) -> Unmet:
+    return Unmet(instant, _CAUSES[cause], None if run == _NO_RUN else run, ended_at, is_outdated)
+
+
+def _at_position(packed: bytes, position: int) -> Unmet | None:
+    return None if position < 0 else _to_unmet(*_ENTRY.unpack_from(packed, position * ENTRY_BYTES))
+
+
+def _offset(packed: bytes, instant: int) -> int:
+    """Where the first entry with this time or a later one begins."""
+    starts = range(0, len(packed), ENTRY_BYTES)
+    return ENTRY_BYTES * bisect_left(starts, instant, key=lambda start: _INSTANT.unpack_from(packed, start)[0])

@@ -11,7 +11,12 @@ from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.http.metrics.table import LIMITS
 from tests.cluster.control_plane import control_plane
 from tests.e2e.support.cgroups import POD_MIB
-from tests.e2e.support.limit_scenario import run_failing_customers, run_failing_schedules, run_scenario
+from tests.e2e.support.limit_scenario import (
+    run_customers_that_catch_up,
+    run_failing_customers,
+    run_failing_schedules,
+    run_scenario,
+)
 
 NOT_DRIVEN = {
     "definition_queued_jobs": "has no default, and is below queued_jobs",
@@ -51,6 +56,16 @@ def test_schedules_of_customers_are_refused_before_a_node_is_killed(tmp_path, re
     record_property("accepted and peaks", (accepted, peaks))
     assert accepted >= CUSTOMERS_IN_A_POD
     assert "schedules" in outcome.reached | outcome.refused
+    assert max(peaks) < POD_MIB
+
+
+@pytest.mark.release_check
+def test_customers_that_catch_up_fit_pods_while_all_fail_for_a_month(tmp_path, record_property):
+    with control_plane(tmp_path / "plane") as plane:
+        accepted, missing, peaks = run_customers_that_catch_up(plane, tmp_path, POD_MIB, CUSTOMERS_IN_A_POD, days=30)
+    record_property("peaks", peaks)
+    assert accepted == CUSTOMERS_IN_A_POD
+    assert missing == 30 * CUSTOMERS_IN_A_POD
     assert max(peaks) < POD_MIB
 
 

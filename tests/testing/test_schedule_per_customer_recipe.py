@@ -140,7 +140,7 @@ def test_commands_for_an_outage_serve_only_the_customers_who_are_still_there(sim
     simulation.job("report", exit_codes=[1])
     simulation.advance(timedelta(hours=12))
     simulation.outage(timedelta(days=1))
-    simulation.advance(timedelta(minutes=1))
+    simulation.advance(timedelta(hours=1))  # the make-ups fail too
     reports.pause(170)
     reports.leave(1742)
     simulation.job("report")
@@ -153,6 +153,14 @@ def test_commands_for_an_outage_serve_only_the_customers_who_are_still_there(sim
     simulation.advance(timedelta(hours=1))
     sent = [run for run, attempt in zip(started(simulation), simulation.attempts, strict=True) if not attempt.exit_code]
     assert sent == [("17", "01 01:00"), ("17", "02 01:00")]
+
+
+def test_every_day_of_an_outage_is_sent_without_an_operator(simulation, reports):
+    reports.subscribe(17, 1, "UTC")
+    simulation.outage(timedelta(days=3))
+    simulation.advance(timedelta(minutes=10))
+    assert started(simulation) == [("17", "01 01:00"), ("17", "02 01:00"), ("17", "03 01:00")]
+    assert reports.client.attention() == []
 
 
 def test_parameter_that_is_added_in_three_steps_costs_no_report(simulation, reports):

@@ -57,6 +57,7 @@ CONFIGURATION = configuration(
 )
 _PER_CUSTOMER = {"NumberParallelPerKey": 1, "Parameters": {"CUSTOMER": {"Required": True, "Shown": True}}}
 CUSTOMERS_CONFIGURATION = configuration(dict.fromkeys(WAITING_JOBS, _JOB | _PER_CUSTOMER))
+CATCH_UP_CONFIGURATION = configuration(dict.fromkeys(WAITING_JOBS, _JOB | _PER_CUSTOMER | {"CatchUpSeconds": 604_800}))
 
 
 def connect(port, source="127.0.0.1"):
@@ -142,9 +143,10 @@ class Filler:
         """Those that `schedule_events` leaves out."""
         self._add_schedules("schedules", range(self.limits["definition_schedules"]), SHORT_BYTES)
 
-    def set_customer_schedules(self):
+    def set_customer_schedules(self, count=None):
         """Set a schedule for each customer as the recipe does, with a UUID as its id, until the limit or a refusal."""
-        self.schedules += self._create("schedules", map(self._customer_request, range(self.limits["schedules"])))
+        numbers = range(count or self.limits["schedules"])
+        self.schedules += self._create("schedules", map(self._customer_request, numbers))
 
     def _customer_request(self, number):
         customer = str(uuid.uuid4())
@@ -303,6 +305,16 @@ class Filler:
         for schedule in state.schedules.by_id.values():
             yield from log_seeding.failed_firing(state, schedule)
             yield log_seeding.replacement(schedule)
+
+    def days_of_failures(self, days, state):
+        """The schedules fail side by side, as in `full_ledgers`."""
+        for days_ago in reversed(range(days)):
+            for schedule in state.schedules.by_id.values():
+                yield from log_seeding.failed_firing(state, schedule, days_ago)
+
+    def missing_times(self):
+        lines = self._request("GET", "/metrics").decode().splitlines()
+        return sum(int(float(each.split()[-1])) for each in lines if each.startswith("slimfaas_jobs_missing_times{"))
 
     # Sending --------------------------------------------------------------------------------------------------------
 

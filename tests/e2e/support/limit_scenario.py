@@ -9,6 +9,7 @@ from functools import partial
 from slimjobs.client.transport import INDEX_HEADER
 from tests.core.node.notifications.support.mail_server import LOGIN, mail_server, mail_url
 from tests.e2e.support.limit_filling import (
+    CATCH_UP_CONFIGURATION,
     CONFIGURATION,
     CUSTOMERS_CONFIGURATION,
     FEW,
@@ -79,6 +80,21 @@ def run_failing_customers(plane, directory, limit_mib):
         filler.read_dashboard()
         _snapshot_and_back_up(cluster, filler)
         return len(filler.schedules), filler.outcome, take_peaks_mib(cluster)
+
+
+def run_customers_that_catch_up(plane, directory, limit_mib, customers, days):
+    """The same with `CatchUpSeconds`, while all customers fail for days.
+
+    Returns how many were accepted, how many times are missing, and each node's peak.
+    """
+    with _pods_with_mail(plane, directory, CATCH_UP_CONFIGURATION, limit_mib) as (cluster, has_mail):
+        filler = Filler(cluster[LEADER].port)
+        filler.set_customer_schedules(customers)
+        _append_to_log(cluster, partial(filler.days_of_failures, days))
+        cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
+        filler.read_dashboard()
+        _snapshot_and_back_up(cluster, filler)
+        return len(filler.schedules), filler.missing_times(), take_peaks_mib(cluster)
 
 
 @contextmanager

@@ -19,12 +19,13 @@ from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, Sche
 from slimjobs.eventlog.raft.types import Entry, EntryKind
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
+from slimjobs.eventlog.utc import DAY_MS
 from slimjobs.projections.fold import apply
 from slimjobs.projections.schedules.ledger import ROWS_KEPT
 from slimjobs.projections.snapshot import restore
 
 EVENTS_PER_RECORD = 64
-YEAR_MS = 365 * 24 * 3600 * 1000
+YEAR_MS = 365 * DAY_MS
 
 
 def append_events(directory, make_events):
@@ -77,11 +78,12 @@ def full_ledgers(schedules):
             yield ScheduleSkipped(schedule.schedule, instant, instant, 1, SkipReason.DEADLINE, schedule.next_due)
 
 
-def failed_firing(state, schedule):
+def failed_firing(state, schedule, days_ago=0):
     """A run of the schedule that has failed just now, and has then left the lists."""
     run, job = secrets.token_bytes(RUN_ID_BYTES), schedule.job
-    yield RunEnqueued(run, job, state.current[job], schedule.plan.overrides, scheduled_at=state.at)
-    yield ScheduleFired(schedule.schedule, state.at, run, schedule.next_due)
+    instant = state.at - days_ago * DAY_MS
+    yield RunEnqueued(run, job, state.current[job], schedule.plan.overrides, scheduled_at=instant)
+    yield ScheduleFired(schedule.schedule, instant, run, schedule.next_due)
     yield RunAdmitted(run)
     yield RunFailed(run, "DeadlineExceeded")
     yield RunsExpired((run,))

@@ -42,6 +42,7 @@ class AttentionKind(StrEnum):
     RUNNER_DISK = "RunnerDisk"
     OUTPUT_DAMAGED = "OutputDamaged"
     OUTPUT_DROPPED = "OutputDropped"
+    OUTAGE = "Outage"
 
 
 @added(5)

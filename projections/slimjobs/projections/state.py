@@ -24,6 +24,7 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
 from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import CANCELLED, PodChosen, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
+from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.deferred_failures import DeferredFailures
@@ -42,6 +43,7 @@ from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.schedules.tables import Schedules
 from slimjobs.projections.views import Restriction, RunStatus
+from slimjobs.projections.work.outages import Outage
 from slimjobs.projections.work.outcomes import OutcomeTable
 from slimjobs.projections.work.owed import OwedTable
 
@@ -609,6 +611,7 @@ class State:
     - `retired_pools`: those that the configuration has dropped, but that still limit the jobs in them
     - `removed_while_restricted`: when the last few jobs were removed for which `is_restricted` held
     - `intended`: for each job, when each kind of its notices was last marked as intended (see `work.intended`)
+    - `skipped_times`: those that have no run, by schedule (see `work.skipped_times`); `outages`: the latest is last
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
     - `offers`: admission's cache of the next run of each queue. No fold may depend on it
     - `last_quiet`: the start and end of a recent long period without records. No fold may depend on it
@@ -676,6 +679,8 @@ class State:
         self.intended: dict[str, dict[str, int]] = {}
         self.work = OutcomeTable()
         self.owed = OwedTable()
+        self.skipped_times: dict[ScheduleId, bytes] = {}
+        self.outages: list[Outage] = []
         self.counters = Counters()
         self.last_quiet = 0, 0
         self.restored_from = Index(0), b""

@@ -12,7 +12,9 @@ from slimjobs.core.node.service import NodeService, Reply
 from slimjobs.eventlog.events.roles import Right, Rights
 
 
-async def attention_query(service: NodeService, viewer: Rights, *, stale: bool) -> ShowAttention | Reply:
+async def attention_query(
+    service: NodeService, viewer: Rights, *, stale: bool, with_outages: bool = False
+) -> ShowAttention | Reply:
     """Build the query that lists all that needs attention, or return a refusal.
 
     With `stale`, the list of a follower lacks the findings of other nodes.
@@ -28,7 +30,9 @@ async def attention_query(service: NodeService, viewer: Rights, *, stale: bool) 
         return reply
     if cluster.told_by != cluster.leader and not stale:
         return Reply(reply.index, Unavailable(kind=UnavailableKind.NO_LEADER))
-    return ShowAttention(failures, cluster.findings, holdups=cluster.holdups, **viewer.as_fields())
+    return ShowAttention(
+        failures, cluster.findings, holdups=cluster.holdups, with_outages=with_outages, **viewer.as_fields()
+    )
 
 
 async def last_failures(service: NodeService, viewer: Rights, *, stale: bool) -> tuple[AttentionEntry, ...]:

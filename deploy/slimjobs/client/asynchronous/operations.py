@@ -357,9 +357,18 @@ class AsyncOperations(AsyncClientBase):
 
     # Events -----------------------------------------------------------------------------------------------------------
 
-    async def attention(self) -> list[AttentionItem]:
-        """What needs attention, faults first. Raises `ServerTooOld` for a node before 0.5.0."""
+    async def attention(self, *, outage: bool = False) -> list[AttentionItem]:
+        """What needs attention, faults first. Raises `ServerTooOld` for a node before 0.5.0.
+
+        With `outage`, the notices include the outages of the last 24 hours. A node before 0.10.0 knows of none.
+        """
         with self._route("the list of what needs attention"):
+            if outage:
+                try:
+                    return [AttentionItem(each) for each in (await self.request("GET", "/attention?outage=true")).body]
+                except RequestRefused as refused:
+                    if refused.status != 400 or "unknown parameter 'outage'" not in str(refused.problem):
+                        raise
             return [AttentionItem(each) for each in (await self.request("GET", "/attention")).body]
 
     async def dismiss(self, job: str, *, reason: str | None = None) -> list[AttentionItem]:

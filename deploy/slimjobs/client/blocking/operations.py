@@ -355,9 +355,18 @@ class Operations(ClientBase):
 
     # Events -----------------------------------------------------------------------------------------------------------
 
-    def attention(self) -> list[AttentionItem]:
-        """What needs attention, faults first. Raises `ServerTooOld` for a node before 0.5.0."""
+    def attention(self, *, outage: bool = False) -> list[AttentionItem]:
+        """What needs attention, faults first. Raises `ServerTooOld` for a node before 0.5.0.
+
+        With `outage`, the notices include the outages of the last 24 hours. A node before 0.10.0 knows of none.
+        """
         with self._route("the list of what needs attention"):
+            if outage:
+                try:
+                    return [AttentionItem(each) for each in self.request("GET", "/attention?outage=true").body]
+                except RequestRefused as refused:
+                    if refused.status != 400 or "unknown parameter 'outage'" not in str(refused.problem):
+                        raise
             return [AttentionItem(each) for each in self.request("GET", "/attention").body]
 
     def dismiss(self, job: str, *, reason: str | None = None) -> list[AttentionItem]:

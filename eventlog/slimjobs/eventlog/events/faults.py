@@ -207,7 +207,7 @@ class FaultMessageQueued(msgspec.Struct, frozen=True, array_like=True, tag=126, 
     follows_loss: bool = False
     """An earlier message was given up."""
     notices: FaultList = FaultList()
-    """What has lasted a day, and may be intended. Only the daily message has them."""
+    """New outages, and in the daily message what has lasted a day and may be intended."""
 
 
 FaultEvent = FaultsChanged | FaultMessageQueued

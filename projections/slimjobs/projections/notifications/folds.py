@@ -34,6 +34,7 @@ from slimjobs.projections.notifications.parameters import aliases_to_send, param
 from slimjobs.projections.notifications.undone import UndoneList
 from slimjobs.projections.state import State
 from slimjobs.projections.topic import SnapshotTable, Topic, mapping_table, one_per_block
+from slimjobs.projections.work import outage_folds
 
 
 def webhooks_in_use(state: State) -> dict[str, str]:
@@ -67,11 +68,13 @@ def _mark_recovered(state: State, event: JobRecovered) -> None:
 def _update_reported_faults(state: State, event: FaultsChanged) -> None:
     state.faults.update(event)
     undone_folds.note_report(state, event)
+    outage_folds.note_webhooks(state, event)
 
 
 def _add_fault_message(state: State, event: FaultMessageQueued) -> None:
     """The leader has written an alert. This adds it as a pending notification to each webhook that the event names."""
     state.faults.note_message(event.webhooks, event.written_at, event.follows_loss)
+    outage_folds.note_message(state, event)
     faults = (*event.began.listed, *event.ended.listed, *event.ongoing.listed, *event.notices.listed)
     notification = tables.Notification(
         job="",

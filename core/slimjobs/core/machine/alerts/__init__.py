@@ -23,6 +23,7 @@ leader repeats nothing. `leader.notifier` delivers the messages.
    (`steps`). `known_faults` has the rules for faults with a row, with `holding` and `growth`, and `new_faults` for the
    others.
 4. `messages` picks the faults to name (`selection`) and words them (`descriptions`). `outcomes` tells whether the runs
-   that a fault was about have succeeded since, and `advice` has the commands that repeat them.
+   that a fault was about have succeeded since, and `advice` has the commands that repeat them. `outage_notices` adds
+   the outages, which are sent once and have no row.
 5. `records` updates the rows, and stores which runs each fault is about (`affected_work`).
 """

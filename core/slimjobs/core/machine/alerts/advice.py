@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from datetime import date
 from typing import Final
 
 from slimjobs.core.configuration.cron import Timetable, is_time_zone, parse_cron
+from slimjobs.core.machine.attention.missing_times import period_command
 from slimjobs.core.machine.attention.remedies import make_up
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
@@ -43,13 +45,13 @@ def _command(state: State, undone: Undone, is_kept: bool) -> str:
         return f"slimjobs retry {undone.job}/{run_id_text(run)}"
     if undone.schedule is None or schedule is None:
         return f"slimjobs run {undone.job}"
-    target = f"{schedule.job}/{schedule_id_text(undone.schedule)}"
     if undone.requested_date:
-        return f"slimjobs schedule run --from {undone.requested_date} --to {undone.requested_date} {target}"
+        day = date.fromisoformat(undone.requested_date)
+        return period_command(schedule.job, day, day)
     # A time that has fired can be made up for only while it is owed.
     if undone.scheduled_at is not None and (undone.run is None or state.owed.latest_unmet(undone.schedule)):
         return make_up(schedule, undone.scheduled_at)
-    return f"slimjobs schedule run {target}"
+    return f"slimjobs schedule run {schedule.job}/{schedule_id_text(undone.schedule)}"
 
 
 def _has_moved(undone: Undone, schedule: Schedule | None) -> bool:

@@ -27,6 +27,7 @@ from slimjobs.core.machine.attention.extent import (
     schedule_of,
     with_missing_times,
 )
+from slimjobs.core.machine.attention.missing_times import without_run
 from slimjobs.core.machine.stepping import UNLIMITED, at_once
 from slimjobs.eventlog.events.faults import Fault, FaultOutcome, ReportedFault
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
@@ -55,10 +56,20 @@ class FaultDescriber:
         entry = self._basic_entry(fault)
         closure = self._outcomes.closure(fault)
         if closure is None:
-            return replace(entry, outcome=FaultOutcome.RESOLVED, remedy="")
-        entry = self._with_undone_run(entry)
-        text = f"{entry.text}; {closure.reason}"
-        return replace(entry, outcome=FaultOutcome.CLOSED, text=text, remedy=closure.remedy)
+            entry = replace(entry, outcome=FaultOutcome.RESOLVED, remedy="")
+        else:
+            entry = self._with_undone_run(entry)
+            text = f"{entry.text}; {closure.reason}"
+            entry = replace(entry, outcome=FaultOutcome.CLOSED, text=text, remedy=closure.remedy)
+        return self._with_times_without_run(entry, fault) if fault.kind == AttentionKind.SCHEDULE_SKIPPED else entry
+
+    def _with_times_without_run(self, entry: Fault, skip: AnyFault) -> Fault:
+        """A later success ends a skip's fault, but the reader may need a run for each of its times."""
+        schedule = None if skip.schedule is None else self._state.schedules.by_id.get(skip.schedule)
+        missing = None if schedule is None else without_run(self._state, schedule)
+        if missing is None or (entry.outcome is FaultOutcome.CLOSED and missing.total == 1 and not entry.failed_run):
+            return entry
+        return replace(entry, text=entry.text + missing.text_at_end, remedy=missing.remedy(self._outcomes.kept_since))
 
     def open_fault(self, fault: AnyFault) -> Fault:
         """The entry of a fault that begins or goes on, or of a notice."""

@@ -20,7 +20,7 @@ from slimjobs.core.machine.alerts.changes import Changes, MessagePart
 from slimjobs.core.machine.alerts.descriptions import FaultDescriber
 from slimjobs.core.machine.alerts.outcomes import AnyFault, Outcomes
 from slimjobs.core.machine.alerts.problems import alert_subject
-from slimjobs.core.machine.alerts.selection import faults_to_name
+from slimjobs.core.machine.alerts.selection import MAX_LISTED, faults_to_name
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
 from slimjobs.core.machine.alerts.steps import Move
 from slimjobs.core.machine.problems.kinds import ProblemKind
@@ -40,9 +40,10 @@ def needs_all_open_faults(state: State, webhook: str) -> bool:
 
 
 class MessageWriter:
-    """Writes the messages about the faults of one state."""
+    """Writes the messages about the faults of one state. `outages` are the first notices of each."""
 
-    def __init__(self, state: State, outcomes: Outcomes, settings: MachineSettings) -> None:
+    def __init__(self, state: State, outcomes: Outcomes, settings: MachineSettings, outages: tuple[Fault, ...]) -> None:
+        self._outages = outages
         self._state = state
         self._outcomes = outcomes
         self._leader = settings.name
@@ -75,6 +76,7 @@ class MessageWriter:
         began = listed(changes.part(Move.BEGINS), _importance_of_open, self._describer.open_fault)
         ongoing = listed(changes.part(Move.GOES_ON), _importance_of_open, self._describer.open_fault)
         notices = listed(changes.notices, _importance_of_open, self._describer.open_fault)
+        notices = FaultList(len(self._outages) + notices.count, (*self._outages, *notices.listed)[:MAX_LISTED])
         if is_new:
             ended = FaultList()  # it has not heard that they began
         else:

@@ -29,7 +29,7 @@ from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events import causes
-from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FaultEvent, FaultsChanged, ReportedFault
+from slimjobs.eventlog.events.faults import FAULTS_LEVEL, Fault, FaultEvent, FaultsChanged, ReportedFault
 
 if TYPE_CHECKING:
     from slimjobs.core.machine.alerts.sightings import Sighting
@@ -120,7 +120,7 @@ class FaultReporter:
             return
         are_schedules_behind = schedule_due_ms is not None and schedule_due_ms <= now.wall_ms
         if not are_schedules_behind or now_ms - self._elected_ms >= WAIT_FOR_SKIPS_MS:
-            self._look(loaded, now)
+            self._look(loaded, schedule_due_ms, now)
         self._next_look_ms = now_ms + LOOK_INTERVAL_MS
         if not self._settings.wakes_when_idle:  # a simulation, in which idle days must pass quickly
             self._next_look_ms = max(self._next_look_ms, self._next_comparison_ms)
@@ -140,10 +140,11 @@ class FaultReporter:
         event = FaultsChanged(tuple(sorted(loaded.faults)), forgotten=tuple(reported.by_key), counted=counted)
         self._journal.record((event,), causes.NOTIFICATIONS, now.wall_ms)
 
-    def _look(self, loaded: WebhooksLoaded, now: Now) -> None:
+    def _look(self, loaded: WebhooksLoaded, schedule_due_ms: int | None, now: Now) -> None:
         """Time the conditions. If a message may be due, compare all faults and record what has changed."""
         # Most nodes never need these modules.
         from slimjobs.core.machine.alerts.finder import SightingFinder
+        from slimjobs.core.machine.alerts.outage_notices import unsent_outages
         from slimjobs.core.machine.alerts.sightings import sighting_of
 
         state = self._journal.state
@@ -164,13 +165,16 @@ class FaultReporter:
 
         holdups = self._holdups.holdups(wall_ms) or Holdups()
         sightings = chain(conditions, finder.find(holdups, findings, loaded.earlier_failures))
-        quiet_ms = self._compare_and_record(sightings, loaded, now)
+        outages = tuple(unsent_outages(state, schedule_due_ms, self._settings.default_time_zone))
+        quiet_ms = self._compare_and_record(sightings, outages, loaded, now)
         if not is_timing_an_end and not self._is_new_leader(now):
             # The time to catch up after an outage may have delayed a fault already. So compare as soon as it is over.
             catch_up_left_ms = (ended + CATCH_UP_MS - wall_ms for _, ended in holdups.outages)
             self._next_comparison_ms += min([quiet_ms, *(each for each in catch_up_left_ms if each > 0)])
 
-    def _compare_and_record(self, sightings: Iterable[Sighting], loaded: WebhooksLoaded, now: Now) -> int:
+    def _compare_and_record(
+        self, sightings: Iterable[Sighting], outages: tuple[Fault, ...], loaded: WebhooksLoaded, now: Now
+    ) -> int:
         """Returns for how many ms no further comparison is needed, as long as the inputs stay the same."""
         from slimjobs.core.machine.alerts import changes, messages, records
         from slimjobs.core.machine.alerts.outcomes import Outcomes
@@ -187,12 +191,13 @@ class FaultReporter:
         webhooks = tuple(sorted(loaded.faults))
         is_message_due = (
             changes.message_at(comparison, found) <= wall_ms
+            or bool(outages)
             or any(messages.needs_all_open_faults(state, name) for name in webhooks)
             or webhooks != state.faults.webhooks
         )
         events: list[FaultEvent]
         if is_message_due:
-            writer = messages.MessageWriter(state, outcomes, self._settings)
+            writer = messages.MessageWriter(state, outcomes, self._settings, outages)
             events = list(writer.messages(found, loaded.faults, wall_ms))
             events.append(records.event_with_message(comparison, found, webhooks))
         elif (event := records.event_without_message(comparison, found)) is not None:

@@ -26,7 +26,8 @@ Begin with `listing`, which builds the response for one caller from two parts:
   `blocked_runs` has those of runs that cannot start, and `outdated_runs` their remedy.
 
 `extent` then adds how many of a job's schedules are affected, and `shortening` applies the caller's limit. `lasting`
-selects the entries that may be intended, which the alerts send only after a day.
+selects the entries that may be intended, which the alerts send only after a day. `outages` has the notice of an outage,
+which is listed only on request.
 
 A request reads all this in steps, between which the state may change (`machine.stepping`). The alerts read it at once.
 

@@ -27,6 +27,7 @@ from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.projections.schedules import ledger
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work import skipped_times
 from slimjobs.projections.work.unmet import MISSING
 
 SETTLED_MISS_MS: Final = DAY_MS
@@ -43,14 +44,14 @@ _Entry = TypeVar("_Entry", AttentionEntry, Fault)
 def with_missing_times(
     state: State, entry: _Entry, job: str, schedule: ScheduleId | None, kept_since: int, budget: StepBudget
 ) -> Steps[_Entry]:
-    """With `CatchUpSeconds`, a fault `OF_OWED_TIMES` gets their count and their command.
+    """A fault `OF_OWED_TIMES` gets the count and the command of the missing times.
 
-    A skip counts the missing times of its `schedule`, and any other fault those of the whole job.
+    A skip counts those of its `schedule`. With `CatchUpSeconds`, any other fault counts those of the whole job.
     """
     if entry.kind != AttentionKind.SCHEDULE_SKIPPED:
         missing = yield from missing_times.of_job(state, job, budget)
     elif schedule in state.schedules.by_id:
-        missing = missing_times.of_schedule(state, state.schedules.by_id[schedule])
+        missing = missing_times.of_skip(state, state.schedules.by_id[schedule])
     else:
         missing = None
     if missing is None:
@@ -79,8 +80,11 @@ def make_up_command(state: State, job: str, budget: StepBudget) -> Steps[str]:
             without_run += own.needs_person
             listed = own.plus(listed)
         elif owed is not None and unmet is not None:
-            without_run += not has_settling_run(state, schedule, unmet)
+            skipped = skipped_times.of(state, schedule.schedule)  # a later time's run or success does not do these
+            without_run += skipped.total > 0 or not has_settling_run(state, schedule, unmet)
             first = (owed.first(MISSING) or unmet).first_time
+            if skipped.total:
+                first = min(first, skipped.periods[0][0])
             earliest, latest = periods.get(schedule.plan.time_zone, (first, unmet.last_time))
             periods[schedule.plan.time_zone] = min(earliest, first), max(latest, unmet.last_time)
         yield from budget.spend(1 if own is None else own.visits)

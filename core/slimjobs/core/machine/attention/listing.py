@@ -16,6 +16,7 @@ from slimjobs.core.machine.attention.blocked_runs import for_viewer
 from slimjobs.core.machine.attention.extent import Extent
 from slimjobs.core.machine.attention.item import AttentionItem
 from slimjobs.core.machine.attention.lasting import LASTING_MS, lasting_since
+from slimjobs.core.machine.attention.outages import recent_outages
 from slimjobs.core.machine.attention.schedules import count_missed
 from slimjobs.core.machine.attention.service import service_entries
 from slimjobs.core.machine.attention.state_entries import StateEntries
@@ -93,6 +94,7 @@ def _find_entries(query: ShowAttention, ctx: ReadContext, node: str, kept_since:
     items = of_state.items(schedules, query.holdups or Holdups(), of_service, query.failures)
     listed = yield from _capped(_without_repeated_failures(items))
     entries = [
+        *(recent_outages(state, query.rights, ctx.now_ms) if query.with_outages else ()),
         *(each for each in (*query.failures, *of_service) if not each.job),
         *listed,
         *(each for each in of_service if each.job),

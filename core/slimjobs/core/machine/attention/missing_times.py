@@ -1,6 +1,10 @@
-"""Counts and describes the missing times of a job with `CatchUpSeconds` (see `work.catch_up`).
+"""Counts and describes a job's missing times. After four days down, a skip's text and remedy are:
 
-Its faults are those of any job, but they say more. After four days down, a skip's text and remedy are:
+    ... because the service was down; 4 times since 2030-01-02 have no run
+    slimjobs schedule run --from 2030-01-02 --to 2030-01-05 report
+
+These are the skipped times without a run (`work.skipped_times`). With `CatchUpSeconds`, every time counts until it has
+succeeded (`work.catch_up`), so failures get such an ending too:
 
     ... because the service was down; 4 times since 2030-01-02 are missing, and slimjobs is making them up
     wait, or see their runs: slimjobs list report
@@ -15,13 +19,17 @@ from datetime import date, datetime
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from slimjobs.core.configuration.cron import Timetable, is_time_zone, parse_cron
 from slimjobs.core.machine.stepping import StepBudget, Steps, remaining_schedules
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import DAY_MS
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work import skipped_times
 from slimjobs.projections.work.catch_up import has_key, window_ms
-from slimjobs.projections.work.unmet import MISSING
+from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.skipped_times import SkippedTimes
+from slimjobs.projections.work.unmet import MISSED, MISSING
 
 MAX_ZONE_OFFSET_MS: Final = DAY_MS
 """No time zone is this far from UTC."""
@@ -44,6 +52,10 @@ class MissingTimes(NamedTuple):
     """Those that the state only counts. No success settles them."""
     schedule: Schedule | None
     """None if they are of several schedules."""
+    are_only_skips: bool = False
+    """They are the skipped times of a schedule without `CatchUpSeconds`."""
+    is_complete: bool = True
+    """False if there may be more than `total`."""
 
     def plus(self, other: MissingTimes | None) -> MissingTimes:
         if other is None:
@@ -71,13 +83,25 @@ class MissingTimes(NamedTuple):
     @property
     def text(self) -> str:
         """It continues the text of an entry."""
+        if self.are_only_skips:
+            return f"; {self._count_since} {'has' if self.total == 1 else 'have'} no run"
         if self.total == 1:
             progress = ", and slimjobs is making it up" if self.in_progress else ""
-            return f"; 1 time since {self.first_day} is missing{progress}"
-        text = f"; {self.total} times since {self.first_day} are missing"
+            return f"; {self._count_since} is missing{progress}"
+        text = f"; {self._count_since} are missing"
         if not self.in_progress:
             return text
         return f"{text}, and slimjobs is making {f'up {self.in_progress} of them' if self.needs_person else 'them up'}"
+
+    @property
+    def text_at_end(self) -> str:
+        """It continues the text of a skip's fault that has ended."""
+        return f"; {self._count_since} got no run of {'its' if self.total == 1 else 'their'} own"
+
+    @property
+    def _count_since(self) -> str:
+        count = f"{'' if self.is_complete else 'at least '}{self.total}"
+        return f"{count} {'time' if self.total == 1 else 'times'} since {self.first_day}"
 
     def remedy(self, kept_since: int) -> str:
         """`kept_since`: the history, by which the make-up command judges, has the runs that ended since then."""
@@ -148,6 +172,58 @@ def of_schedule(state: State, schedule: Schedule) -> MissingTimes | None:
         unlisted=owed.unlisted_total,
         schedule=schedule,
     )
+
+
+def of_skip(state: State, schedule: Schedule) -> MissingTimes | None:
+    """What the open fault of a skip adds to its text. None if that text names the only such time."""
+    if window_ms(state, schedule):
+        return of_schedule(state, schedule)
+    skipped = without_run(state, schedule)
+    if skipped is None or skipped.total > 1 or not skipped.is_complete:
+        return skipped
+    latest = state.owed.by_id.get(schedule.schedule, Owed()).latest(MISSED)
+    named = schedule.missed_at if latest is None else latest.instant
+    return None if named in (skipped.oldest, NEVER) else skipped
+
+
+def without_run(state: State, schedule: Schedule) -> MissingTimes | None:
+    """The skipped times without a run, settled or not. None if there are none, or if `CatchUpSeconds` applies."""
+    if schedule.is_paused or window_ms(state, schedule):
+        return None
+    times = _within_plan(skipped_times.of(state, schedule.schedule), schedule)
+    if not times.total:
+        return None
+    first = times.periods[0][0]
+    last = times.periods[-1][1]
+    days = [day for instant in (first, last) for day in possible_days(instant, schedule.plan_of(instant).time_zone)]
+    return MissingTimes(
+        job=schedule.job,
+        total=times.total,
+        in_progress=0,
+        first_day=min(days),
+        last_day=max(days),
+        oldest=first,
+        unlisted=0,
+        schedule=schedule,
+        are_only_skips=True,
+        is_complete=times.is_complete,
+    )
+
+
+def _within_plan(times: SkippedTimes, schedule: Schedule) -> SkippedTimes:
+    """Applies what a fold cannot: a new start or end leaves times out, and a make-up moves the first or last time."""
+    plan = schedule.plan
+    has_bounds = plan.not_before is not None or plan.not_after is not None
+    is_as_skipped = times.is_complete and all(end % 1000 == 0 for period in times.periods for end in period)
+    if not times.fits_plan or (is_as_skipped and not has_bounds) or not is_time_zone(plan.time_zone):
+        return times
+    timetable = Timetable(parse_cron(plan.expression), plan.time_zone).between(plan.not_before, plan.not_after)
+    periods = []
+    for since, until in times.periods:
+        first = timetable.next_after(since - 1)
+        if first is not None and first <= until:
+            periods.append((first, timetable.latest(until, first)))
+    return SkippedTimes(sum(timetable.count(*each) for each in periods), tuple(periods))
 
 
 def of_job(state: State, job: str, budget: StepBudget) -> Steps[MissingTimes | None]:

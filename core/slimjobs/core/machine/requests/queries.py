@@ -151,6 +151,7 @@ class Holdups(msgspec.Struct, frozen=True, array_like=True):
 
 @added(5)
 @added(6, "holdups", optional=True)
+@added(10, "with_outages", optional=True)
 class ShowAttention(CarriesRights, Query, frozen=True, tag="ShowAttention"):
     """Asks what needs attention.
 
@@ -165,6 +166,7 @@ class ShowAttention(CarriesRights, Query, frozen=True, tag="ShowAttention"):
     grant: Grant | None = None
     holdups: Holdups | None = None
     """From the leader."""
+    with_outages: bool = False
 
 
 @added(5)

@@ -116,10 +116,15 @@ class FaultMessage:
     def text(self) -> str:
         """Paragraphs for people."""
         queued = self._queued
-        paragraphs = [*([_LOSS] if queued.follows_loss else ()), *self._paragraphs(_BEGAN, queued.began, "began")]
+        # An outage explains the faults that follow, so it comes first.
+        outages = tuple(each for each in queued.notices.listed if each.kind == AttentionKind.OUTAGE)
+        lasting = FaultList(queued.notices.count - len(outages), queued.notices.listed[len(outages) :])
+        paragraphs = [_LOSS] if queued.follows_loss else []
+        paragraphs += ("\n".join(filter(None, self._lines(_NOTICE, each))) for each in outages)
+        paragraphs += self._paragraphs(_BEGAN, queued.began, "began")
         if queued.ongoing.listed:
             paragraphs += self._paragraphs("Not resolved", queued.ongoing, "went on")
-        paragraphs += self._paragraphs(_NOTICE, queued.notices, "lasted over a day")
+        paragraphs += self._paragraphs(_NOTICE, lasting, "lasted over a day")
         paragraphs += self._paragraphs(_ENDED, queued.ended, "ended")
         is_any_closed = any(each.outcome is FaultOutcome.CLOSED for each in queued.ended.listed)
         if queued.ongoing.count and not queued.ongoing.listed:
@@ -129,7 +134,7 @@ class FaultMessage:
         return "\n\n".join(paragraphs)
 
     def _paragraphs(self, label: str, faults: FaultList, verb: str) -> Iterator[str]:
-        commands: set[str] = set()
+        commands = {each.make_up_command for each in faults.listed if each.make_up_command in each.remedy}
         for fault in faults.listed:
             is_repeated = fault.make_up_command in commands
             commands.add(fault.make_up_command)

@@ -55,17 +55,18 @@ def status(url: str, as_json: bool) -> None:
 
     A terminal also shows up to three failures of the last 24 hours that nobody has retried or dismissed, even if
     the job has succeeded since with another input. They do not change the exit code either. Nor do runs that
-    wait for a machine or a quota, which a terminal counts as not started, and shows with their cause.
+    wait for a machine or a quota, which a terminal counts as not started, and shows with their cause. For a day
+    after an outage, a terminal has a notice of when the service was down and what was skipped.
 
     Also exits with 1 if the private jobs are hidden because a token was refused, or because the service that is
     installed on this machine needs sudo.
     """
     client = connect(url)
-    entries = _read_entries(client)
-    faults = [each for each in entries if each.is_fault]
-    notices = [each for each in entries if not each.is_fault]
     # Scripts match the released lines, so only a terminal folds them, and shows the next try and the error.
     is_for_people = is_for_terminal() and not as_json
+    entries = _read_entries(client, with_outages=is_for_people)
+    faults = [each for each in entries if each.is_fault]
+    notices = [each for each in entries if not each.is_fault]
     lines = list(_terminal_lines(client, faults)) if is_for_people else [_line(each, _text(each)) for each in faults]
     further = _further_lines(client, faults) if is_for_people else []
     running, queued, waiting, unstarted = _count_runs(client, with_unstarted=is_for_people)
@@ -82,7 +83,7 @@ def status(url: str, as_json: bool) -> None:
             print_line(line)
     if is_for_people:
         for folded in fold(notices):
-            print_line(_notice_line(folded.entry, with_size(folded, _text(folded.entry))))
+            print_line(with_local_times(_notice_line(folded.entry, with_size(folded, _text(folded.entry)))))
     else:
         for line in (*size_notes(faults), *(_notice_line(each, _text(each)) for each in notices)):
             print_stderr(f"slimjobs: {printable(line)}")
@@ -110,7 +111,8 @@ def _terminal_lines(client: Client, faults: list[AttentionItem]) -> Iterator[str
             yield _line(fault, with_size(folded, _requeue_text(client, fault) or _text(fault)))
             if fault.subject in errors:
                 yield f"  {errors[fault.subject]}"
-        if command := next(filter(None, (each.entry.make_up_command for each in of_job)), None):
+        command = next(filter(None, (each.entry.make_up_command for each in of_job)), None)
+        if command and not any(command in _text(each.entry) for each in of_job):
             yield f"{job}: {make_up_text(command)}"
 
 
@@ -133,9 +135,9 @@ def _notice_line(notice: AttentionItem, text: str) -> str:
     return ": ".join(filter(None, ("notice", notice.job, text)))
 
 
-def _read_entries(client: Client) -> list[AttentionItem]:
+def _read_entries(client: Client, *, with_outages: bool) -> list[AttentionItem]:
     try:
-        return client.attention()
+        return client.attention(outage=with_outages)
     except ServerTooOld:
         return [AttentionItem(each) for each in derive_attention(client)]
 

@@ -16,7 +16,7 @@ from slimjobs.http.rendering import AttentionJson, attention_json
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, ResponseSpec, RouteGroup
-from slimjobs.http.routes.parameters import STALE, RouteArguments, integer
+from slimjobs.http.routes.parameters import STALE, RouteArguments, integer, switch
 
 LIMIT: Final = integer(
     "limit",
@@ -27,6 +27,8 @@ LIMIT: Final = integer(
     "At most this many entries of each kind and severity, except for `Problem`. One more entry, without a job, counts "
     "the rest in `SimilarCount`.",
 )
+
+OUTAGE: Final = switch("outage", "Also list a notice of the kind `Outage` for each outage of the last 24 hours.")
 
 group: Final = RouteGroup("runs", right=Right.SEE)
 
@@ -41,12 +43,12 @@ group: Final = RouteGroup("runs", right=Right.SEE)
         {JSON_TYPE: (Sequence[AttentionJson], [attention_json(failure_entry("fibonacci", examples.ID, examples.AT))])},
     ),
     refusals=READ,
-    parameters=(LIMIT, STALE),
+    parameters=(LIMIT, OUTAGE, STALE),
     description="With `stale`, a follower leaves out what only other nodes know, such as stuck runs.",
     shared=True,
 )
 async def list_attention(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    query = await attention_query(api.service, context.rights, stale=arguments[STALE])
+    query = await attention_query(api.service, context.rights, stale=arguments[STALE], with_outages=arguments[OUTAGE])
     reply = await api.view(query, arguments[STALE]) if isinstance(query, ShowAttention) else query
     if not isinstance(reply.value, AttentionList):
         return api.refusal(reply, context)

@@ -47,6 +47,8 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     20: "schedule",
     21: "schedule last_outcome",
     50: "band",
+    56: "schedule times",
+    57: "outage",
     60: "restrictions",
     61: "target dropped",
     65: None,
@@ -102,6 +104,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "LoggedEvent": "index at event",
     "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters "
     "aliases",
+    "Outage": "since until last_fired last_skipped skipped of_other_jobs zones awaits_message",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
     "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification waits_from unlisted_total",
     "PoolHolds": "seconds releases",

@@ -21,7 +21,7 @@ from slimjobs.projections.schedules.tables import (
 from slimjobs.projections.state import ClockState, State
 from slimjobs.projections.topic import SnapshotTable, Topic, one_per_block
 from slimjobs.projections.views import FireOutcome
-from slimjobs.projections.work import catch_up
+from slimjobs.projections.work import catch_up, outage_folds, skipped_times
 from slimjobs.projections.work import schedule_folds as work
 from slimjobs.projections.work.owed import Claim, Owed, Pending
 
@@ -40,8 +40,7 @@ def _replaced(state: State, event: schedules.ScheduleAdded) -> None:
     former = state.schedules.by_id[event.schedule]
     schedule, allow = replaced(former, event), schedules.ConcurrencyPolicy.ALLOW
     if former.plan.concurrency is allow and event.plan.concurrency is not allow:  # its runs were not tracked so far
-        pending = state.owed.by_id.get(event.schedule, Owed()).pending()
-        schedule.unfinished = tuple(each.run for each in pending if each.claim in (Claim.DUE, Claim.REFUSED))
+        schedule.unfinished = state.owed.by_id.get(event.schedule, Owed()).own_runs()
     state.schedules.replace(schedule, state.at)
     work.note_edit(state, former, event)
 
@@ -51,6 +50,8 @@ def _removed(state: State, event: schedules.ScheduleRemoved) -> None:
     if event.successor is not None:
         state.faults.follow_edit(event.schedule, event.successor)
         state.undone.follow_edit(state.schedules.by_id[event.schedule].job, event.schedule, event.successor)
+    else:
+        state.skipped_times.pop(event.schedule, None)
     state.schedules.leave(event.schedule)
     state.schedules.removed_at = state.at
 
@@ -83,6 +84,7 @@ def _set_due(state: State, schedule: Schedule) -> None:
 def _fired(state: State, event: schedules.ScheduleFired) -> None:
     schedule, late_ms = state.schedules.by_id[event.schedule], max(state.at - event.instant, 0)
     _count_due(state, event.schedule, FireOutcome.LATE if late_ms > LATE_MS else FireOutcome.FIRED, 1)
+    skipped_times.forget_if_over(state, schedule)
     schedule.last_fired, schedule.next_due = event.instant, event.next_due
     for run in event.replaced:
         state.schedules.record_replacement(schedule, run)
@@ -96,6 +98,8 @@ def _fired(state: State, event: schedules.ScheduleFired) -> None:
 
 def _skipped(state: State, event: schedules.ScheduleSkipped) -> None:
     _count_due(state, event.schedule, event.reason, event.count)
+    skipped_times.note_skip(state, event)
+    outage_folds.note_skip(state, event)
     given_up = work.note_skip(state, event)
     skip_instants(state, event)
     notify_of_skip(state, event, given_up)
@@ -126,6 +130,7 @@ def _made_up(state: State, event: schedules.ScheduleMadeUp) -> None:
     claim = Claim.REFUSED if event.was_refused else Claim.REPEAT
     work.mark_pending(state, event.schedule, Pending(event.instant, claim, event.run))
     work.take_over(state, event.schedule, event.instead_of, event.instant)
+    skipped_times.note_make_up(state, event)
     if not is_by_leader:
         note_requested(state, event.run)
     tracks_runs = schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW

@@ -69,7 +69,7 @@ def list_unmet(state: State, schedule: ScheduleId, new: list[Unmet]) -> list[Unm
 def settle(state: State, schedule: ScheduleId, instant: int) -> None:
     """Settles what a success for this time has done. Without the key, that includes all earlier times."""
     if not counts_every_time(state, schedule):
-        state.owed.settle(schedule, instant)
+        state.owed.settle(schedule, instant, state.level)
         return
     unmet = state.owed.by_id.get(schedule, Owed()).unmet_at(instant)
     version = state.definition_for(state.schedules.by_id[schedule].job)

@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.schedules import JobDismissed, ScheduleId
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.topic import SnapshotTable, Topic, in_batches, mapping_table, one_per_block
-from slimjobs.projections.work import catch_up, intended, last_outcomes, usual_time
+from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, skipped_times, usual_time
 from slimjobs.projections.work.outcomes import JobOutcomes
 from slimjobs.projections.work.owed import Owed
 
@@ -44,7 +44,7 @@ def _dismiss_owed_times(state: State, dismissed: str) -> None:
         for schedule in state.schedules.of(job):
             state.schedules.settle_skip(schedule)
             with catch_up.giving_up(state, schedule, GivenUp.DISMISSED):
-                state.owed.dismiss(schedule.schedule)
+                state.owed.dismiss(schedule.schedule, state.level)
 
 
 def _dismiss_failures(state: State, dismissed: str) -> None:
@@ -71,6 +71,8 @@ def _dismiss_failures(state: State, dismissed: str) -> None:
 def _reset_clock(state: State, at: int) -> None:
     intended.reset_clock(state, at)
     last_outcomes.reset_clock(state, at)
+    skipped_times.reset_clock(state, at)
+    outage_folds.reset_clock(state, at)
     state.owed.rebase(at)
     # The schedules come first. `clock_jump_ms` needs the time of a job's last outcome, which `rebase` lowers to `at`.
     for schedule in state.schedules.by_id.values():
@@ -95,6 +97,8 @@ TOPIC: Final = Topic(
     tables=(
         last_outcomes.TABLE,
         intended.TABLE,
+        skipped_times.TABLE,
+        outage_folds.TABLE,
         mapping_table(124, tuple[str, JobOutcomes], lambda state: state.work),
         SnapshotTable(
             125,

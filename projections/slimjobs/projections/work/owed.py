@@ -49,6 +49,9 @@ SURE_ENTRIES: Final = 9
 DEFERRED_SKIP_LEVEL: Final = 10
 """From this event level on, webhooks are notified of a refused time only when the leader gives it up."""
 
+OWN_CLAIMS_LEVEL: Final = 10
+"""From this event level on, a schedule still knows its own runs after a dismissal or a later success."""
+
 MIN_BACKLOG_LAG_MS: Final = HOUR_MS
 """A schedule has a backlog only if its runs start at least this long after their scheduled times."""
 
@@ -69,9 +72,16 @@ class Claim(enum.IntEnum):
     """How much a schedule depends on a pending run. Snapshots have the numbers, so they must never change."""
 
     DUE = 0  # the schedule has fired this run, and needs its success
-    REPEAT = 1  # a retry, a make-up, or a run of a dismissed job. A failure makes its time unmet; a stop does not
+    REPEAT = 1  # a retry, or a make-up that a caller has requested. A failure makes its time unmet; a stop does not
     SETTLED = 2  # the time is no longer owed, usually after a later success. The entry only tells the run's schedule
-    REFUSED = 3  # the leader's make-up of a refused time. Like REPEAT, but the concurrency policy counts the run
+    REFUSED = 3  # the leader's make-up, or a dismissed run that has fired. Like REPEAT, but the schedule's own run
+    SETTLED_OWN = 4  # like SETTLED, but the schedule's own run
+
+
+_OWN_CLAIMS: Final = frozenset({Claim.DUE, Claim.REFUSED, Claim.SETTLED_OWN})
+_SETTLED_CLAIMS: Final = frozenset({Claim.SETTLED, Claim.SETTLED_OWN})
+_TO_SETTLED: Final = bytes(Claim.SETTLED_OWN if claim in _OWN_CLAIMS else Claim.SETTLED for claim in range(256))
+"""A table for `bytes.translate`."""
 
 
 class SkipNotification(enum.StrEnum):
@@ -88,6 +98,10 @@ class Pending(NamedTuple):
     claim: int
     """A `Claim`."""
     run: RunId
+
+    @property
+    def is_settled(self) -> bool:
+        return self.claim in _SETTLED_CLAIMS
 
 
 @added(USUAL_TIME_LEVEL)
@@ -160,6 +174,10 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
 
     def pending(self) -> Iterator[Pending]:
         return map(Pending._make, _PENDING.iter_unpack(self.packed_pending))
+
+    def own_runs(self) -> tuple[RunId, ...]:
+        """The unfinished runs that no caller has requested. A concurrency policy counts these."""
+        return tuple(each.run for each in self.pending() if each.claim in _OWN_CLAIMS)
 
     def runs_for(self, instant: int) -> list[RunId]:
         """The unfinished runs of one time, the newest last."""
@@ -256,11 +274,11 @@ class OwedTable:
         return ScheduleId(self._schedule_of[run]) if run in self._schedule_of else None
 
     def is_settled(self, run: RunId | None) -> bool:
-        """Whether this run is unfinished, but its time is no longer owed (`Claim.SETTLED`)."""
+        """Whether this run is unfinished, but its time is no longer owed."""
         schedule = None if run is None else self.schedule_of(run)
         if schedule is None:
             return False
-        return any(each.run == run and each.claim == Claim.SETTLED for each in self.by_id[schedule].pending())
+        return any(each.run == run and each.is_settled for each in self.by_id[schedule].pending())
 
     def growth(self, schedules: int, catching_up: int) -> int:
         """How many more bytes the table can take, if `catching_up` of these `schedules` have `CatchUpSeconds`.
@@ -395,19 +413,19 @@ class OwedTable:
         if owed is not None and owed.has(Cause.OVERLAP):
             self._store(schedule, entries.pack(each for each in owed.unmet() if each.cause is not Cause.OVERLAP))
 
-    def settle(self, schedule: ScheduleId, through: int) -> None:
-        """Settles this time and all earlier ones. Their unfinished runs stay pending, with the claim `SETTLED`."""
+    def settle(self, schedule: ScheduleId, through: int, level: int) -> None:
+        """Settles this time and all earlier ones. Their unfinished runs stay pending, as settled ones."""
         if schedule in self.by_id:
-            self._settle_pending(schedule, 0, through)
+            self._settle_pending(schedule, 0, through, level)
             self._keep_unmet(schedule, through + 1, END_OF_TIME)
 
     def settle_only(self, schedule: ScheduleId, instant: int) -> None:
         """Settles this time, and no earlier one."""
         if schedule in self.by_id:
-            self._settle_pending(schedule, instant, instant)
+            self._settle_pending(schedule, instant, instant, OWN_CLAIMS_LEVEL)
             self.drop_time(schedule, instant)
 
-    def settle_after(self, schedule: ScheduleId, last: int, *, lists_all_times: bool) -> None:
+    def settle_after(self, schedule: ScheduleId, last: int, level: int, *, lists_all_times: bool) -> None:
         """Settles all times after `last`, because an edit has made the schedule end there.
 
         Say every hour from 01:00 to 05:00 was missed, so that only 01:00 and 05:00 have an entry (see `put_unmet`). If
@@ -419,18 +437,22 @@ class OwedTable:
         first_missed = owed.first(_MAY_WAIT)
         last_missed = owed.latest(_MAY_WAIT)
         may_lack_entry = not lists_all_times and owed.unmet_at(last) is None
-        self._settle_pending(schedule, last + 1, END_OF_TIME)
+        self._settle_pending(schedule, last + 1, END_OF_TIME, level)
         self._keep_unmet(schedule, 0, last)
         if may_lack_entry and first_missed and last_missed and first_missed.instant < last < last_missed.instant:
             self.put_unmet(schedule, Unmet(last, first_missed.cause))
 
-    def _settle_pending(self, schedule: ScheduleId, since: int, until: int) -> None:
+    def _settle_pending(self, schedule: ScheduleId, since: int, until: int, level: int) -> None:
         # Overwrite the claim of each of these entries in place, which saves unpacking a long backlog.
         owed = self.by_id[schedule]
         packed = bytearray(owed.packed_pending)
         start = _offset_after(owed.packed_pending, since - 1)
         end = _offset_after(owed.packed_pending, until)
-        packed[start + _INSTANT.size : end : _PENDING.size] = bytes([Claim.SETTLED]) * ((end - start) // _PENDING.size)
+        claims = slice(start + _INSTANT.size, end, _PENDING.size)
+        if level >= OWN_CLAIMS_LEVEL:
+            packed[claims] = packed[claims].translate(_TO_SETTLED)
+        else:
+            packed[claims] = bytes([Claim.SETTLED]) * len(packed[claims])
         owed.packed_pending = bytes(packed)
 
     def _keep_unmet(self, schedule: ScheduleId, since: int, until: int) -> None:
@@ -443,12 +465,13 @@ class OwedTable:
             kept = entries.with_entries(kept, [within.entry()])
         self._store(schedule, kept)
 
-    def dismiss(self, schedule: ScheduleId) -> None:
+    def dismiss(self, schedule: ScheduleId, level: int) -> None:
         """Drops all unmet times. The pending runs need no longer succeed, but if one fails, its time is unmet."""
         owed = self.by_id.get(schedule)
         if owed is None:
             return
-        pending = (each._replace(claim=Claim.REPEAT) if each.claim == Claim.DUE else each for each in owed.pending())
+        dismissed = Claim.REFUSED if level >= OWN_CLAIMS_LEVEL else Claim.REPEAT
+        pending = (each._replace(claim=dismissed) if each.claim == Claim.DUE else each for each in owed.pending())
         owed.packed_pending = b"".join(starmap(_PENDING.pack, pending))
         self._store(schedule, b"")
 

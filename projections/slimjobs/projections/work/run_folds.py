@@ -179,7 +179,7 @@ def _settle_schedules_with_same_input(state: State, run: Run) -> None:
     has_same_input = input_matcher(_enqueued_event(state, run), definition, state.level)
     for schedule in schedules:
         if has_same_input(schedule.plan.overrides):
-            state.owed.settle(schedule.schedule, run.enqueued_at)
+            state.owed.settle(schedule.schedule, run.enqueued_at, state.level)
 
 
 def _note_failure(state: State, run: Run, event: runs.RunFailed) -> None:
@@ -216,7 +216,7 @@ def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) ->
         return
     schedule_id, pending = taken
     note_incident(state, state.schedules.by_id[schedule_id], pending.instant, pending.instant)
-    if pending.claim != Claim.SETTLED:
+    if not pending.is_settled:
         unmet = _to_unmet(state, schedule_id, pending, Cause.FAILED, run)
         mark_unmet(state, schedule_id, unmet._replace(run=failed, ended_at=failed_at))
 
@@ -265,7 +265,7 @@ def _keep_time_owed(state: State, run_id: RunId, run: Run | None, *, has_failed:
         # The time keeps its cause. If it has no run that a retry could repeat, it gets this one.
         if already_unmet.run is None or already_unmet.is_outdated:
             mark_unmet(state, schedule_id, _to_unmet(state, schedule_id, pending, already_unmet.cause, run))
-    elif pending.claim == Claim.DUE or (has_failed and pending.claim != Claim.SETTLED):
+    elif pending.claim == Claim.DUE or (has_failed and not pending.is_settled):
         # A run that its schedule needs leaves its time unmet. A retry or a make-up does so only if it has failed.
         was_running = run is not None and run.status is RunStatus.RUNNING
         cause = Cause.INTERRUPTED if was_running else Cause.STOPPED

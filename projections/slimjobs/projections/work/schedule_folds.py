@@ -20,7 +20,7 @@ from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_of
 from slimjobs.projections.schedules.tables import FORMER_PLANS_LEVEL, FormerPlan, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work import catch_up, intended, last_outcomes
+from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, skipped_times
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 from slimjobs.projections.work.owed import Claim, Owed, Pending
@@ -140,12 +140,14 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
     If the edit changes the input, the unmet times are marked as outdated, because a retry would repeat the old input.
     """
     schedule = state.schedules.by_id[event.schedule]
+    skipped_times.note_edit(state, former, event)
+    outage_folds.note_edit(state, former, event)
     lists_all_times = catch_up.counts_every_time(state, event.schedule)
     with catch_up.giving_up(state, schedule, GivenUp.OUT_OF_BOUNDS):
         if event.owed_from is not None:
-            state.owed.settle(event.schedule, through=event.owed_from - 1)
+            state.owed.settle(event.schedule, event.owed_from - 1, state.level)
         if event.owed_until is not None:
-            state.owed.settle_after(event.schedule, event.owed_until, lists_all_times=lists_all_times)
+            state.owed.settle_after(event.schedule, event.owed_until, state.level, lists_all_times=lists_all_times)
     owed = state.owed.by_id.get(event.schedule)
     if owed is None:
         return

@@ -39,6 +39,7 @@ from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.outcomes import WORK_LEVEL
+from slimjobs.projections.work.owed import Owed
 
 Calendar = Callable[[Plan], Timetable]
 """The timetable of a plan. Timetables are cached, since many schedules share one."""
@@ -206,7 +207,7 @@ def decide_declared(
         if previous is None:
             events.append(added)
         else:
-            added = _continue_from(previous, added)
+            added = _continue_from(state, previous, added)
             added = with_past_times(state, previous, added, calendar, at, is_paused=previous.is_paused)
             events += (added, *given_up_by_edit(state, previous, added, at))
     return tuple(events)
@@ -240,14 +241,17 @@ def _predecessors(
 # An edited schedule takes over the progress of the old one. Rolling out new arguments at noon must not lose the run
 # that is due at noon, resume a paused schedule, or hide a missed run. `missed_at` must be an instant of the new
 # schedule, or it could not be made up for.
-def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
+def _continue_from(state: State, previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
     tracks_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
+    unfinished = previous.unfinished
+    if previous.plan.concurrency is ConcurrencyPolicy.ALLOW:  # its runs were not tracked so far
+        unfinished = state.owed.by_id.get(previous.schedule, Owed()).own_runs()
     has_same_times = previous.plan.timing == added.plan.timing
     return msgspec.structs.replace(
         added,
         last_fired=previous.last_fired,
         paused_since=previous.paused_since,
-        unfinished=previous.unfinished if tracks_runs else (),
+        unfinished=unfinished if tracks_runs else (),
         missed_at=previous.missed_at if has_same_times and previous.missed_at != NEVER else None,
     )
 

@@ -12,10 +12,12 @@ from slimjobs.core.machine.overview.page import page_of_jobs
 from slimjobs.core.machine.overview.views import JobOrder, PageRequest
 from slimjobs.eventlog.events.definitions import Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
-from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleSkipped, SkipReason
+from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, schedule_id_text
 from slimjobs.eventlog.utc import DAY_MS, HOUR_MS
 from slimjobs.projections.history.marks import Axis, Mark, MarkKind
+from slimjobs.projections.schedules import ledger
 from slimjobs.projections.schedules.tables import added_schedule
+from slimjobs.projections.work.unmet import Cause, Unmet
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.support.work import lines_of
 
@@ -67,19 +69,11 @@ def with_different_schedules(count):
     return with_schedules(expressions, lambda number: NOW - 1 + minutes[number] * MINUTE_MS)
 
 
-def skip(state, schedule, first, last, count):
-    event = ScheduleSkipped(schedule.schedule, first, last, count, SkipReason.NO_LEADER, schedule.next_due)
-    state.schedules.record_skip(schedule, event, state.level)
-
-
 def test_equal_schedules_count_each_of_their_times():
     state = with_schedules(["0 */2 * * *"] * 1000)
     midnight = NOW - 1
-    for schedule in state.schedules.of("fib"):
-        skip(state, schedule, midnight - 26 * HOUR_MS, midnight - 20 * HOUR_MS, 4)
-    expected = [(MarkKind.SKIPPED, -22), (MarkKind.SKIPPED, -20), *((MarkKind.COMING, hour) for hour in (2, 4, 6))]
     assert lane(state) == [
-        Mark(kind, midnight + hour * HOUR_MS, midnight + hour * HOUR_MS, 1000) for kind, hour in expected
+        Mark(MarkKind.COMING, midnight + hour * HOUR_MS, midnight + hour * HOUR_MS, 1000) for hour in (2, 4, 6)
     ]
 
 
@@ -89,12 +83,12 @@ def test_each_of_many_different_schedules_has_at_least_its_next_time():
     ]
 
 
-def test_skipped_range_of_other_times_than_the_present_ones_stays_whole():
+def test_time_that_an_edit_has_passed_over_is_marked_as_skipped():
     state = with_schedules(["0 12 * * *"])
     [schedule] = state.schedules.of("fib")
-    first = NOW - 1 - 9 * HOUR_MS
-    skip(state, schedule, first, first + 3 * HOUR_MS, 4)
-    assert lane(state) == [Mark(MarkKind.SKIPPED, first, first + 3 * HOUR_MS, 4)]
+    at = NOW - 1 - 12 * HOUR_MS
+    schedule.ledger = ledger.with_passed_over(schedule.ledger, at)
+    assert lane(state) == [Mark(MarkKind.SKIPPED, at, at, 1, schedule_id_text(schedule.schedule))]
 
 
 def test_schedule_in_a_zone_that_the_node_lacks_has_no_coming_times():
@@ -117,26 +111,28 @@ def with_many_jobs():
     return builder.state
 
 
-def with_many_skips():
+def with_many_missing_times():
     state = with_schedules(["0 * * * *"] * 10_000)
-    for schedule in list(state.schedules.of("fib"))[:600]:
-        for hour in range(1, 24):
-            skip(state, schedule, NOW - 1 - hour * HOUR_MS, NOW - 1 - hour * HOUR_MS, 1)
+    for schedule in state.schedules.by_id:
+        state.owed.put_unmet(schedule, Unmet(NOW - 1 - HOUR_MS, Cause.NO_LEADER))
     return state
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("make_state", [with_many_jobs, with_many_skips, lambda: with_different_schedules(10_000)])
-def test_large_state_is_read_in_short_steps_and_little_memory(make_state):
+@pytest.mark.parametrize("order", [JobOrder.FAILING, JobOrder.NEXT])
+@pytest.mark.parametrize(
+    "make_state", [with_many_jobs, with_many_missing_times, lambda: with_different_schedules(10_000)]
+)
+def test_large_state_is_read_in_short_steps_and_little_memory(make_state, order):
     state = make_state()
-    reading = steps(state, MONTH)
+    reading = steps(state, MONTH, order=order)
     lengths = []
     while length := lines_of(lambda: next(reading, None)):
         lengths.append(length)
     assert max(lengths) < MAX_LINES_PER_STEP
     tracemalloc.start()
     try:
-        finish(steps(state, MONTH))
+        finish(steps(state, MONTH, order=order))
         _, peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()

@@ -8,7 +8,8 @@ hours, a job that runs every minute and has failed once has three marks:
     Coming      a band of 360 times
 
 The axis is cut into sixty *slices*. Whatever ends in one slice is close enough to merge. So a source may add up each
-slice by itself, and a lane never holds more than one mark for each kind and slice.
+slice by itself, and a lane never holds more than one mark for each kind and slice. Skipped times that were
+made up count as a kind of their own.
 """
 
 from __future__ import annotations
@@ -38,11 +39,11 @@ class Mark(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True, gc=
     """A run or a scheduled time, or a band of `Count` of them. `Id` is the run or the schedule. A band has none.
 
     A run lasts from its start to its end, or until now, and may reach beyond the axis. If it never started, both times
-    are its end. Of skipped times, only those that `listFires` still lists are shown.
+    are its end. `MadeUp` counts the skipped times that have since got a successful run of their own.
 
     Dense lanes are approximate, but no failed run is left out. A band of successes may begin too late if they overlap.
     A job with thousands of failed or cancelled runs may have its runs by whole hours, without ids. If a job's schedules
-    have over 100 different timings, or over 10,000 skips, bands of their times may be too short and count too few.
+    have over 100 different timings, or thousands of skips, bands of their times may be too short and count too few.
     """
 
     kind: MarkKind
@@ -50,6 +51,12 @@ class Mark(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True, gc=
     to_ms: int = msgspec.field(name="To")
     count: int
     id: str = ""
+    made_up: int = 0
+
+    @property
+    def is_made_up(self) -> bool:
+        """Such marks merge only with each other, so that a lane shows which times still have no run."""
+        return self.made_up == self.count
 
 
 class Axis(NamedTuple):
@@ -73,19 +80,19 @@ class LaneBuilder:
 
     def __init__(self, axis: Axis) -> None:
         self._axis = axis
-        self._marks: dict[tuple[MarkKind, int], Mark] = {}
+        self._marks: dict[tuple[MarkKind, bool, int], Mark] = {}
 
     def add(self, mark: Mark) -> None:
         """Add a mark, unless it is outside the axis."""
         if mark.to_ms < self._axis.from_ms or mark.from_ms >= self._axis.to_ms:
             return
-        key = mark.kind, self._axis.slice_of(mark.to_ms)
+        key = mark.kind, mark.is_made_up, self._axis.slice_of(mark.to_ms)
         known = self._marks.get(key)
         self._marks[key] = mark if known is None else _band(known, mark)
 
     def count_in(self, kind: MarkKind, slice_number: int) -> int:
-        """How many runs or times of this kind have ended in a slice."""
-        mark = self._marks.get((kind, slice_number))
+        """How many runs of this kind have ended in a slice."""
+        mark = self._marks.get((kind, False, slice_number))
         return 0 if mark is None else mark.count
 
     def marks(self) -> list[Mark]:
@@ -105,8 +112,9 @@ def lane_of(axis: Axis, marks: Iterable[Mark]) -> list[Mark]:
 
 def _merged(marks: Iterable[Mark], distance_ms: int) -> list[Mark]:
     merged: list[Mark] = []
-    for mark in sorted(marks, key=lambda mark: (mark.kind, mark.from_ms)):
-        if merged and merged[-1].kind is mark.kind and mark.from_ms - merged[-1].to_ms < distance_ms:
+    for mark in sorted(marks, key=lambda mark: (mark.kind, mark.is_made_up, mark.from_ms)):
+        is_alike = merged and merged[-1].kind is mark.kind and merged[-1].is_made_up == mark.is_made_up
+        if is_alike and mark.from_ms - merged[-1].to_ms < distance_ms:
             merged[-1] = _band(merged[-1], mark)
         else:
             merged.append(mark)
@@ -114,4 +122,6 @@ def _merged(marks: Iterable[Mark], distance_ms: int) -> list[Mark]:
 
 
 def _band(one: Mark, other: Mark) -> Mark:
-    return Mark(one.kind, min(one.from_ms, other.from_ms), max(one.to_ms, other.to_ms), one.count + other.count)
+    from_ms = min(one.from_ms, other.from_ms)
+    to_ms = max(one.to_ms, other.to_ms)
+    return Mark(one.kind, from_ms, to_ms, one.count + other.count, made_up=one.made_up + other.made_up)

@@ -93,7 +93,6 @@ _MISSED: Final = (LedgerOutcome.NO_LEADER.value, LedgerOutcome.DEADLINE.value, L
 _DUE_OUTCOMES: Final = {
     each.value: each for each in LedgerOutcome if each not in (LedgerOutcome.MADE_UP, LedgerOutcome.PASSED_OVER)
 }
-_IS_SKIP: Final = bytes(outcome != _PADDING and outcome not in _WITH_RUN for outcome in range(256))
 _OUTCOME_OFFSET: Final = _ROW.size - RUN_ID_BYTES - 1
 _NO_RUN: Final = RunId(bytes(RUN_ID_BYTES))
 _UINT32_MAX: Final = (1 << 32) - 1
@@ -149,17 +148,13 @@ def latest_missed(ledger: bytes) -> tuple[int, int] | None:
     return high << 32 | low, int.from_bytes(last)
 
 
-def has_skips(ledger: bytes) -> bool:
-    return 1 in ledger[_ROWS_START + _OUTCOME_OFFSET :: _ROW.size].translate(_IS_SKIP)
-
-
-def skips(ledger: bytes) -> Iterator[tuple[int, int, int]]:
-    """The first and last instant and the count of each row without a run, the latest first. It decodes no other row."""
-    outcomes = ledger[_ROWS_START + _OUTCOME_OFFSET :: _ROW.size].translate(_IS_SKIP)
+def all_passed_over(ledger: bytes) -> Iterator[int]:
+    """The instants that edits have passed over, also earlier ones than `passed_over`. It decodes no other row."""
+    outcomes = ledger[_ROWS_START + _OUTCOME_OFFSET :: _ROW.size]
     number = len(outcomes)
-    while (number := outcomes.rfind(1, 0, number)) >= 0:
-        low, high, count, _, last = _ROW.unpack_from(ledger, _ROWS_START + number * _ROW.size)
-        yield high << 32 | low, int.from_bytes(last), count
+    while (number := outcomes.rfind(LedgerOutcome.PASSED_OVER, 0, number)) >= 0:
+        low, high, _, _, _ = _ROW.unpack_from(ledger, _ROWS_START + number * _ROW.size)
+        yield high << 32 | low
 
 
 def passed_over(ledger: bytes) -> int | None:

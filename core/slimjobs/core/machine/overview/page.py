@@ -14,6 +14,7 @@ from typing import Final
 from slimjobs.core.decide import access
 from slimjobs.core.machine.overview import times
 from slimjobs.core.machine.overview.loads import IDLE, DatedRun, LoadCounter
+from slimjobs.core.machine.overview.missing import MissingFinder
 from slimjobs.core.machine.overview.views import JobOrder, JobPage, JobRow, Load, OverviewTotals, PageRequest, RunOfJob
 from slimjobs.core.machine.requests.reads import without_hidden_group
 from slimjobs.eventlog.events.definitions import Source
@@ -44,6 +45,7 @@ class _PageReader:
         self._request = request
         self._viewer = request.viewer
         self._counter = LoadCounter(state, request.viewer)
+        self._missing = MissingFinder(state, request.viewer)
         self._loads: dict[str, Load] = {}
         """Of the jobs that are not idle."""
         undefined = (name for name in state.schedules.by_job if name not in state.current)
@@ -114,6 +116,22 @@ class _PageReader:
     def _is_overdue(self, name: str) -> bool:
         return self._state.health.of(name).overdue_since >= 0
 
+    def _is_dismissed(self, name: str) -> bool:
+        """Whether the job's last run has failed, and no longer counts. The role `trigger` sees no dismissals."""
+        end = self._last_end(name)
+        if end is None or not end.has_failed or self._viewer.only_owner is not None:
+            return False
+        outcomes = self._state.work.of(name)
+        if outcomes.ended_last is None:  # the run is from before the state kept outcomes
+            return outcomes.dismissed_at is not None
+        return outcomes.ended_last.at == end.at and outcomes.failure is None
+
+    def _is_failing(self, name: str) -> Generator[None, None, bool]:
+        end = self._last_end(name)
+        if self._is_overdue(name) or (end is not None and end.has_failed and not self._is_dismissed(name)):
+            return True
+        return (yield from self._missing.has_any(self._scheduled_names(name)))
+
     def _sorted_matches(self, jobs: Sequence[Version]) -> Generator[None, None, list[Version]]:
         sought = self._request.text.strip().casefold()
         ranks: dict[str, float] = {}
@@ -122,6 +140,9 @@ class _PageReader:
                 if self._request.order is JobOrder.NEXT:
                     due = yield from times.next_time(self._state, self._scheduled_names(version.name))
                     ranks[version.name] = math.inf if due is None else due
+                elif self._request.order is JobOrder.FAILING:
+                    is_failing = yield from self._is_failing(version.name)
+                    ranks[version.name] = 0 if is_failing else 1
                 else:
                     ranks[version.name] = self._rank(version.name)
             if number % JOBS_PER_STEP == 0:
@@ -131,9 +152,6 @@ class _PageReader:
     def _rank(self, name: str) -> float:
         """The lowest comes first."""
         match self._request.order:
-            case JobOrder.FAILING:
-                end = self._last_end(name)
-                return 0 if self._is_overdue(name) or (end is not None and end.has_failed) else 1
             case JobOrder.FAILED:
                 return -self._request.failure_rates.get(name, 0)
             case JobOrder.RUNNING:
@@ -182,6 +200,7 @@ class _PageReader:
         names = self._scheduled_names(name)
         marks = yield from times.marks_of_times(state, names, self._request.axis)
         next_due = yield from times.next_time(state, names)
+        missing = yield from self._missing.summary(names)
         count = sum(len(state.schedules.by_job.get(job, ())) for job in names)
         only = next(schedule for job in names for schedule in state.schedules.of(job)) if count == 1 else None
         last = self._last_listed_run(name)
@@ -197,6 +216,8 @@ class _PageReader:
             only_schedule=None if only is None else schedule_row(only, (), state.level),
             next_due=next_due,
             marks=marks,
+            missing=missing,
+            is_dismissed=self._is_dismissed(name),
         )
 
     def _run_rows(self, runs: Sequence[DatedRun], *, queued: bool = False) -> Iterator[RunOfJob]:

@@ -18,7 +18,7 @@ from slimjobs.projections.views import Restriction, RunRow, ScheduleRow
 class JobOrder(enum.StrEnum):
     """Which jobs come first. Equal ones are in the order of their names."""
 
-    FAILING = "failing"  # those that are overdue, or whose last run has failed
+    FAILING = "failing"  # overdue, with a missing time, or with a failed last run that is not dismissed
     NAME = "name"
     FAILED = "failed"  # by the share of failures
     RUNNING = "running"
@@ -54,6 +54,25 @@ class RunOfJob(NamedTuple):
     row: RunRow
 
 
+class MissingWork(msgspec.Struct, frozen=True, rename="pascal"):
+    """A job's scheduled times that were skipped or have failed, and that no success or dismissal has settled.
+
+    `ScheduledTimestamp` is the latest of them. It belongs to `Schedule`, and may be `Skipped`.
+    `Schedules` is how many schedules have such times. Paused ones are left out.
+    `Times` is their number. Without `CatchUpSeconds`, it is known only for the skips of a single schedule.
+    `InProgress`: each schedule's latest one has an unfinished run. With `CatchUpSeconds`, each one has, or waits for it.
+    An external caller gets only skipped times, and no `Times`.
+    """
+
+    job: str
+    schedule: str
+    scheduled_timestamp: int
+    skipped: bool
+    schedules: int
+    times: int | None
+    in_progress: bool
+
+
 class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     """What the state has of a job on the page."""
 
@@ -69,7 +88,10 @@ class JobRow(msgspec.Struct, frozen=True, kw_only=True):
     only_schedule: ScheduleRow | None
     next_due: int | None
     marks: Sequence[Mark]
-    """The skipped and the coming times."""
+    """The coming times, and those that an edit has passed over."""
+    missing: MissingWork | None
+    is_dismissed: bool
+    """Its last run has failed, and an operator has dismissed that."""
 
 
 class OverviewTotals(msgspec.Struct, frozen=True, rename="pascal"):

@@ -1,7 +1,7 @@
 """The route behind the dashboard's list of jobs: a page of rows, each with a lane on a shared time axis.
 
 It reads in three steps. The history says how each job's last run has ended, since the order may depend on that. The
-state then gives the page, with its skipped and coming times. Last, the history adds the runs of the page's jobs.
+state then gives the page, with its missing and coming times. Last, the history adds those jobs' runs and skips.
 If the history cannot answer, the rows are returned without its part.
 """
 
@@ -17,7 +17,7 @@ import trio
 from msgspec.structs import asdict
 
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.machine.overview.views import JobOrder, JobRow, OverviewTotals, PageRequest, RunOfJob
+from slimjobs.core.machine.overview.views import JobOrder, JobRow, MissingWork, OverviewTotals, PageRequest, RunOfJob
 from slimjobs.core.node.history.api import HistoryError, HistoryQueries, JobPast
 from slimjobs.core.node.history.rendering import LastRunJson
 from slimjobs.core.node.memory.reservations import current_reservation
@@ -61,9 +61,10 @@ SORT: Final = parameters.one_of(
     "sort",
     list(JobOrder),
     "next",
-    "What comes first. `failing`, the default: overdue jobs and those whose last run has failed. `failed`: the highest "
-    "share of failures in the period. `running`, `queued`: the most such runs. `ended`: the latest `LastRun`. `next`: "
-    "the earliest `NextTimestamp`. Equal jobs are sorted by `name`.",
+    "What comes first. `failing`, the default: jobs that are overdue or have `Missing` times, and those whose last run "
+    "has failed and is not `Dismissed`. `failed`: the highest share of failures in the period. `running`, `queued`: "
+    "the most such runs. `ended`: the latest `LastRun`. `next`: the earliest `NextTimestamp`. Equal jobs are sorted "
+    "by `name`.",
 )
 OFFSET: Final = parameters.integer("offset", 0, 1_000_000, 0, 0, "How many jobs to skip.")
 LIMIT: Final = parameters.integer("limit", 1, 50, 20, 20, "Maximum number of jobs.")
@@ -93,6 +94,7 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     `Schedule` is present if there is exactly one. It is `Shortened`, and lacks its overrides.
     `NextTimestamp` is when the first of all schedules is due, except paused ones.
     `Lane` has at most 80 marks, by their start. Those of one kind merge if a sixtieth of the axis does not part them.
+    `Dismissed`: `LastRun` has failed, and an operator has dismissed that, or has given up its time by deleting it.
     """
 
     name: str
@@ -111,6 +113,8 @@ class OverviewJobJson(msgspec.Struct, frozen=True, rename="pascal"):
     next_timestamp: int | None
     lane: Sequence[Mark] | None
     unstarted: int
+    missing: MissingWork | None
+    dismissed: bool
 
 
 @schema_name("Overview")
@@ -148,6 +152,8 @@ _EXAMPLE_JOB: Final = OverviewJobJson(
     next_timestamp=examples.SCHEDULE.next_execution_timestamp,
     lane=[Mark(MarkKind.SUCCEEDED, examples.AT, examples.AT + 900, 1, examples.ID)],
     unstarted=0,
+    missing=None,
+    dismissed=False,
 )
 _EXAMPLE: Final = OverviewJson(
     total=1,
@@ -270,6 +276,8 @@ def _job_json(row: JobRow, past: JobPast | None, viewer: Rights, axis: Axis) -> 
         schedule=None if schedule is None else without_overrides(schedule),
         next_timestamp=row.next_due,
         lane=None if past is None else lane_of(axis, [*past.marks, *row.marks]),
+        missing=row.missing,
+        dismissed=row.is_dismissed,
     )
 
 

@@ -10,7 +10,7 @@ Read `reader` first. It answers the simple queries itself, and passes the others
 - `unresolved` lists the failures that nobody has dealt with. `last_successes` tells it which schedules have recovered.
 - `skips` lists the times that schedules have skipped.
 - `overview` reports on all jobs at once, and `groups` on the items of a group.
-- `last_runs` and `lanes` give the dashboard's overview each job's last run, and its runs on a time axis.
+- `last_runs`, `lanes` and `skip_marks` give the overview each job's last run, and its runs and skips on a time axis.
 - `retries` selects the runs to repeat, and `superseded` finds those that would write old input over newer.
 
 The queries share four modules. `conditions` and `text_search` turn filters and a caller's rights into SQL, `triggers`

@@ -19,6 +19,7 @@ import msgspec
 from slimjobs.core.node.history.api import TOO_SLOW, HistoryTimeout
 from slimjobs.core.node.history.queries.conditions import Conditions, Scope, of_runs_in_range, visible
 from slimjobs.core.node.history.queries.last_runs import IS_VISIBLE_VERSION, OUTCOMES, own_runs
+from slimjobs.core.node.history.queries.skip_marks import SkipMarkQuery
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
 from slimjobs.eventlog.events.runs import CANCELLED, RunId, run_id_text
@@ -98,7 +99,7 @@ class LaneQuery:
         """The jobs that have too many unsuccessful runs to read."""
 
     def lanes(self) -> dict[str, list[Mark]]:
-        """The marks of the runs, by definition."""
+        """The marks of the runs and of the skipped times, by definition."""
         lanes = {name: LaneBuilder(self._axis) for name in self._names}
         if (owner := self._scope.viewer.only_owner) is not None:
             where, first, last = self._on_axis(self._axis.from_ms)
@@ -111,6 +112,9 @@ class LaneQuery:
             else:
                 self._add_successes(name, lanes[name])
         _add_runs(lanes, self._unfinished_at_end())
+        skips = SkipMarkQuery(self._tables, self._scope, self._names, self._axis, self._check_cancelled)
+        for name, mark in skips.marks():
+            lanes[name].add(mark)
         return {name: lane.marks() for name, lane in lanes.items()}
 
     def _on_axis(self, ended_from: int) -> tuple[Conditions, int, int]:

@@ -36,14 +36,24 @@ def matching(scope: Scope, selected: SkipFilter, before: int | None) -> Conditio
 
 def skips_at(tables: Tables, seqs: list[int], from_ms: int) -> list[SkipJson]:
     """The skips with these `seq` that still reach `from_ms`, newest first."""
-    where = Conditions()
-    where.add("seq > ?", min(seqs, default=LAST_SEQ))
-    add_action(where, ChangeTopic.CLUSTER, "ClockReset")
-    changes = tables.bodies(StoredChange, f"SELECT body FROM changes WHERE {where.sql}", where.parameters)
-    resets = {change.seq: change.after.to_ms for change in changes if isinstance(change.after, ClockReset)}
+    resets = clock_resets(tables, min(seqs, default=LAST_SEQ))
     skips = []
     for row in sorted(tables.at(StoredSkip, "skips", seqs), key=lambda row: -row.seq):
-        until = min([row.last, *(to_ms for seq, to_ms in resets.items() if seq > row.seq)])
+        until = valid_until(row, resets)
         if until >= max(row.first, from_ms):
             skips.append(SkipJson(row.job, schedule_id_text(row.schedule), row.first, until, row.reason))
     return skips
+
+
+def clock_resets(tables: Tables, after_seq: int) -> dict[int, int]:
+    """By the `seq` of each later reset of the clock, the time that it was set to."""
+    where = Conditions()
+    where.add("seq > ?", after_seq)
+    add_action(where, ChangeTopic.CLUSTER, "ClockReset")
+    changes = tables.bodies(StoredChange, f"SELECT body FROM changes WHERE {where.sql}", where.parameters)
+    return {change.seq: change.after.to_ms for change in changes if isinstance(change.after, ClockReset)}
+
+
+def valid_until(row: StoredSkip, resets: dict[int, int]) -> int:
+    """Where a range ends after these `clock_resets`. That may be before its first time."""
+    return min([row.last, *(to_ms for seq, to_ms in resets.items() if seq > row.seq)])

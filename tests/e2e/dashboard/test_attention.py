@@ -116,7 +116,7 @@ def test_lines_offer_their_run_and_a_dismissal(page, served):
     expect(attention.locator("code")).to_have_text([f"slimjobs schedule run showcase/{'a' * 16}"])
     attention.get_by_role("button", name="Dismiss faults of paused").click()
     page.get_by_role("dialog").get_by_role("button", name="Dismiss").click()
-    expect(page.get_by_text("The failures and missed times of paused are dismissed.")).to_be_visible()
+    expect(page.get_by_text("The failures and missing times of paused are dismissed.")).to_be_visible()
     assert served.client.request("GET", "/changes?job=paused").body[0]["Action"] == "Dismissed"
 
 

@@ -53,7 +53,7 @@ def test_failure_behind_a_success_stays_until_it_is_dismissed_with_a_reason(page
     expect(header).to_contain_text("No open faults")
     expect(lines).to_have_text([re.compile(rf"invoice birch failed .+ \(exit 1\) {ERROR}")])
     expect(page.get_by_role("link", name="All unresolved failures")).to_have_count(0)
-    press(lines, "Dismiss failures of invoice")
+    press(lines, f"Dismiss {failed}")
     page.get_by_label("Reason").fill("sent by post")
     confirm(page, "Dismiss")
     expect(header).to_contain_text(ALL_CLEAR)
@@ -62,10 +62,11 @@ def test_failure_behind_a_success_stays_until_it_is_dismissed_with_a_reason(page
 
 @pytest.mark.usefixtures("failing_requests")
 def test_failure_of_a_name_without_a_definition_can_be_dismissed(page, served):
-    run_for(served, "forgotten", "birch")
+    [failed] = run_for(served, "forgotten", "birch")
     run_for(served, "other", "acme")
     header, lines = open_overview(page, served)
-    press(lines, "Dismiss failures of forgotten")
+    press(lines, f"Dismiss {failed}")
+    page.get_by_label("What to dismiss").select_option(label="All failures and missing times of forgotten")
     press(page.get_by_role("dialog"), "Dismiss")
     expect(page.get_by_role("dialog")).to_contain_text("forgotten has no definition")
     confirm(page, "Dismiss")
@@ -93,7 +94,7 @@ def test_noisy_job_hides_no_other_and_the_card_is_small_and_accessible(page, ser
         page.set_viewport_size(size)
         assert violations(page) == []
         assert overflowing(page) == []
-    press(lines, "Dismiss failures of invoice")
+    lines.get_by_role("button", name="Dismiss").first.click()
     assert violations(page) == []
     confirm(page, "Close")
 

@@ -18,6 +18,7 @@ const SIGNS = {
   Succeeded: { tone: "good", path: "M4 7.3l2.1 2.1L10 4.8" },
   Failed: { tone: "bad", path: "M4.3 4.3l5.4 5.4m0-5.4L4.3 9.7" },
   Skipped: { tone: "neutral", path: "M4.3 7h5.4" },
+  MadeUp: { tone: "good", path: "M4.3 7h5.4M7 4.3v5.4" },
   Late: { tone: "waiting", path: "M6.2 3.6v4.2h4" },
   Unfinished: { tone: "busy", path: "M5.2 4.2v5.6L9.8 7z" },
   Cancelled: { tone: "neutral", path: "M4.3 9.7l5.4-5.4" },

@@ -4,7 +4,7 @@
 // The node merges dense marks into a band, which is drawn as a row of strokes and cannot be mistaken for one long run.
 
 import { h, lazy, svg } from "../lib/dom.js";
-import { count, duration, shortTime } from "../lib/format.js";
+import { count, duration, number, shortTime } from "../lib/format.js";
 import { percentage, positionIn, timeTicks } from "./axes.js";
 import { SIGN_SIZE, sign } from "./due-times.js";
 
@@ -17,6 +17,8 @@ import { SIGN_SIZE, sign } from "./due-times.js";
  * @property {number} To
  * @property {number} Count how many runs or times it stands for
  * @property {string} [Id] the run, or the schedule of a skipped or coming time; a band has none
+ * @property {number} [MadeUp] how many of its skipped times have since got a successful run
+ * @property {boolean} [isDismissed] set by the page, for a job's last run if its failure is dismissed
  * @property {boolean} [isLong] set by the page, for a run that took unusually long
  * @property {boolean} [isUnstarted] set by the page, for active runs of a job none of which has started
  * @property {string} [remark] set by the page, if the mark leads to more than it stands for
@@ -56,13 +58,23 @@ const layerOf = (mark) => Object.keys(KINDS).indexOf(mark.Kind);
 export const isScheduledTime = (mark) => mark.Kind === "Coming" || mark.Kind === "Skipped";
 
 /** @param {Mark} mark */
+const isMadeUp = (mark) => mark.MadeUp === mark.Count;
+
+/** @param {Mark} mark */
+function madeUpText(mark) {
+  if (!mark.MadeUp) return "";
+  return isMadeUp(mark) ? ", made up" : `, ${number(mark.MadeUp)} of them made up`;
+}
+
+/** @param {Mark} mark */
 function describe(mark) {
   const start = shortTime(mark.From);
-  if (!mark.Id) return `${count(mark.Count, KINDS[mark.Kind].noun)} from ${start} to ${shortTime(mark.To)}`;
+  const period = `from ${start} to ${shortTime(mark.To)}`;
+  if (!mark.Id) return `${count(mark.Count, KINDS[mark.Kind].noun)} ${period}${madeUpText(mark)}`;
   if (mark.Kind === "Coming") return `Coming at ${start}`;
-  if (mark.Kind === "Skipped") return `Skipped at ${start}`;
+  if (mark.Kind === "Skipped") return `Skipped at ${start}${madeUpText(mark)}`;
   if (mark.Kind === "Running") return `${mark.isUnstarted ? "Not started" : "Running"} since ${start}`;
-  return `${mark.Kind} after ${duration(mark.To - mark.From)}, started at ${start}`;
+  return `${mark.Kind} after ${duration(mark.To - mark.From)}, started at ${start}${mark.isDismissed ? ", dismissed" : ""}`;
 }
 
 /**
@@ -76,11 +88,12 @@ const at = (position, ...shapes) => svg("svg", { x: percentage(position) }, shap
 /**
  * The sign of a kind, centred on the origin. A success has none.
  *
- * @param {Kind | "Unstarted"} kind
+ * @param {Kind | "Unstarted" | "MadeUp"} kind
  */
 function signOf(kind) {
   if (kind === "Coming") return svg("circle", { class: "coming", r: 3 });
-  const name = kind === "Unstarted" ? "Late" : KINDS[kind].sign; // a clock
+  const shown = kind === "Unstarted" ? "Late" : kind; // a clock
+  const name = shown === "Late" || shown === "MadeUp" ? shown : KINDS[shown].sign;
   return name && svg("g", { transform: `translate(0 ${-SIGN_SIZE / 2})` }, sign(name, -SIGN_SIZE / 2));
 }
 
@@ -97,7 +110,18 @@ const bar = (x, width) => svg("rect", { class: "mark", x, y: -BAR_HEIGHT / 2, wi
 const band = (x1, x2) => svg("line", { class: "band", x1, x2 });
 
 /** @param {Mark} mark */
-const toneOf = (mark) => (mark.isLong || mark.isUnstarted ? "waiting" : KINDS[mark.Kind].tone);
+function toneOf(mark) {
+  if (isMadeUp(mark)) return "good";
+  if (mark.isDismissed) return "neutral";
+  return mark.isLong || mark.isUnstarted ? "waiting" : KINDS[mark.Kind].tone;
+}
+
+/** @param {Mark} mark */
+function signKindOf(mark) {
+  if (isMadeUp(mark)) return "MadeUp";
+  if (mark.isDismissed) return "Cancelled";
+  return mark.isUnstarted ? "Unstarted" : mark.Kind;
+}
 
 /**
  * A band has a sign at its first and its last time. A single run has it at its end.
@@ -111,7 +135,7 @@ function shapesOf(axis, mark) {
   const ends = { x1: percentage(left), x2: percentage(right) };
   const reach = [svg("line", { class: "reach", ...ends }), at(left, svg("rect", { class: "reach", ...REACH }))];
   const stub = !isScheduledTime(mark) && right - left < THIN && at(left, bar(0, MIN_BAR_WIDTH));
-  const kind = mark.isUnstarted ? "Unstarted" : mark.Kind;
+  const kind = signKindOf(mark);
   if (mark.Id) {
     const run = !isScheduledTime(mark) && bar(ends.x1, percentage(right - left));
     return [reach, run, stub, at(right, signOf(kind))];
@@ -181,28 +205,33 @@ export function laneAxis(axis) {
   return svg("svg", { class: "lane-axis", "aria-hidden": "true" }, labels, label(present, "now", "now"));
 }
 
+/** @typedef {Kind | "Long" | "Band" | "Unstarted" | "MadeUp"} Sample */
+
 /**
  * The entries of the legend, each with a test for the marks that it explains.
  *
- * @type {[string, Kind | "Long" | "Band" | "Unstarted", (mark: Mark) => unknown][]}
+ * @type {[string, Sample, (mark: Mark) => unknown][]}
  */
 const LEGEND = [
   ["Succeeded", "Succeeded", (mark) => mark.Kind === "Succeeded"],
   ["Many runs", "Band", (mark) => !mark.Id && mark.Kind === "Succeeded"],
   ["Unusually long", "Long", (mark) => mark.isLong],
-  ["Failed", "Failed", (mark) => mark.Kind === "Failed"],
+  ["Failed", "Failed", (mark) => mark.Kind === "Failed" && !mark.isDismissed],
+  ["Dismissed", "Cancelled", (mark) => mark.isDismissed],
   ["Cancelled", "Cancelled", (mark) => mark.Kind === "Cancelled"],
-  ["Skipped", "Skipped", (mark) => mark.Kind === "Skipped"],
+  ["Skipped", "Skipped", (mark) => mark.Kind === "Skipped" && !isMadeUp(mark)],
+  ["Skipped, made up", "MadeUp", isMadeUp],
   ["Running", "Running", (mark) => mark.Kind === "Running" && !mark.isUnstarted],
   ["Not started", "Unstarted", (mark) => mark.isUnstarted],
   ["Coming up", "Coming", (mark) => mark.Kind === "Coming"],
 ];
 
-/** @param {Kind | "Long" | "Band" | "Unstarted"} name */
+/** @param {Sample} name */
 function sample(name) {
   if (name === "Succeeded") return svg("g", { class: "good" }, bar(0, 4));
   if (name === "Band") return svg("g", { class: "good" }, band(-7, 7));
   if (name === "Unstarted") return svg("g", { class: "waiting" }, signOf(name));
+  if (name === "MadeUp") return signOf(name);
   if (name === "Long") return svg("g", { class: "waiting" }, bar(-7, 14));
   return svg("g", { class: KINDS[name].tone }, signOf(name));
 }

@@ -10,6 +10,7 @@ import { inputOf } from "../parts/parameters.js";
 import { perform, warn } from "../parts/toasts.js";
 import { button, runLink, scheduleLink, select } from "../parts/widgets.js";
 import { field, fieldRow, input, openDialog } from "./dialog.js";
+import { openScheduleDismissal } from "./dismissals.js";
 import { openEditSchedule, subjectOf } from "./edit-schedule.js";
 import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
 import { timesFields } from "./schedule-times.js";
@@ -36,7 +37,7 @@ export function openAddSchedule(jobs) {
     field(
       "Allowed lateness",
       input("StartingDeadlineSeconds", { inputmode: "numeric" }),
-      "Seconds that a run may be triggered late.",
+      "Seconds that a run may be triggered late. A job's CatchUpSeconds may allow more.",
     ),
   );
   const inputFields = ({ Definition }) => h("div", { class: "contents" }, overrideFields(Definition, { more }));
@@ -70,12 +71,13 @@ function openRunNow(schedule) {
   openDialog(
     { title: `Run ${subjectOf(schedule)} now?`, action: "Run now", submit: () => triggerRun(schedule) },
     h("p", null, "This starts an extra run", ownInput && [" with ", ownInput], ". It belongs to no scheduled time."),
+    h("p", null, "If it succeeds, earlier missing times no longer count, unless the job has CatchUpSeconds."),
     h("p", null, `The schedule stays as it is: ${describeSchedule(schedule)}.`),
   );
 }
 
 /** The buttons for one schedule. Only its source can remove a declared one, and only internal callers can pause it. */
-export function scheduleButtons(schedule, kind) {
+export function scheduleButtons(schedule, kind, mayHaveFaults = schedule.OwedSince > 0) {
   const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
   if (!mayUse("operate")) return [];
   const path = `job-schedules/${job}/${id}`;
@@ -96,11 +98,13 @@ export function scheduleButtons(schedule, kind) {
     openDialog(
       { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
       h("p", null, `${subject}: ${describeSchedule(schedule)}. Its past runs stay in the history.`),
+      h("p", null, "Any times that it is missing are given up."),
     );
   const named = (text, click, key) =>
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${subject}` });
   return [
     named("Run now", () => openRunNow(schedule)),
+    may("operate") && mayHaveFaults && named("Dismiss", () => openScheduleDismissal(schedule)),
     may("operate") && named("Edit", edit),
     (source === "Api" || may("operate")) && named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
     source === "Api" && named("Remove", remove),

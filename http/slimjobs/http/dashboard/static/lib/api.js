@@ -137,6 +137,10 @@ export async function getPage(path, query) {
   return { items: await bodyOf(response), next: next && decodeURIComponent(next), gaps: gapsOf(response) };
 }
 
+export const lacksRoute = (error) =>
+  error.status === 405 || (error.status === 404 && error.message.includes("path does not exist"));
+export const lacksParameter = (error) => error.status === 400 && error.message.includes("unknown parameter '");
+
 const OLDER_NODE =
   "An older node has responded, which cannot show this. That is normal during an upgrade, and the page keeps trying.";
 
@@ -147,9 +151,7 @@ const OLDER_NODE =
  * @returns {never}
  */
 function explainOlderNode(error) {
-  const lacksRoute = error.status === 405 || (error.status === 404 && error.message.includes("path does not exist"));
-  const lacksParameter = error.status === 400 && error.message.includes("unknown parameter '");
-  throw lacksRoute || lacksParameter ? new ApiError(503, OLDER_NODE) : error;
+  throw lacksRoute(error) || lacksParameter(error) ? new ApiError(503, OLDER_NODE) : error;
 }
 
 /** `getJson` and `getPage` for a route or a parameter that older nodes lack. */

@@ -34,6 +34,7 @@ export const isGroup = ({ GroupOf }) => GroupOf?.length > 0;
 export function definitionFacts(definition) {
   const { Resources: resources, AllowedOverrides: allowed } = definition;
   const ttl = seconds(definition.TtlSecondsAfterFinished);
+  const catchUp = seconds(definition.CatchUpSeconds);
   return [
     facts([
       ["Command", command([...definition.Command, ...definition.Args], 4000)],
@@ -55,6 +56,7 @@ export function definitionFacts(definition) {
       ["Requeue", definition.Requeue && requeueText(definition.Requeue)],
       ["Same key", definition.ReplaceQueued && "replaces the queued run"],
       ["Deadline", seconds(definition.ActiveDeadlineSeconds)],
+      ["Catches up", catchUp && `every time counts; skipped ones are made up within ${catchUp}`],
       ["Overdue after", seconds(definition.ExpectSuccessSeconds)],
       ["Expires after", ttl && `${ttl}; the history and any stored output stay`],
       ["Output stored", definition.StoreOutputDays != null && count(definition.StoreOutputDays, "day")],

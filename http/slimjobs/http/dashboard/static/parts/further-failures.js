@@ -3,7 +3,7 @@
 //
 // The node decides which failures are unresolved. `slimjobs status` chooses among them as this file does.
 
-import { openDismissal } from "../dialogs/queues.js";
+import { openRunDismissal } from "../dialogs/dismissals.js";
 import { retryRun } from "../dialogs/runs.js";
 import { getNewPage } from "../lib/api.js";
 import { causeText } from "../lib/causes.js";
@@ -87,7 +87,7 @@ export function failureLine(run) {
     h("span", { class: "quiet", "data-tip": WHY_LISTED }, "Not retried"),
     may("operate") && [
       smallButton("Retry", `Retry ${run.Id}`, () => retryRun(run, false)),
-      smallButton("Dismiss", `Dismiss failures of ${run.Job}`, () => openDismissal({ Name: run.Job })),
+      smallButton("Dismiss", `Dismiss ${run.Id}`, () => openRunDismissal(run)),
     ],
   );
 }

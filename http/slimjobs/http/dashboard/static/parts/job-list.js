@@ -12,6 +12,7 @@ import { absence } from "./absence.js";
 import { withLinks } from "./description.js";
 import { MAX_SEARCH_LENGTH, ORDERS, PAGE_SIZE, choiceInUrl } from "./job-rows.js";
 import { DEFAULT_JOB, jobBadges } from "./jobs.js";
+import { missingOutcome, missingText } from "./missing-work.js";
 import { changeQuery, pageButtons } from "./paging.js";
 import { ACTIVE, WITHOUT_ATTEMPT } from "./runs.js";
 import {
@@ -60,7 +61,7 @@ const ownName = (job) => (job.Name === DEFAULT_JOB ? null : job.Name);
 const schedulesUrl = (job) => `#schedules${queryString({ job: ownName(job) })}`;
 
 /**
- * The second line of a cell. It is cut at the cell's edge, so its tooltip has all of it.
+ * The second line of a cell. It may be cut at the cell's edge, so its tooltip has all of it.
  *
  * @param {string} name its class
  * @param {unknown} content
@@ -127,14 +128,27 @@ function lastRunText(job) {
   return joined([outcome, usual], ", ").join("");
 }
 
+/**
+ * Whether a missing time stands for the job. Only a later failure says more.
+ *
+ * @param {Job} job
+ */
+function showsMissing({ Missing: missing, LastRun: run, Dismissed: isDismissed }) {
+  if (!missing) return false;
+  return run?.Status !== "Failed" || isDismissed || run.FinishTimestamp < missing.ScheduledTimestamp;
+}
+
 /** @param {Job} job */
 function lastRunCell(job) {
-  const run = job.LastRun;
+  const { LastRun: run, Missing: missing } = job;
+  if (showsMissing(job)) return [h("div", null, missingOutcome(missing)), secondLine("", missingText(missing))];
   // An external viewer does not see the runs from a time when the job was private.
   if (!run) return !isExternal() && quiet("None yet");
-  const text = lastRunText(job);
+  const hasOtherTimes = missing?.Times > 1 || missing?.Schedules > 1;
+  const text = joined([lastRunText(job), hasOtherTimes && missingText(missing)], "; ").join("");
+  const word = status(job.Dismissed ? "Dismissed" : run.Status);
   return [
-    h("div", null, link(runUrl(run.Job, run.Id), status(run.Status)), " ", quiet(ago(run.FinishTimestamp))),
+    h("div", null, link(runUrl(run.Job, run.Id), word), " ", quiet(ago(run.FinishTimestamp))),
     tookLong(job) ? secondLine("waiting", [icon("warning"), text]) : secondLine("", text),
   ];
 }
@@ -173,6 +187,7 @@ function marksOf(job) {
   return marks.map((mark) => ({
     ...mark,
     isUnstarted: mark.Kind === "Running" && job.Unstarted > 0 && job.Unstarted === job.Occupied,
+    isDismissed: job.Dismissed && mark.Id === job.LastRun?.Id,
     isLong: tookLong(job) && mark.Id === job.LastRun.Id,
     remark: remarkOf(job, mark),
   }));

@@ -1,16 +1,17 @@
 // What needs an operator's attention, the most serious first: `GET /attention`, lost nodes, and further failures.
 
-import { openDismissal, removeLimit, resume, resumePool } from "../dialogs/queues.js";
-import { ApiError, getNewJson, InterruptedError, send } from "../lib/api.js";
+import { openJobDismissal, openRunDismissal, openScheduleDismissal } from "../dialogs/dismissals.js";
+import { removeLimit, resume, resumePool } from "../dialogs/queues.js";
+import { ApiError, getJson, getNewJson, InterruptedError, lacksParameter, send } from "../lib/api.js";
 import { h, lazy } from "../lib/dom.js";
-import { DAY, now, number } from "../lib/format.js";
+import { DAY, MINUTE, now, number } from "../lib/format.js";
 import { isExternal, isUnreachable, may, refresh, service } from "../lib/service.js";
 import { Source } from "../lib/source.js";
-import { changesUrl, currentUrl, runUrl, runsUrl } from "../lib/urls.js";
+import { changesUrl, currentUrl, runUrl, runsUrl, scheduleUrl } from "../lib/urls.js";
 import { errorDetail, loadErrors } from "./errors.js";
 import { allFailuresLink, failureLine, loadFurtherFailures } from "./further-failures.js";
 import { changeQuery, pageButtons, pageOf } from "./paging.js";
-import { explainRemedy, opens, opensRun, opensSchedules } from "./remedies.js";
+import { explainRemedy, opens, opensRun, opensSchedules, periodCommands } from "./remedies.js";
 import { runsWithIds } from "./run-ids.js";
 import { isDelayed } from "./runs.js";
 import { perform } from "./toasts.js";
@@ -31,11 +32,20 @@ const item = (key, tone, text, control) =>
 
 const DISMISSIBLE = ["RunFailed", "ScheduleSkipped", "WorkLate"];
 
-const dismissal = ({ Kind, Job, Timestamp }) =>
-  (DISMISSIBLE.includes(Kind) || (Kind === "SchedulePaused" && now() - Timestamp >= DAY)) &&
-  Job &&
-  may("operate") &&
-  button("Dismiss", () => openDismissal({ Name: Job }), { kind: "small", label: `Dismiss faults of ${Job}` });
+function openDismissal(entry) {
+  const { Kind, Job, Subject, Alias, error } = entry;
+  if (Kind === "RunFailed") return openRunDismissal({ Job: error?.job ?? Job, Id: Subject });
+  return isSkipOfOne(entry) ? openScheduleDismissal({ Name: Job, Id: Subject, Alias }) : openJobDismissal(Job);
+}
+
+const isSkipOfOne = (entry) => entry.Kind === "ScheduleSkipped" && entry.Job && entry.Subject && !standsForMany(entry);
+
+function dismissal(entry) {
+  const { Kind, Job, Timestamp } = entry;
+  const isDismissible = DISMISSIBLE.includes(Kind) || (Kind === "SchedulePaused" && now() - Timestamp >= DAY);
+  const options = { kind: "small", label: `Dismiss faults of ${Job}` };
+  return isDismissible && Job && may("operate") && button("Dismiss", () => openDismissal(entry), options);
+}
 
 function progressOf(run) {
   if (isDelayed(run)) return ["is due ", ago(run.NotBeforeTimestamp)];
@@ -49,7 +59,35 @@ const failingSchedules = ({ FailingSchedules, NewestFailing }) =>
   FailingSchedules > 1 &&
   ` ${number(FailingSchedules)} schedules are failing${NewestFailing ? `, the newest is ${NewestFailing}` : ""}.`;
 
-const makeUp = ({ MakeUpCommand: command }) => command && ["To make up for all of them: ", h("code", null, command)];
+/** The command for all schedules, unless this line or an earlier one has it already. */
+function makeUp(entry) {
+  const { MakeUpCommand: command, shownAbove = [] } = entry;
+  const isShown = [...shownAbove, ...periodCommands(shownRemedy(entry))].includes(command);
+  return command && !isShown && ["To make up for all of them: ", h("code", null, command)];
+}
+
+/** The part of the remedy that a line has in words. That of one schedule would mislead in a line for many. */
+function shownRemedy(entry) {
+  if (LINES.has(entry.Kind)) return entry.Remedy?.split("; to make up what is missing: ")[1] ?? "";
+  return standsForMany(entry) ? "" : entry.Remedy;
+}
+
+/** What the text and the remedy say of a job with `CatchUpSeconds`, for a line that has its own words otherwise. */
+function missingTimes(entry) {
+  const count = entry.Text?.match(/; (\d+ times? since \S+ (?:is|are) missing.*)$/)?.[1];
+  const remedy = explainRemedy(shownRemedy(entry), entry.shownAbove).text;
+  return count && [" ", count, remedy ? ["; ", remedy] : ".", " "];
+}
+
+/** Gives each entry the commands that the lines before it show. */
+function withCommandsAbove(entries) {
+  const shown = [];
+  return entries.map((entry) => {
+    const shownAbove = [...shown];
+    shown.push(...periodCommands(`${shownRemedy(entry)} ${entry.MakeUpCommand}`));
+    return { ...entry, shownAbove };
+  });
+}
 
 /** A line for several schedules leads to their list. Those of a fault owe a time, which only a role may filter by. */
 const opensAffected = (entry) =>
@@ -60,7 +98,7 @@ function failing(entry) {
   const { error, next } = entry;
   const outlook = next && [" Its ", link(runUrl(next.Job, next.Id), "next try"), " ", progressOf(next), "."];
   const failure = [owner(entry), " failed ", ago(entry.Timestamp), error && [" ", quiet(`(${error.cause})`)], "."];
-  const text = [failure, outlook, failingSchedules(entry), " ", errorDetail(error), makeUp(entry)];
+  const text = [failure, outlook, failingSchedules(entry), missingTimes(entry), " ", errorDetail(error), makeUp(entry)];
   const control = opens(runUrl(error?.job ?? entry.Job, entry.Subject), "Open failure", `Open failure of ${entry.Job}`);
   const controls = [opensAffected(entry), control, dismissal(entry)];
   return item(`failing ${entry.Job} ${entry.Subject}`, next ? "waiting" : "bad", text, controls);
@@ -68,8 +106,8 @@ function failing(entry) {
 
 function overdue(entry) {
   const text = [jobLink(entry.Job), " is overdue. A success was expected by ", time(entry.Timestamp), "."];
-  const advice = entry.MakeUpCommand && [" Several schedules need a run. ", makeUp(entry)];
-  return item(`overdue ${entry.Job}`, "bad", [text, advice], opensAffected(entry));
+  const advice = makeUp(entry) && [" Several schedules need a run. ", makeUp(entry)];
+  return item(`overdue ${entry.Job}`, "bad", [text, missingTimes(entry), advice], opensAffected(entry));
 }
 
 function notPulling({ Job }) {
@@ -122,14 +160,15 @@ const lostNode = (name) =>
 
 function plainControl(entry, remedy) {
   if (["RunStuck", "RunBlocked"].includes(entry.Kind) && entry.Subject) return opensRun(entry.Job, entry.Subject);
+  if (isSkipOfOne(entry) && !remedy.control)
+    return opens(scheduleUrl(entry.Job, entry.Subject), "Open schedule", `Open schedule of ${entry.Job}`);
   return entry.Remedy ? remedy.control : opens(changesUrl(), "Changes");
 }
 
 function plain(entry) {
-  const { Kind, Severity, Job, Text, Remedy, Subject, Nodes, SimilarCount, MakeUpCommand } = entry;
+  const { Kind, Severity, Job, Text, Subject, Nodes, SimilarCount } = entry;
   const isMany = standsForMany(entry);
-  // The remedy is that of one schedule, which would mislead in a line for many.
-  const remedy = isMany ? {} : explainRemedy(Remedy);
+  const remedy = explainRemedy(shownRemedy(entry), entry.shownAbove);
   const text = [
     Severity === "Notice" && "Notice: ",
     Job && [owner(entry), ": "],
@@ -137,11 +176,18 @@ function plain(entry) {
     Nodes.length > 0 && ` (reported by ${Nodes.join(", ")})`,
     remedy.text && ["; ", remedy.text],
     isMany && `. ${number(SimilarCount)} schedules are affected`,
-    MakeUpCommand && [isMany ? ". " : ". Several schedules need a run. ", makeUp(entry)],
+    makeUp(entry) && [isMany ? ". " : ". Several schedules need a run. ", makeUp(entry)],
   ];
   const controls = [opensAffected(entry), plainControl(entry, remedy), dismissal(entry)];
   const tone = Severity === "Fault" && Kind !== "HarmlessProblem" ? "bad" : "waiting";
   return item(`${Job} ${Subject} ${Text}`, tone, text, controls);
+}
+
+const isOutage = (entry) => entry.Kind === "Outage";
+
+/** It comes before the faults, since it explains them. */
+function outageLine({ Text: text, Timestamp: at }) {
+  return item(`outage ${at}`, "waiting", withLocalTimes(text[0].toUpperCase() + text.slice(1)));
 }
 
 /** The kinds with a line of their own, in their order. Faults of other kinds come before these. */
@@ -163,7 +209,7 @@ const line = (entry) => (LINES.get(entry.Kind) ?? plain)(entry);
 const lines = (...items) => h("ul", { class: "problems" }, items);
 
 /** Whether the entry only counts the entries of its kind that the response leaves out. */
-const isCount = (entry) => !entry.Job && entry.Kind !== "Problem" && entry.SimilarCount > 0;
+const isCount = (entry) => !entry.Job && entry.Kind !== "Problem" && !isOutage(entry) && entry.SimilarCount > 0;
 
 /** Of the entries of one kind, those that get a line, and the number of unlisted ones that no line stands for. */
 function condense(entries) {
@@ -195,11 +241,26 @@ async function withFinalFailuresFirst(entries) {
 
 const foldedPage = (rest) => pageOf(rest, FOLDED_PER_PAGE, "attentionPage");
 
+/** An older node refuses the parameter `outage`. It is then left out until this time. */
+let withoutOutageUntil = 0;
+
+async function readEntries(limit) {
+  if (now() >= withoutOutageUntil) {
+    try {
+      return await getJson("attention", { limit, outage: true });
+    } catch (error) {
+      if (!lacksParameter(error)) throw error;
+      withoutOutageUntil = now() + MINUTE;
+    }
+  }
+  return getNewJson("attention", { limit });
+}
+
 /** The entries that are open and folded. The whole list is read only if the URL asks for it. */
 async function loadEntries() {
   const { query } = currentUrl();
   const isWhole = query.attention === "all" || "attentionPage" in query;
-  const entries = await getNewJson("attention", { limit: isWhole ? null : MAX_READ });
+  const entries = await readEntries(isWhole ? null : MAX_READ);
   const ranked = entries.toSorted((one, other) => rank(one) - rank(other));
   const open = [];
   const rest = [];
@@ -279,10 +340,11 @@ export function attentionCard({ attention }) {
     lines(
       lost.map(lostNode),
       whyUnknown && item("unknown", "bad", `This list cannot be read: ${whyUnknown}`),
-      open.filter(isFault).map(line),
+      open.filter(isOutage).map(outageLine),
+      withCommandsAbove(open.filter(isFault)).map(line),
       failures.map(failureLine),
       whyNoFurther && item("no further", "waiting", `Recent failures cannot be read: ${whyNoFurther}`),
-      open.filter((entry) => !isFault(entry)).map(line),
+      open.filter((entry) => !isFault(entry) && !isOutage(entry)).map(line),
     ),
     page.total + unread > 0 && foldedLines(page, unread),
   ]);

@@ -1,14 +1,14 @@
 // Turns the `Remedy` of what needs attention into words and a button, for viewers who never open a terminal.
 //
 // "if it hangs: slimjobs cancel report/ID && slimjobs retry report/ID" becomes "if it hangs: cancel and retry it", with a
-// link to that run. A command that the dashboard has no action for is shown as it is.
+// link to that run. A command that the dashboard has no action for is shown as it is. A remedy may have several steps.
 
 import { retryRun } from "../dialogs/runs.js";
 import { runSchedule } from "../dialogs/schedules.js";
 import { h } from "../lib/dom.js";
 import { may } from "../lib/service.js";
-import { queryString, runUrl } from "../lib/urls.js";
-import { button } from "./widgets.js";
+import { queryString, runUrl, runsUrl } from "../lib/urls.js";
+import { button, joined } from "./widgets.js";
 
 /**
  * A link that looks like a button.
@@ -36,6 +36,7 @@ const makeUpButton = (job, click) =>
 const COMMANDS = [
   [/^slimjobs show (?:(\S+)\/)?(\w+)$/, "open it", opensRun],
   [/^slimjobs cancel (\S+)\/(\w+) && slimjobs retry \S+$/, "cancel and retry it", opensRun],
+  [/^slimjobs list (\S+)$/, "", (job) => opens(runsUrl({ job }), "Open runs", `Open runs of ${job}`)],
   [/^slimjobs schedule list(?: (\S+))?$/, "see the schedules", (job) => opensSchedules({ job })],
   [
     /^slimjobs retry (\S+)\/(\w+)$/,
@@ -43,24 +44,44 @@ const COMMANDS = [
     (job, id) => makeUpButton(job, () => retryRun({ Job: job, Id: id }, false)),
   ],
   [
-    /^slimjobs schedule run (\S+)\/(\w+) --for (\S+)$/,
+    /^slimjobs schedule run (\S+)\/(\w+) --for (\d\S+)$/,
     "make up for it",
     (job, id, at) => makeUpButton(job, () => runSchedule({ Name: job, Id: id }, Date.parse(at))),
   ],
 ];
 
 /**
+ * The commands that make up for a period. Several faults of a job often have the same one.
+ *
+ * @param {string} text
+ */
+export const periodCommands = (text) => text.match(/slimjobs schedule run --from \S+ --to \S+ [^\s;]+/g) ?? [];
+
+/**
+ * @param {string} step
+ * @param {string[]} shownAbove
+ * @returns {{text: unknown, control?: unknown}}
+ */
+function explainStep(step, shownAbove) {
+  const [, advice, command] = step.match(/^(|.*: )((?:slimjobs|\(for run in) .*)$/) ?? [];
+  if (!command) return { text: step };
+  for (const [pattern, words, controlOf] of COMMANDS) {
+    const groups = command.match(pattern)?.slice(1);
+    if (groups) return { text: advice && `${advice}${words}`.replace(/: $/, ""), control: controlOf(...groups) };
+  }
+  const lead = advice || (periodCommands(command).length > 0 && "to make up what is missing: ");
+  return { text: [lead, shownAbove.includes(command) ? "the command above" : h("code", null, command)] };
+}
+
+/**
  * The text is empty if the control says it all.
  *
  * @param {string} remedy
+ * @param {string[]} shownAbove commands that earlier lines have
  * @returns {{text: unknown, control?: unknown}}
  */
-export function explainRemedy(remedy) {
-  const [, advice, command] = remedy.match(/^(|.*: )((?:slimjobs|\(for run in) .*)$/) ?? [];
-  if (!command) return { text: remedy };
-  for (const [pattern, words, controlOf] of COMMANDS) {
-    const groups = command.match(pattern)?.slice(1);
-    if (groups) return { text: advice && `${advice}${words}`, control: controlOf(...groups) };
-  }
-  return { text: [advice, h("code", null, command)] };
+export function explainRemedy(remedy, shownAbove = []) {
+  const steps = remedy.split(/; (?=[^;]*: slimjobs )/).map((step) => explainStep(step, shownAbove));
+  const texts = steps.map((step) => step.text).filter(Boolean);
+  return { text: texts.length > 0 && joined(texts, "; "), control: steps.find((step) => step.control)?.control };
 }

@@ -47,6 +47,11 @@ function scheduleAdded({ Plan: plan, Replaces: replaces, PassedOver: passedOver 
   return passedOver ? `${sentence}. Its time at ${shortTime(passedOver)} was passed over, and has no run` : sentence;
 }
 
+function scheduleSkipped(event) {
+  const sentence = `A schedule skipped ${count(event.Count, "run")}${why(event)}`;
+  return event.Waiting ? `${sentence}. The service will make up ${count(event.Waiting, "time")}` : sentence;
+}
+
 /** Each takes an event as `GET /events` has it. */
 const SENTENCES = {
   RunEnqueued: () => "The run was triggered",
@@ -79,7 +84,9 @@ const SENTENCES = {
   DefinitionRemoved: () => "The job was removed",
   JobOverdue: (event) => `The job became overdue, without a success since ${shortTime(event.NoSuccessSince)}`,
   JobRecovered: () => "The job is no longer overdue",
-  JobDismissed: (event) => `The job's failures and missed times were dismissed${because(event.Reason)}`,
+  ScheduleDismissed: (event) => `A schedule's failures and missing times were dismissed${because(event.Reason)}`,
+  RunDismissed: (event) => `The failure of the run ${event.RunId} was dismissed${because(event.Reason)}`,
+  JobDismissed: (event) => `The job's failures and missing times were dismissed${because(event.Reason)}`,
   QueuePaused: (event) => `The queue was paused${terms(event)}`,
   QueueResumed: () => "The queue was resumed",
   QueueLimitChanged: (event) =>
@@ -100,9 +107,9 @@ const SENTENCES = {
   ScheduleResumed: () => "A schedule was resumed",
   ScheduleRetimed: () => "A schedule's next run moved, after a change of the clock or of its time zone's rules",
   ScheduleFired: () => "A schedule triggered the run",
-  ScheduleSkipped: (event) => `A schedule skipped ${count(event.Count, "run")}${why(event)}`,
+  ScheduleSkipped: scheduleSkipped,
   ScheduleMadeUp: () => "The run made up for one that its schedule had skipped",
-  MakeUpGivenUp: () => "A schedule gave up starting a run that had been refused",
+  MakeUpGivenUp: (event) => `The service gave up on a schedule's waiting times, up to ${shortTime(event.Instant)}`,
 
   NotificationDelivered: (event) => `The webhook ${event.Webhook} was notified`,
   NotificationGivenUp: (event) =>

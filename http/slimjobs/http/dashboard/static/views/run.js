@@ -1,6 +1,7 @@
 // `#/NAME/ID` and `#runs/ID`: one run, also after its TTL.
 
 import { phasesChart } from "../charts/phases.js";
+import { openRunDismissal } from "../dialogs/dismissals.js";
 import { cancelRun, deleteRun, retryRun, startRun } from "../dialogs/runs.js";
 import { openTriggerLike } from "../dialogs/trigger.js";
 import { ApiError, getJson } from "../lib/api.js";
@@ -81,19 +82,25 @@ function successorButton(run) {
   return id && h("a", { class: "button primary", href: runUrl(run.Job, id) }, `Open ${name}`);
 }
 
+/** A requeued run is no failure yet, and a retry or a make-up that has succeeded leaves nothing to dismiss. */
+const isDismissible = (run) =>
+  statusOf(run) === "Failed" && !(run.Dismissal || run.RequeuedAs || run.SucceededRetry || run.MadeUpBy);
+
 function controls(run) {
   // External callers see the cause only of what an external caller did, and may retry only that.
   const canRetry = hasEnded(run) && (isExternal() ? run.LogEvents[0]?.Cause === "external" : may("operate"));
   const successor = successorButton(run);
+  const needsRetry = run.Status !== "Succeeded" && !successor && !run.Dismissal;
   const retryText = run.Progress ? "Retry failed items" : run.Retries.length ? "Retry again" : "Retry";
   return [
     mayUse("operate") && run.live && button("Delete", () => deleteRun(run)),
     mayUse("trigger") && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
+    may("operate") && isDismissible(run) && button("Dismiss", () => openRunDismissal(run)),
     mayUse("trigger") && button("Trigger with changes", () => openTriggerLike(run)),
     may("operate") && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
     canRetry &&
       !(run.Progress && run.Progress.Failed === 0) &&
-      button(retryText, () => retryRun(run, true), { kind: run.Status !== "Succeeded" && !successor && "primary" }),
+      button(retryText, () => retryRun(run, true), { kind: needsRetry && "primary" }),
     successor,
   ];
 }
@@ -136,12 +143,20 @@ function causeFirst(run, summary) {
   return cause ? [cause[0].toUpperCase() + cause.slice(1), " ", quiet(`(${(failure ?? run).Reason})`)] : null;
 }
 
+function dismissalNotice({ At: at, Caller: caller, Reason: reason }) {
+  const ending = reason ? `: ${reason}` : ".";
+  return notice("dismissal", "neutral", "It was dismissed at ", time(at), caller && ` by ${callerName(caller)}`, ending);
+}
+
+const isDismissed = (run) => statusOf(run) === "Failed" && Boolean(run.Dismissal);
+const isOpenFailure = (run) => statusOf(run) === "Failed" && !run.Dismissal;
+
 function outcomeNotice(run) {
   const event = (type) => run.Events.findLast((each) => each.Type === type);
   const [failure, deletion] = [event("RunFailed"), event("RunDeleted")];
   return [
-    failure &&
-      notice("failure", statusOf(run) === "Failed" ? "bad" : "neutral", causeFirst(run, failure) ?? failure.Detail),
+    failure && notice("failure", isOpenFailure(run) ? "bad" : "neutral", causeFirst(run, failure) ?? failure.Detail),
+    isDismissed(run) && dismissalNotice(run.Dismissal),
     run.Status === "ImagePullBackOff" && notice("image", "bad", event("ImageNotPulled")?.Detail ?? run.Reason),
     deletion &&
       notice(
@@ -236,6 +251,11 @@ const eventsTable = (run) =>
     "No events.",
   );
 
+const runStatus = (run) =>
+  isDismissed(run)
+    ? [status("Failed", "neutral"), badge("Dismissed")]
+    : status(isStopping(run) ? "Stopping" : statusOf(run));
+
 export function runView(query, job, id) {
   const source = new Source(() =>
     loadRun(id, job, source.value).catch((error) => Promise.reject(explainMissingRun(id, error))),
@@ -249,7 +269,7 @@ export function runView(query, job, id) {
     return [
       pageHeader(
         [jobLink(run.Job), quiet(" / "), h("span", { class: "id" }, run.Id)],
-        [status(isStopping(run) ? "Stopping" : statusOf(run)), successorBadge(run)],
+        [runStatus(run), successorBadge(run)],
         controls(run),
       ),
       run.live?.Why.length > 0 && whyNotice(run),

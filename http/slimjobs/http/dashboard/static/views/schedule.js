@@ -42,7 +42,7 @@ export function scheduleView(_, job, id) {
       pageHeader(
         [jobLink(job), quiet(" / "), schedule.Alias && `${schedule.Alias}: `, describeSchedule(schedule)],
         scheduleBadge(schedule),
-        scheduleButtons(schedule),
+        scheduleButtons(schedule, undefined, fires.length > 0),
       ),
       columns(card("Settings", null, settings), card("Next runs", null, nextList(source.value))),
       card("Past runs", runs({ schedule: schedule.Id }), fires.length > 0 && strip, ledgerTable(source.value)),

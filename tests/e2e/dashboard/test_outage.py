@@ -1,0 +1,215 @@
+"""What the pages say after an outage, of times that are missing, and of failures that are dismissed."""
+
+import re
+from contextlib import closing, contextmanager
+from datetime import timedelta
+
+import pytest
+from playwright.sync_api import expect
+
+from slimjobs.testing import Simulation
+from tests.e2e.dashboard.support.axe import overflowing, violations
+from tests.e2e.dashboard.support.browser import NARROW, WIDE, card, confirm, fact, press, row
+from tests.e2e.dashboard.support.outage import START, ZONE, after_outage, visit_at_its_time
+
+ONCE = {"Command": ["work"], "BackoffLimit": 0}
+WEEK_SECONDS = 604_800
+
+
+@pytest.fixture
+def timezone():
+    return ZONE
+
+
+@pytest.fixture(scope="module")
+def morning():
+    with after_outage() as simulation:
+        yield simulation
+
+
+@contextmanager
+def reports(page, *customers, **fields):
+    """A job that catches up, with a schedule at 02:00 in Paris for each customer. The page closes first."""
+    schedules = [{"Schedule": "0 2 * * *", "TimeZone": ZONE, "Args": [each]} for each in customers]
+    jobs = {"backup": ONCE, "report": ONCE | {"CatchUpSeconds": WEEK_SECONDS} | fields}
+    configuration = {"Configurations": jobs, "Schedules": {"report": schedules}}
+    with Simulation(configuration, start=START) as simulation, closing(page):
+        yield simulation
+
+
+def lines(page):
+    return card(page, "Needs attention").get_by_role("listitem")
+
+
+def state_of(page, job):
+    return row(card(page, "Jobs"), job).locator(".last-cell")
+
+
+def skip_marks(page, job):
+    marks = row(card(page, "Jobs"), job).locator("a[data-kind=Skipped]")
+    return [mark.get_attribute("aria-label") for mark in marks.all()]
+
+
+def assert_accessible(page):
+    for size in (NARROW, WIDE):
+        page.set_viewport_size(size)
+        assert violations(page) == []
+        assert overflowing(page) == []
+
+
+def test_first_screen_says_when_the_service_was_down_and_what_did_not_run(page, morning):
+    visit_at_its_time(page, morning)
+    expect(lines(page).first).to_contain_text("The service was down at least from 02:00:00 to 05:02:00")
+    expect(lines(page).first).to_contain_text("poll-orders (18)")
+    expect(card(page, "Jobs").locator("a.job")).to_contain_text(["db-dump", "renew-certificates", "clean-sessions"])
+    expect(state_of(page, "db-dump")).to_have_text("Skipped 5 h agothe run for 02:30:00 is missing")
+    expect(state_of(page, "db-dump").locator(".status")).to_have_class("status bad")
+    expect(state_of(page, "update-search-index")).to_be_in_viewport()
+    assert skip_marks(page, "poll-orders") == ["18 skipped times from 02:00:00 to 04:50:00"]
+    assert skip_marks(page, "db-dump") == ["Skipped at 02:30:00"]
+    assert skip_marks(page, "sales-report") == ["Skipped at 03:00:00, made up"]
+    expect(card(page, "Jobs").locator(".legend")).to_contain_text("Skipped, made up")
+    assert_accessible(page)
+
+
+@pytest.mark.usefixtures("failing_requests")
+def test_faults_are_listed_if_an_older_node_refuses_to_list_the_outage(page, morning):
+    refusal = {"detail": "The request is invalid: unknown parameter 'outage'"}
+    page.route(re.compile("outage=true"), lambda route: route.fulfill(status=400, json=refusal))
+    visit_at_its_time(page, morning)
+    expect(lines(page).locator("a.job")).to_have_text(["db-dump", "renew-certificates"])
+    expect(lines(page)).to_have_count(2)
+
+
+def test_job_that_catches_up_is_not_green_while_days_are_missing(page):
+    with reports(page, "acme", "birch") as simulation:
+        simulation.job("report", exit_codes=[1, 1, 1, 0])
+        simulation.advance(timedelta(days=2, hours=8))
+        visit_at_its_time(page, simulation)
+        expect(card(page, "Jobs").locator("a.job")).to_have_text(["report", "backup"])
+        expect(state_of(page, "report")).to_have_text("Missing 1 d ago3 times are missing")
+        expect(lines(page).first).to_contain_text("3 times since 2030-01-07 are missing; to make up what is missing: ")
+        command = "slimjobs schedule run --from 2030-01-07 --to 2030-01-08 report"
+        expect(card(page, "Needs attention").locator("code", has_text="slimjobs")).to_have_text([command])
+        assert_accessible(page)
+
+        visit_at_its_time(page, simulation, "#/report")
+        expect(fact(card(page, "Definition"), "Catches up")).to_contain_text("within 7 d")
+
+
+def test_command_of_several_skipped_schedules_is_shown_once(page):
+    with reports(page, "acme", "birch", CatchUpSeconds=3600) as simulation:
+        simulation.outage(timedelta(days=1, hours=8))
+        visit_at_its_time(page, simulation)
+        faults = lines(page).filter(has=page.locator("a.job"))
+        expect(faults).to_contain_text(["2 times since 2030-01-07 are missing", "what is missing: the command above"])
+        expect(faults.locator("code")).to_have_text(["slimjobs schedule run --from 2030-01-07 --to 2030-01-08 report"])
+
+
+def test_each_step_of_a_remedy_is_shown_and_a_placeholder_gets_no_button(page, morning):
+    commands = [
+        "slimjobs schedule run --from 2030-01-01 --to 2030-01-02 db-dump",
+        f"slimjobs schedule run db-dump/{'a' * 16} --for TIME",
+        f"slimjobs dismiss db-dump/{'a' * 16}",
+    ]
+    remedy = "{}; for a time that it lists as unknown: {}; to give up the rest: {}".format(*commands)
+    entry = {"Kind": "ScheduleSkipped", "Severity": "Fault", "Job": "db-dump", "Subject": "a" * 16, "Nodes": []}
+    answer = [entry | {"Text": "it was skipped", "Remedy": remedy}]
+    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(json=answer))
+    visit_at_its_time(page, morning)
+    expect(lines(page).locator("code")).to_have_text(commands)
+    expect(lines(page).locator(".button, button")).to_have_text(["Open schedule", "Dismiss"])
+
+
+def test_dismissal_of_a_schedule_counts_its_waiting_times_and_spares_the_others(page):
+    with reports(page, "acme", "birch", MaxQueuedJobs=2) as simulation:
+        simulation.job("report", takes=timedelta(hours=5))
+        simulation.outage(timedelta(days=4, hours=8))
+        simulation.advance(timedelta(minutes=1))
+        visit_at_its_time(page, simulation)
+        faults = lines(page).filter(has=page.locator("a.job"))
+        expect(faults).to_contain_text(["slimjobs is making them up; wait, or see their runs"] * 2)
+        expect(state_of(page, "report")).to_contain_text("10 times are being made up")
+        press(faults.first, "Dismiss faults of report")
+        expect(page.get_by_label("What to dismiss")).to_have_value(re.compile("^job-schedules/report/"))
+        assert_accessible(page)
+        confirm(page, "Dismiss")
+        expect(page.locator(".toast")).to_contain_text("are dismissed. 4 waiting times will not be made up.")
+        expect(faults).to_have_count(1)
+        expect(state_of(page, "report")).to_contain_text("5 times are being made up")
+
+
+def test_dismissed_failure_is_grey_and_its_page_has_the_reason(page):
+    with reports(page, "acme") as simulation:
+        simulation.job("report", exit_codes=[1])
+        simulation.advance(timedelta(hours=8))
+        visit_at_its_time(page, simulation)
+        expect(card(page, "Jobs").locator("a.job")).to_have_text(["report", "backup"])
+        press(lines(page), "Dismiss faults of report")
+        page.get_by_label("Reason").fill("<b>TICKET-7</b>")
+        confirm(page, "Dismiss")
+        expect(card(page, "Jobs").locator("a.job")).to_have_text(["backup", "report"])
+        expect(state_of(page, "report")).to_contain_text("Dismissed")
+        expect(card(page, "Jobs").locator(".bad")).to_have_count(0)
+
+        state_of(page, "report").get_by_role("link").click()
+        expect(page.locator(".notice", has_text="It was dismissed at 08:00:00")).to_contain_text(": <b>TICKET-7</b>")
+        expect(page.locator(".page-header .bad, .notice.bad")).to_have_count(0)
+        expect(page.get_by_role("button", name="Dismiss", exact=True).and_(page.locator("main *"))).to_have_count(0)
+        assert_accessible(page)
+
+
+def test_one_failure_is_dismissed_on_its_page_and_the_job_only_by_choice(page):
+    with reports(page, "acme", "birch", "cedar") as simulation:
+        simulation.job("report", exit_codes=[1])
+        simulation.advance(timedelta(hours=8))
+        visit_at_its_time(page, simulation, f"#/report/{simulation.attempts[0].run_id}")
+        press(page, "Dismiss")
+        confirm(page, "Dismiss")
+        expect(page.locator(".page-header")).to_contain_text("Dismissed")
+
+        visit_at_its_time(page, simulation)
+        expect(state_of(page, "report")).to_contain_text("2 times are missing")
+        press(lines(page), "Dismiss faults of report")
+        page.get_by_label("What to dismiss").select_option(label="All failures and missing times of report")
+        expect(page.get_by_role("dialog")).to_contain_text("This job's failures")
+        confirm(page, "Dismiss")
+        expect(page.locator(".page-header")).to_contain_text("Nothing needs attention")
+
+
+@pytest.mark.usefixtures("failing_requests")
+@pytest.mark.parametrize(
+    ("status", "detail", "expected"),
+    [
+        (404, "This path does not exist.", "Nothing was dismissed: an older node has responded"),
+        (409, "That needs event level 10.", "That needs event level 10."),
+    ],
+)
+def test_job_is_not_dismissed_in_place_of_a_schedule(page, morning, status, detail, expected):
+    posted = []
+
+    def refuse(route):
+        posted.append(route.request.url)
+        route.fulfill(status=status, json={"detail": detail})
+
+    page.route(re.compile("/dismiss$"), refuse)
+    visit_at_its_time(page, morning)
+    press(page, "Dismiss faults of db-dump")
+    press(page.get_by_role("dialog"), "Dismiss")
+    expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text(expected)
+    assert len(posted) == 1
+    assert "/job-schedules/db-dump/" in posted[0]
+
+
+def test_usual_duration_is_not_cut_off(page):
+    with reports(page, "acme") as simulation:
+        simulation.job("report", takes=timedelta(minutes=6, seconds=40))
+        simulation.advance(timedelta(days=3))
+        simulation.job("report", takes=timedelta(minutes=1, seconds=35), exit_codes=[101])
+        simulation.advance(timedelta(hours=8))
+        visit_at_its_time(page, simulation)
+        text = state_of(page, "report").locator(".second-line")
+        expect(text).to_have_text("exit 101 after 1 min 35 s, usually 6 min 40 s")
+        for width in (1440, 1000, 390):
+            page.set_viewport_size({"width": width, "height": 900})
+            assert text.evaluate("(line) => line.scrollWidth <= line.clientWidth"), width

@@ -27,7 +27,7 @@ ALLOWED = {
         cancelRun deliverHook""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
         addSchedule setSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput
-        dismissJob""",
+        dismissJob dismissSchedule dismissRun""",
     "backup": "readRecords readSnapshot reportArchive backUpCluster",
     "": """forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool
         listSchedulesOfOwner""",

@@ -38,6 +38,7 @@ from .errors import (
 )
 from .results import (
     AttentionItem,
+    Dismissal,
     DryRunResult,
     FollowUpRun,
     GroupProgress,
@@ -63,6 +64,7 @@ __all__ = [
     "ClientResponse",
     "Conflict",
     "Connector",
+    "Dismissal",
     "DryRunResult",
     "FollowUpRun",
     "GroupProgress",

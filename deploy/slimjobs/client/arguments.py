@@ -181,6 +181,10 @@ def split_run(run: object) -> tuple[str | None, str]:
     return job or None, run_id
 
 
+def dismissal_body(reason: str | None) -> dict[str, object] | None:
+    return None if reason is None else {"Reason": values.to_json("reason", reason)}
+
+
 def future_time(name: str, instant: object, clock: WallClock) -> object:
     """A time for a request's body. A `timedelta` lies in the future."""
     if isinstance(instant, date) and not isinstance(instant, datetime):

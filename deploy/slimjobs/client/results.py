@@ -6,7 +6,7 @@ server does not send have their defaults. Statuses and kinds are plain strings, 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar, overload
 
@@ -44,6 +44,17 @@ class RetryCount(int):
         self = super().__new__(cls, count)
         self.skipped_retried, self.skipped_cancelled = skipped_retried, skipped_cancelled
         return self
+
+
+class Dismissal(list["AttentionItem"]):
+    """The notices that a dismissal has marked as intended. Only that of a job has any."""
+
+    dropped_times: int
+    """How many skipped times the service was still to make up (`CatchUpSeconds`). They no longer start."""
+
+    def __init__(self, intended: Iterable[AttentionItem] = (), dropped_times: int = 0) -> None:
+        super().__init__(intended)
+        self.dropped_times = dropped_times
 
 
 class _Field(Generic[_T]):

@@ -134,6 +134,9 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     `Ended`: no time is left before its `NotAfter`. `PassedOver` is a time that an edit has left without a run, until it
     is made up or the schedule is due again.
 
+    When they read a job's schedules, roles get `CatchUpOf`, the definition whose `CatchUpSeconds` applies, and
+    `UnlistedTimes`, the number of missing times that no success settles, because the service only counts them.
+
     Only `GET /jobs/schedules` has two further keys. Roles get `OwedSince`, the first time that the schedule owes and on
     which no run is working. Times that `Forbid` has skipped do not count. Roles with the right `operate` get
     `EditObstacle` if they should not send the schedule back with `PUT`.
@@ -161,6 +164,8 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     ended: bool = False
     passed_over: int | None = None
     owed_since: int | None = None
+    catch_up_of: str | None = None
+    unlisted_times: int = 0
     edit_obstacle: EditObstacle | None = None
     shortened: bool = False
 
@@ -390,6 +395,8 @@ def schedule_json(row: views.ScheduleRow, viewer: Rights, now_ms: int) -> Schedu
         not_after=plan.not_after,
         ended=_has_ended(row, now_ms),
         passed_over=row.passed_over,
+        catch_up_of=row.catch_up_of if viewer.has_role and row.catch_up_of else None,
+        unlisted_times=row.unlisted_times if viewer.has_role else 0,
         **overrides,
     )
 

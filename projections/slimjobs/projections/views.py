@@ -169,6 +169,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
 @added(4, "added_by", optional=True)
 @added(8, "alias", "shown", optional=True)
 @added(9, "last_outcome", "passed_over", optional=True)
+@added(10, "catch_up_of", "unlisted_times", optional=True)
 class ScheduleRow(msgspec.Struct, frozen=True, gc=False):
     """A schedule in a list. `next_due` is when it fires next, or would if it were not paused."""
 
@@ -187,6 +188,10 @@ class ScheduleRow(msgspec.Struct, frozen=True, gc=False):
     """As `schedules.ledger` packs it, since a list may have 10,000 rows. None if the cluster keeps none yet."""
     passed_over: int | None = None
     """The instant that an edit has passed over."""
+    catch_up_of: str = ""
+    """The definition whose `CatchUpSeconds` applies to it."""
+    unlisted_times: int = 0
+    """Its missing times that the state only counts."""
 
 
 class ScheduleList(msgspec.Struct, frozen=True, tag="ScheduleList"):

@@ -17,6 +17,8 @@ from slimjobs.core.decide.commands import (
     DeleteRun,
     Dismissed,
     DismissJob,
+    DismissRun,
+    DismissSchedule,
     EndRuns,
     IdempotencyKey,
     ItemRequest,
@@ -106,7 +108,7 @@ from slimjobs.eventlog.events.queues import (
 )
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.roles import Grant, Role
-from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan
+from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, OpenFailure, Plan
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.raft.membership import encode_membership
 from slimjobs.eventlog.raft.messages import (
@@ -367,8 +369,14 @@ REQUESTS = {
     "ShowMeasures": ShowGauges(True),
     "ShowAttention": ShowAttention(ATTENTION[:1], ATTENTION[1:], internal=True),
     "ShowAttention/holdups": ShowAttention((), (), internal=True, holdups=HOLDUPS),
+    "ShowAttention/outages": ShowAttention((), (), internal=True, with_outages=True),
     "ShowCluster": ShowCluster(),
     "DismissJob": DismissJob("fib", internal=True, repeated=True),
+    "DismissSchedule": DismissSchedule("fib", SCHEDULE, True, True, None, "OPS-142", (RUN,), OpenFailure("b" * 16, AT)),
+    "DismissRun": DismissRun(
+        "fib", RUN, True, runs=(OTHER_RUN,), schedule=SCHEDULE, instant=AT, neighbours=(OpenFailure("b" * 16, AT, AT),)
+    ),
+    "DismissRun/note": DismissRun("fib", RUN, True, note="OPS-142", last_failure=OpenFailure("b" * 16, AT)),
     "DismissJob/note": DismissJob("fib", internal=True, note="OPS-142"),
 }
 
@@ -391,6 +399,7 @@ RESULTS = {
     "Removed": Removed("node-2"),
     "DelayEnded": DelayEnded(),
     "Dismissed": Dismissed(),
+    "Dismissed/dropped": Dismissed(dropped_times=3),
     "Dismissed/intended": Dismissed(ATTENTION[:1]),
     "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),
@@ -607,6 +616,7 @@ VIEWS = {
         (FoundSchedule(SCHEDULE_ROW, AT, is_external=True),), 51, AT, ("fib",), (OwingJob("fib", 2, "slimjobs"),)
     ),
     "Status/started-by": Status((), (), started_by=(("OnFailure", ("load",)),)),
+    "ScheduleList/catch-up": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, catch_up_of="a", unlisted_times=2),)),
     "ScheduleList/added-by": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, added_by="ci"),)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
@@ -728,7 +738,7 @@ GRANT = Grant(Role.OPERATE, "ops", ("deploy-*", "smoke"))
 WITH_GRANT = (
     *("Trigger", "DeleteRun", "CancelRun", "AddSchedule", "RemoveSchedule", "PauseSchedule", "RunSchedule"),
     *("ListRuns", "ShowRun", "ListSchedules", "ListFires", "ShowStatus", "ShowMeasures", "ShowAttention"),
-    "DismissJob",
+    *("DismissJob", "DismissSchedule", "DismissRun"),
 )
 REQUESTS |= {
     **{f"{label}/grant": msgspec.structs.replace(REQUESTS[label], internal=False, grant=GRANT) for label in WITH_GRANT},

@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, RestrictionEvent
 from slimjobs.eventlog.events.roles import EXTERNAL, CarriesRights, Grant, Privileged, Rights
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleId
+from slimjobs.eventlog.events.schedules import BackupExpected, OpenFailure, Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup
 from slimjobs.projections.views import Restriction, ScheduleRow
 
@@ -371,6 +371,41 @@ class DismissJob(CarriesRights, Command, frozen=True, tag="DismissJob"):
     note: str = ""
 
 
+@added(10, name="dismissing a schedule")
+class DismissSchedule(CarriesRights, Command, frozen=True, tag="DismissSchedule"):
+    """Settle the failures of one schedule, and the times that it owes. The history has given the runs."""
+
+    job: str
+    schedule: ScheduleId
+    internal: bool
+    repeated: bool = False
+    grant: Grant | None = None
+    note: str = ""
+    runs: tuple[RunId, ...] = ()
+    """Its latest failed runs."""
+    last_failure: OpenFailure | None = None
+    """The job's latest unresolved failure of other work."""
+
+
+@added(10, name="dismissing a run")
+class DismissRun(CarriesRights, Command, frozen=True, tag="DismissRun"):
+    """Settle one failure and its time, as the history has them. A second copy covers no later failure."""
+
+    job: str
+    run: RunId
+    internal: bool
+    grant: Grant | None = None
+    note: str = ""
+    runs: tuple[RunId, ...] = ()
+    """The other failed runs of the same work."""
+    last_failure: OpenFailure | None = None
+    """The job's latest unresolved failure of other work."""
+    schedule: ScheduleId | None = None
+    instant: int | None = None
+    neighbours: tuple[OpenFailure, ...] = ()
+    """The schedule's unresolved failures for the nearest earlier and later time."""
+
+
 @added(2, name="reporting the progress of an archive")
 class UpdateArchive(Privileged, Command, frozen=True, tag="UpdateArchive"):
     """Record the progress of an archive, or forget it, as this event does. Repeating it is harmless."""
@@ -457,11 +492,14 @@ class QueueRestricted(Result, frozen=True, tag="QueueRestricted"):
 
 @added(6)
 @added(7, "intended", optional=True)
+@added(10, "dropped_times", optional=True)
 class Dismissed(Result, frozen=True, tag="Dismissed"):
-    """The job's failures and owed times are settled."""
+    """The failures and owed times are settled."""
 
     intended: tuple[AttentionEntry, ...] = ()
     """The notices that this dismissal has marked as intended."""
+    dropped_times: int = 0
+    """How many times the leader was still to make up."""
 
 
 class Restored(Result, frozen=True, tag="Restored"):

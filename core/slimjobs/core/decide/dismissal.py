@@ -1,23 +1,33 @@
-"""Decides an operator's request to settle a job's failures and owed times, and to mark its notices as intended."""
+"""Decides an operator's request to settle the failures and owed times of a job, of one schedule or of one run.
+
+The dismissal of a job also marks its notices as intended.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from slimjobs.core.attention import AttentionEntry
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide import access
-from slimjobs.core.decide.commands import Dismissed, DismissJob
+from slimjobs.core.decide.commands import Dismissed, DismissJob, DismissRun, DismissSchedule
 from slimjobs.core.decide.decision import Decision
-from slimjobs.core.decide.errors import Forbidden, OutcomeUnknown, Refusal, UnknownQueue
+from slimjobs.core.decide.errors import Forbidden, OutcomeUnknown, Refusal, UnknownQueue, UnknownSchedule
 from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
 from slimjobs.core.decide.validation import validate_text
 from slimjobs.eventlog.events.names import is_job_name
 from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS
 from slimjobs.eventlog.events.roles import Right
-from slimjobs.eventlog.events.schedules import JobDismissed
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.schedules import JobDismissed, OpenFailure, RunDismissed, ScheduleDismissed
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work.catch_up import counts_every_time
+from slimjobs.projections.work.dismissal_folds import definition_of, unmet_times_of
+from slimjobs.projections.work.folds import schedules_of_dismissed
+from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.unmet import Cause
 
 INTENDED_LEVEL: Final = 7
 
@@ -25,7 +35,7 @@ FindNotices = Callable[[DismissJob, int], tuple[AttentionEntry, ...]]
 """Returns the notices that a dismissal at this time (Unix ms) marks as intended."""
 
 
-def validate_dismissal(command: DismissJob) -> str:
+def validate_dismissal(command: DismissJob | DismissSchedule | DismissRun) -> str:
     """What is wrong with the form of a command that another node has sent; empty if nothing is."""
     if not is_job_name(command.job):
         return "a request with an invalid job name"
@@ -35,9 +45,7 @@ def validate_dismissal(command: DismissJob) -> str:
 def decide_dismissal(state: State, command: DismissJob, find_notices: FindNotices, wall_ms: int) -> Decision | Refusal:
     """Dismiss a job. It is recorded even if the state owes nothing, since an older failure is only in the history."""
     job, caller = command.job, command.rights
-    if not caller.has_role:
-        return Forbidden("Only internal callers may dismiss a job's faults.")
-    if (forbidden := access.forbid_job(state, caller, Right.OPERATE, job)) is not None:
+    if (forbidden := _forbid(state, command)) is not None:
         return forbidden
     queue, at = state.queues.get(job), max(state.at, wall_ms)
     notices = find_notices(command, at) if state.level >= INTENDED_LEVEL else ()
@@ -52,7 +60,79 @@ def decide_dismissal(state: State, command: DismissJob, find_notices: FindNotice
     if command.repeated and dismissed_at is not None and dismissed_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
     kinds = tuple(sorted({str(each.kind) for each in notices}))
-    return Decision(Dismissed(notices), (JobDismissed(job, kinds, command.note),))
+    dropped = _count_waiting(state, schedules_of_dismissed(state, job))
+    return Decision(Dismissed(notices, dropped), (JobDismissed(job, kinds, command.note),))
+
+
+def decide_for_schedule(state: State, command: DismissSchedule) -> Decision | Refusal:
+    forbidden = _forbid(state, command)
+    if forbidden is not None:
+        return forbidden
+    schedule = state.schedules.by_id.get(command.schedule)
+    if schedule is None or schedule.job != command.job:
+        return UnknownSchedule(command.job, command.schedule)
+    if command.repeated:  # an earlier delivery may have been applied, and a second would cover the failures since
+        return OutcomeUnknown()
+    owed = state.owed.by_id.get(command.schedule, Owed())
+    outcomes = state.work.of(definition_of(state, command.job)).outcomes
+    runs = sorted({each.run for each in outcomes if each.run in command.runs or owed.unmet_of(each.run)})
+    last_failure = _failure_to_report(state, command, runs)
+    event = ScheduleDismissed(command.schedule, command.job, tuple(map(run_id_text, runs)), last_failure, command.note)
+    return Decision(Dismissed(dropped_times=_count_waiting(state, [schedule])), (event,))
+
+
+def decide_for_run(state: State, command: DismissRun) -> Decision | Refusal:
+    """A time that has had a run does not wait, so this drops no waiting time."""
+    forbidden = _forbid(state, command)
+    if forbidden is not None:
+        return forbidden
+    runs = (command.run, *command.runs)
+    event = RunDismissed(
+        run_id=run_id_text(command.run),
+        job=command.job,
+        run_ids=tuple(map(run_id_text, command.runs)),
+        schedule=command.schedule,
+        instant=command.instant,
+        last_failure=_failure_to_report(state, command, runs),
+        neighbour=_neighbour_to_list(state, command, runs),
+        note=command.note,
+    )
+    return Decision(Dismissed(), (event,))
+
+
+def _forbid(state: State, command: DismissJob | DismissSchedule | DismissRun) -> Forbidden | None:
+    if not command.rights.has_role:
+        return Forbidden("Only internal callers may dismiss a job's faults.")
+    return access.forbid_job(state, command.rights, Right.OPERATE, command.job)
+
+
+def _count_waiting(state: State, schedules: Iterable[Schedule]) -> int:
+    rows = filter(None, (state.owed.by_id.get(schedule.schedule) for schedule in schedules))
+    return sum(1 for owed in rows for _ in owed.waiting())
+
+
+def _failure_to_report(
+    state: State, command: DismissSchedule | DismissRun, dismissed: Collection[RunId]
+) -> OpenFailure | None:
+    """If the job is reported with a dismissed run: the failure that this run has hidden, unless a success followed."""
+    definition = definition_of(state, command.job)
+    reported = state.work.of(definition).failure
+    other = command.last_failure
+    if reported is None or reported.run not in dismissed or other is None:
+        return None
+    return other if other.ended_at >= state.health.of(definition).last_success else None
+
+
+def _neighbour_to_list(state: State, command: DismissRun, dismissed: Collection[RunId]) -> OpenFailure | None:
+    """If 01:00 to 04:00 have failed, only these two have entries. When 04:00 is dismissed, 03:00 needs one."""
+    for schedule, _ in unmet_times_of(state, command.job, dismissed):
+        owed = state.owed.by_id[schedule.schedule]
+        first = owed.first({Cause.FAILED})
+        last = owed.failure
+        if first is not None and last is not None and not counts_every_time(state, schedule.schedule):
+            between = (each for each in command.neighbours if first.instant < (each.instant or 0) < last.instant)
+            return next(between, None)
+    return None
 
 
 def _is_known(state: State, job: str) -> bool:

@@ -223,6 +223,22 @@ _ROWS: Final = (
         is_new_work=False,
     ),
     CommandSpec(
+        commands.DismissSchedule,
+        commands.Dismissed,
+        decide=lambda command, ctx: dismissal.decide_for_schedule(ctx.state, command),
+        validate=dismissal.validate_dismissal,
+        is_repeatable=True,
+        is_new_work=False,
+    ),
+    CommandSpec(
+        commands.DismissRun,
+        commands.Dismissed,
+        decide=lambda command, ctx: dismissal.decide_for_run(ctx.state, command),
+        validate=dismissal.validate_dismissal,
+        is_repeatable=False,
+        is_new_work=False,
+    ),
+    CommandSpec(
         commands.Configure,
         commands.Configured,
         decide=lambda command, ctx: definitions.decide_configuration(

@@ -35,6 +35,7 @@ class LeftOut(enum.Enum):
     OUT_OF_BOUNDS = enum.auto()
     SKIPPED_BY_FORBID = enum.auto()
     MOVED = enum.auto()
+    DISMISSED = enum.auto()
 
 
 class DueTime(NamedTuple):

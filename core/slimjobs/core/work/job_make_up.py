@@ -14,6 +14,7 @@ from collections.abc import Generator, Iterator
 from itertools import takewhile
 from typing import Final, NamedTuple
 
+from slimjobs.core.work.dismissals import Dismissals, is_dismissal
 from slimjobs.core.work.job_plan import JobPlan, OpenTime
 from slimjobs.core.work.job_service import JobService, OrderResult, RunOrder
 from slimjobs.core.work.period import has_moved
@@ -33,7 +34,7 @@ class TimeOutcome(NamedTuple):
     new_run: str | None = None
     error: str | None = None
     left_out: str | None = None
-    """What has happened to its schedule since the plan was made: "paused", "removed" or "changed"."""
+    """What has happened to its schedule since the plan was made: "paused", "removed", "changed" or "dismissed"."""
 
 
 def make_up_job(service: JobService, plan: JobPlan) -> Iterator[tuple[OpenTime, TimeOutcome]]:
@@ -52,7 +53,9 @@ def make_up_job(service: JobService, plan: JobPlan) -> Iterator[tuple[OpenTime, 
         for old in outdated:
             instant = plan.replacements.get((old.schedule.id, old.planned.instant), old.planned.instant)
             time = renewed.pop((old.schedule.id, instant), None)
-            if time is None:
+            if time is None and news.is_dismissed(old):
+                yield old, TimeOutcome(left_out="dismissed")
+            elif time is None:
                 yield old, _outcome_after(news.changes[old.schedule.id])
             elif time.planned.needs_run:
                 waiting.append(time)
@@ -75,7 +78,7 @@ def _send(
             time = waiting.popleft()
             if news.has_started(time):
                 yield time, TimeOutcome()
-            elif time.schedule.id in news.changes:
+            elif time.schedule.id in news.changes or news.is_dismissed(time):
                 outdated.append(time)
             else:
                 batch[time.schedule.id] = time
@@ -85,6 +88,10 @@ def _send(
                 last_runs.append(result.new_run)
             if result.no_room is None:
                 time = batch.pop(order.schedule)
+                # The leader may have made the time up since the last read.
+                if result.error is not None and time.schedule.catches_up and news.has_started_since(time):
+                    yield time, TimeOutcome()
+                    continue
                 yield time.as_unknown(Doubt.FORMER_TIMES) if result.is_too_old else time, _outcome(time, result)
             no_room = no_room or result.no_room
         waiting.extendleft(reversed(batch.values()))
@@ -132,6 +139,7 @@ class _News:
         self._page_rows = min(MIN_NEW_RUNS_PAGE * plan.selected, MAX_NEW_RUNS_PAGE)
         self.changes: dict[str, Row] = {}
         """The last change of each schedule."""
+        self._dismissals = Dismissals()
         self._started: set[tuple[str, int | None]] = set()
         self._retried: set[str] = set()
 
@@ -140,7 +148,10 @@ class _News:
         changes = self._service.changes(self._since, NEW_CHANGES_PAGE)
         for change in reversed(list(takewhile(lambda row: row["Index"] > known_index, changes))):
             self._newest_index = change["Index"]
-            self.changes[change["Name"]] = change
+            if is_dismissal(change):
+                self._dismissals.add(change)
+            elif change["Kind"] == "Schedule":
+                self.changes[change["Name"]] = change
         known_run = self._newest_run
         runs = self._service.runs(self._since, self._page_rows)
         for position, run in enumerate(takewhile(lambda row: row["Id"] != known_run, runs)):
@@ -148,6 +159,13 @@ class _News:
                 self._newest_run = run["Id"]
             self._started.add((run["Schedule"], run.get("ScheduledTimestamp")))
             self._retried.add(run["RetryOf"])
+
+    def is_dismissed(self, time: OpenTime) -> bool:
+        return self._dismissals.covers(time.schedule, time.planned.instant)
+
+    def has_started_since(self, time: OpenTime) -> bool:
+        self.read()
+        return self.has_started(time)
 
     def has_started(self, time: OpenTime) -> bool:
         """Whether another request has given this time a run."""

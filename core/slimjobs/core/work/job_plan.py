@@ -18,6 +18,7 @@ from zoneinfo import ZoneInfoNotFoundError
 
 from slimjobs.core.configuration.cron import CronError
 from slimjobs.core.configuration.cron.passed_over import period_days
+from slimjobs.core.work.dismissals import Dismissals, is_dismissal
 from slimjobs.core.work.due_times import DueTime, DueTimes, LeftOut, nearest
 from slimjobs.core.work.job_service import JobService
 from slimjobs.core.work.make_up import (
@@ -30,7 +31,7 @@ from slimjobs.core.work.make_up import (
 )
 from slimjobs.core.work.period import MAX_TIMES, Period, check_size, timetable_of
 from slimjobs.core.work.pieces import PieceOutcome
-from slimjobs.core.work.schedule_past import Doubt, Recurrence, SchedulePast, Span, undo_changes
+from slimjobs.core.work.schedule_past import Doubt, Recurrence, Row, SchedulePast, Span, undo_changes
 
 MAX_OPEN_TIMES: Final = 100_000
 MAX_TIMES_OF_ONE_SCHEDULE: Final = 10_000
@@ -73,6 +74,10 @@ class JobPlan:
     """The schedules whose times this program cannot compute, each with the reason."""
     policies: set[str] = field(default_factory=set)
     """The values of `ConcurrencyPolicy` among the schedules."""
+    catching_up: int = 0
+    """The number of schedules to which `CatchUpSeconds` applies."""
+    unlisted: dict[str, int] = field(default_factory=dict)
+    """For each of them that has any, the number of missing times that the service only counts."""
     restored_at: int = 0
     since: int = 0
     """The plan has read the history from this time on."""
@@ -102,6 +107,9 @@ def plan_job(service: JobService, first: date, last: date) -> JobPlan:
     for schedule in schedules:
         due = planner.due_times(schedule)
         for time in planner.judge(schedule, due, due.in_period(period, plan.left_out)):
+            if planner.is_dismissed(time):
+                plan.left_out[LeftOut.DISMISSED] += 1
+                continue
             plan.open_times.append(time)
             check_size(len(plan.open_times), MAX_OPEN_TIMES, "times without a success")
     plan.open_times.sort(key=lambda each: each.planned.instant)
@@ -177,11 +185,16 @@ class _Planner:
         self._plan = plan
         self._keeps_successes = keeps_successes
         self._fires = lru_cache(maxsize=1)(service.fires)
+        self._owed = lru_cache(maxsize=1)(lambda schedule: set(self._fires(schedule).get("Owed", ())))
         self.runs: dict[SchedulePast, ScheduleRuns] = defaultdict(ScheduleRuns)
+        self._dismissals = Dismissals()
         self.listed = []
         for row in service.schedules():
             self.listed.append(SchedulePast(row))
             plan.policies.add(row.get("ConcurrencyPolicy", "Allow"))
+            if row.get("UnlistedTimes") and not row["Paused"]:
+                plan.unlisted[row["Id"]] = row["UnlistedTimes"]
+        plan.catching_up = sum(each.catches_up for each in self.listed)
         plan.selected = len(self.listed)
         plan.listed_at = service.listed_at()
 
@@ -190,8 +203,23 @@ class _Planner:
         plan = self._plan
         restores = self._service.restores()
         plan.restored_at = max(restores, default=0)
-        changes = self._service.changes(plan.since, PAGE_ROWS)
-        return undo_changes(self.listed, (each for each in changes if each["Index"] <= plan.listed_at), restores)
+        return undo_changes(self.listed, self._changes_of_schedules(), restores)
+
+    def _changes_of_schedules(self) -> Iterator[Row]:
+        """It notes the dismissals on its way."""
+        for change in self._service.changes(self._plan.since, PAGE_ROWS):
+            if is_dismissal(change):
+                self._dismissals.add(change)
+            elif change["Kind"] == "Schedule" and change["Index"] <= self._plan.listed_at:
+                yield change
+
+    def is_dismissed(self, time: OpenTime) -> bool:
+        schedule = time.schedule
+        instant = time.planned.instant
+        if time.planned.state is PieceOutcome.UNFINISHED:
+            return False
+        run_ends = (run.ended_at for run in self.runs[schedule].by_instant.get(instant, ()))
+        return self._dismissals.covers(schedule, instant, run_ends) and instant not in self._owed(schedule.id)
 
     def can_read(self, schedule: SchedulePast) -> bool:
         """Whether this program can compute its times. If not, the plan gets the reason."""
@@ -273,6 +301,10 @@ class _Planner:
     def _open_time(self, schedule: SchedulePast, time: DueTime, doubt: Doubt | None) -> OpenTime:
         runs = sorted(self.runs[schedule].by_instant.get(time.instant, ()))  # the newest first
         planned = plan_instant(time.instant, runs, schedule, self._service.complete_from())
+        if planned.state is PieceOutcome.CANCELLED and schedule.catches_up and self._is_owed(schedule, time.instant):
+            # A caller without a role has stopped the run. The time stays a fault, so it needs a run like a failed one.
+            runs = [run._replace(state=PieceOutcome.FAILED) for run in runs]
+            planned = plan_instant(time.instant, runs, schedule, self._service.complete_from())
         is_in_gap = planned.state is PieceOutcome.UNKNOWN and planned.run is None
         if is_in_gap and self._is_owed(schedule, time.instant):
             planned = plan_instant(time.instant, runs, schedule, complete_from=0)
@@ -289,4 +321,4 @@ class _Planner:
 
     def _is_owed(self, schedule: SchedulePast, instant: int) -> bool:
         """Whether the state knows that the time lacks a success. It cannot know what a former cluster has done."""
-        return instant > self._plan.restored_at and instant in self._fires(schedule.id).get("Owed", ())
+        return instant > self._plan.restored_at and instant in self._owed(schedule.id)

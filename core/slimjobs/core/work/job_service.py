@@ -48,7 +48,10 @@ class JobService(Protocol):
         """The index of the last record that `schedules` has reflected."""
 
     def changes(self, since: int, page_rows: int) -> Iterable[Row]:
-        """The changes of all schedules of the job from this time on. Pages are read as they are needed."""
+        """The changes of the job's schedules and its dismissals from this time on, perhaps among other changes.
+
+        Pages are read as they are needed.
+        """
 
     def runs(self, since: int, page_rows: int) -> Iterable[Row]:
         """The job's runs that had not ended before this time. Pages are read as they are needed."""

@@ -76,13 +76,14 @@ class Span(NamedTuple):
 class SchedulePast:
     """A schedule of the list, with the spans that its changes have revealed so far, newest first."""
 
-    __slots__ = ("alias", "former_ids", "id", "job", "next_due", "replaced_at", "spans")
+    __slots__ = ("alias", "catches_up", "former_ids", "id", "job", "next_due", "replaced_at", "spans")
 
     def __init__(self, row: Row, until: int = _FOREVER) -> None:
         self.id: str = row["Id"]
         self.job: str = row["Name"]
         self.alias: str | None = row.get("Alias")
         self.next_due: int = row.get("NextExecutionTimestamp", -1)
+        self.catches_up = "CatchUpOf" in row
         recurrence = Recurrence(row["Schedule"], row["TimeZone"])
         bounds = row.get("NotBefore"), row.get("NotAfter")
         self.spans = [Span(until, recurrence, bounds, row.get("ConcurrencyPolicy") == "Forbid", row["Paused"])]

@@ -23,6 +23,7 @@ from ..errors import ClientError, InvalidArgument, NotFound, RequestRefused, Ser
 from ..gaps import describe_gap, gaps_in_period
 from ..results import (
     AttentionItem,
+    Dismissal,
     DryRunResult,
     GroupProgress,
     JobRun,
@@ -371,7 +372,7 @@ class AsyncOperations(AsyncClientBase):
                         raise
             return [AttentionItem(each) for each in (await self.request("GET", "/attention")).body]
 
-    async def dismiss(self, job: str, *, reason: str | None = None) -> list[AttentionItem]:
+    async def dismiss(self, job: str, *, reason: str | None = None) -> Dismissal:
         """Settle a job's failures, and the times that its schedules owe, so that `attention` no longer lists them.
 
         No run is stopped or changed. A run that hangs, and `JobOverdue`, stay listed.
@@ -380,11 +381,23 @@ class AsyncOperations(AsyncClientBase):
 
         A `reason` needs event level 8. An older service refuses it, and dismisses nothing.
         """
-        body = None if reason is None else {"Reason": values.to_json("reason", reason)}
+        body = arguments.dismissal_body(reason)
         with self._route("dismiss a job's faults"):
             path = f"/queues/{_job_segment(job)}/dismiss"
             response = await self.request("POST", path, body, headers={"Prefer": "return=representation"})
-        return [] if response.status == 204 else [AttentionItem(each) for each in response.body["Intended"]]
+        if response.status == 204:
+            return Dismissal()
+        return Dismissal(map(AttentionItem, response.body["Intended"]), response.body.get("DroppedTimes", 0))
+
+    async def dismiss_run(self, run: RunLike, *, reason: str | None = None) -> Dismissal:
+        """Settle one failure and its scheduled time, with the failures so far of its tries, retries and make-ups.
+
+        Raises `Conflict` if the run has not failed, or below event level 10, and `ServerTooOld` before 0.10.0.
+        """
+        body = arguments.dismissal_body(reason)
+        with self._route("dismiss one run"):
+            response = await self.request("POST", f"/runs/{await self._checked_id(run)}/dismiss", body)
+        return Dismissal(dropped_times=response.body["DroppedTimes"])
 
     def events(
         self,

@@ -14,7 +14,7 @@ from typing import Unpack
 from .. import arguments, transport, values
 from ..arguments import ParameterFilter
 from ..errors import ClientError, NotFound
-from ..results import RunRef
+from ..results import Dismissal, RunRef
 from ..schedule_arguments import ScheduleOptions, explain_unknown_bounds, schedule_body, schedule_path, schedules_path
 from ..schedule_results import JobSchedule
 from ..values import Text
@@ -60,6 +60,16 @@ class AsyncScheduleOperations(AsyncClientBase):
     async def resume_schedule(self, job: str, alias: Text) -> None:
         """End the pause of a schedule, if it has one. The times that it has skipped are not made up for."""
         await self.transport.request("POST", f"{schedule_path(job, alias)}/resume", is_idempotent=True)
+
+    async def dismiss_schedule(self, job: str, alias: Text, *, reason: str | None = None) -> Dismissal:
+        """Settle the failures of one schedule, and the times that it owes. The job's other failures stay.
+
+        Raises `Conflict` below event level 10, and `ServerTooOld` for a node before 0.10.0.
+        """
+        path = f"{schedule_path(job, alias)}/dismiss"
+        with self._route("dismiss one schedule"):
+            response = await self.transport.request("POST", path, arguments.dismissal_body(reason))
+        return Dismissal(dropped_times=response.body["DroppedTimes"])
 
     async def run_schedule(
         self, job: str, alias: Text, *, make_up_for: datetime | int | None = None, key: Text | None = None

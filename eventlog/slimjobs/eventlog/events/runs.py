@@ -307,13 +307,15 @@ class RunStopping(msgspec.Struct, frozen=True, array_like=True, tag=55, gc=False
     stays_owed: bool = False  # see `RunDeleted`
 
 
-@event("RunSucceeded", archive="run warning")
+@event("RunSucceeded", archive="run warning only_own_time")
 @added(5, "warning", optional=True)
+@added(10, "only_own_time", optional=True)
 class RunSucceeded(msgspec.Struct, frozen=True, array_like=True, tag=26, gc=False):
     """The run succeeded and released its slot."""
 
     run: RunId
     warning: str = ""  # why the success is in doubt, if the end of its last attempt was not observed
+    only_own_time: bool = False  # with `CatchUpSeconds`: it settles no earlier scheduled time. The history reads this
 
 
 @event("RunFailed", archive="run reason detail requeued_as>RunIsRequeue replaced_by>RunIsReplacement stays_owed")

@@ -294,6 +294,50 @@ class JobDismissed(msgspec.Struct, frozen=True, array_like=True, tag=124, gc=Fal
     note: str = ""
 
 
+# The dismissals name runs as text. A run may have left the state long ago, so they are not among its events.
+@event_part(archive="run_id ended_at instant")
+@added(10)
+class OpenFailure(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A failure that a dismissal does not cover, and that only the history knew. It replaces the dismissed one."""
+
+    run_id: str
+    ended_at: int
+    instant: int | None = None
+    """Its scheduled time."""
+
+
+@event("ScheduleDismissed", archive="schedule job run_ids last_failure reason")
+@added(10, name="dismissing a schedule")
+class ScheduleDismissed(msgspec.Struct, frozen=True, array_like=True, tag=51, gc=False):
+    """An operator has settled the failures of one schedule, and the times that it owes. No run is changed."""
+
+    schedule: ScheduleId
+    job: str
+    run_ids: tuple[str, ...] = ()
+    """Those of its failed runs that are among the job's last outcomes."""
+    last_failure: OpenFailure | None = None
+    """The job's latest other failure since its last success. The job goes on failing with it."""
+    note: str = ""
+
+
+@event("RunDismissed", archive="run_id job run_ids schedule instant last_failure neighbour reason")
+@added(10, name="dismissing a run")
+class RunDismissed(msgspec.Struct, frozen=True, array_like=True, tag=52, gc=False):
+    """An operator has settled one failure, and its scheduled time if it has one. No run is changed."""
+
+    run_id: str
+    job: str
+    run_ids: tuple[str, ...] = ()
+    """The other failed runs of the same work: tries, retries and make-ups."""
+    schedule: ScheduleId | None = None
+    instant: int | None = None
+    last_failure: OpenFailure | None = None
+    """As in `ScheduleDismissed`."""
+    neighbour: OpenFailure | None = None
+    """Without `CatchUpSeconds`, the state lists only the first and the last failed time. This is now one of them."""
+    note: str = ""
+
+
 @event("BackupExpected", archive="node backup_at backup_index")
 class BackupExpected(msgspec.Struct, frozen=True, array_like=True, tag=47, gc=False):
     """The newest backup that any node had when the cluster was founded, by its time and index.
@@ -329,6 +373,8 @@ ScheduleEvent = (
     | ScheduleMadeUp
     | MakeUpGivenUp
     | JobDismissed
+    | ScheduleDismissed
+    | RunDismissed
     | BackupExpected
     | BackupRestored
 )

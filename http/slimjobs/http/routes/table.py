@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.http.routes.log import archives, backup, events, log_index
-from slimjobs.http.routes.queues import pools, queues
+from slimjobs.http.routes.queues import pools, queues, single_dismissals
 from slimjobs.http.routes.runs import history, job_overview, output, overview, run_actions, runs, status
 from slimjobs.http.routes.schedules import addition, schedule_preview, schedule_search, schedules
 from slimjobs.http.routes.service import attention, cluster, dashboard, identity, node, slimfaas_status
@@ -26,6 +26,7 @@ ROUTES: Final = tuple(
         run_actions,
         queues,
         pools,
+        single_dismissals,
         addition,
         schedules,
         schedule_search,

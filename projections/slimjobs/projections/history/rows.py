@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import AttemptStarted, RunBound, RunFailed, RunId
+from slimjobs.eventlog.events.runs import AttemptStarted, RunBound, RunFailed, RunId, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleId, SkipReason
 from slimjobs.projections.history.views import ChangeTopic, HistoryRunEvent, HistoryStart, HistoryStatus
 
@@ -64,6 +64,7 @@ class StoredEvent(msgspec.Struct, array_like=True, omit_defaults=True, gc=False)
     actor: Actor | None = None
 
 
+@added(10, "instead_of", optional=True)
 class StoredRun(msgspec.Struct, array_like=True, gc=False):
     """A run. `events` follow its `RunEnqueued`, whose record had the time `recorded_at`, `cause` and `actor`.
 
@@ -118,6 +119,8 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     group: RunId | None = None
     is_group: bool = False
     scheduled_date: str = ""
+    instead_of: tuple[int, ...] = ()
+    """The times from before a move whose work it has taken over (see `ScheduleFired`)."""
 
     @property
     def index(self) -> int:
@@ -169,6 +172,11 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     def failure(self) -> RunFailed | None:
         """The event with which it failed."""
         return next((each.event for each in self.events if isinstance(each.event, RunFailed)), None)
+
+    @property
+    def settles_only_own_time(self) -> bool:
+        """Whether it has succeeded under `CatchUpSeconds`."""
+        return any(type(each.event) is RunSucceeded and each.event.only_own_time for each in self.events)
 
     @property
     def failure_seq(self) -> int:
@@ -255,6 +263,7 @@ class StoredChange(msgspec.Struct, array_like=True, gc=False):
     """For the removal of a schedule: the id that an edit has given it, or `NO_SUCCESSOR`. None if that is unknown."""
 
 
+@added(10, "instead_of", optional=True)
 class StoredSkip(msgspec.Struct, array_like=True, gc=False):
     """A schedule has skipped all its times from `first` to `last`."""
 
@@ -266,6 +275,8 @@ class StoredSkip(msgspec.Struct, array_like=True, gc=False):
     last: int
     reason: SkipReason
     private: bool
+    count: int = 1
+    instead_of: tuple[int, ...] = ()
 
 
 class QueueLoad(msgspec.Struct, array_like=True):

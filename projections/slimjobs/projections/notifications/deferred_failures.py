@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 import msgspec
@@ -70,6 +70,10 @@ class DeferredFailures(dict[RunId, bytes]):
             return ()
         self.size -= ROW_BYTES + len(packed)
         return unpack_failures(packed)
+
+    def drop(self, is_dismissed: Callable[[RunFailure], bool]) -> None:
+        for run in [run for run, packed in self.items() if any(map(is_dismissed, unpack_failures(packed)))]:
+            self.add(run, [each for each in self.take(run) if not is_dismissed(each)])
 
     def rebase(self, at: int) -> None:
         """Clamp the times after a clock reset."""

@@ -1,7 +1,7 @@
 """The work that each fault has left undone. A fault is resolved only if none remains.
 
-Only a success removes work from here. In that, it differs from the owed times of `work`, which a cancellation, a
-dismissal or the removal of a schedule settles too. `undone_folds` keeps this table while a webhook has `Faults`.
+Only a success or a single dismissal removes work from here. A cancellation or the removal of a schedule settles the
+owed times of `work`, but not this. `undone_folds` keeps this table while a webhook has `Faults`.
 
 With `CatchUpSeconds`, the owed times list every failed or skipped time, so those get no entries here. A fault only
 remembers that one of them was given up.
@@ -33,7 +33,7 @@ REQUESTED_LEVEL: Final = 10
 
 
 class GivenUp(enum.StrEnum):
-    """Why a missing time of a job with `CatchUpSeconds` will get no success."""
+    """Why a missing time of a job with `CatchUpSeconds`, or work that was dismissed singly, will get no success."""
 
     CANCELLED = "Cancelled"
     DISMISSED = "Dismissed"

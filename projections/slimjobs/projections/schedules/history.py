@@ -25,6 +25,7 @@ def has_trusted_author(mapper: RowMapper, schedule: schedules.ScheduleId) -> boo
 def _fire(mapper: RowMapper, _: Located, event: schedules.ScheduleFired | schedules.ScheduleMadeUp) -> None:
     if (row := mapper.rows.runs.get(event.run)) is not None:
         row.schedule, row.instant = event.schedule, event.instant
+        row.instead_of = event.instead_of
         row.trusted = has_trusted_author(mapper, event.schedule)
 
 
@@ -66,7 +67,16 @@ def _skip(mapper: RowMapper, located: Located, event: schedules.ScheduleSkipped)
     private = known is None or known.index > index or known.private or mapper.is_job_private(event.job, index)
     mapper.rows.skips.append(
         StoredSkip(
-            seq_of(located), record.at, event.job, event.schedule, event.first, event.last, event.reason, private
+            seq=seq_of(located),
+            at=record.at,
+            job=event.job,
+            schedule=event.schedule,
+            first=event.first,
+            last=event.last,
+            reason=event.reason,
+            private=private,
+            count=event.count,
+            instead_of=event.instead_of,
         )
     )
 
@@ -79,6 +89,9 @@ RULES: Final[Rules] = {
     schedules.ScheduleFired: _fire,
     schedules.ScheduleMadeUp: _fire,
     schedules.JobDismissed: operation(ChangeTopic.QUEUE, "Dismissed", name_field="job"),
+    # Not among the changes of schedules: the make-up command of 0.9.0 takes each of those for an edit.
+    schedules.ScheduleDismissed: operation(ChangeTopic.QUEUE, "ScheduleDismissed", name_field="job"),
+    schedules.RunDismissed: operation(ChangeTopic.QUEUE, "RunDismissed", name_field="job"),
     schedules.BackupRestored: operation(ChangeTopic.CLUSTER, "Restored"),
     schedules.ScheduleRetimed: None,
     schedules.ScheduleSkipped: _skip,

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import EXTERNAL, Rights
 from slimjobs.eventlog.events.runs import run_id_text
@@ -15,6 +17,7 @@ from slimjobs.projections.schedules.ledger import ROWS_KEPT, SKIPS, LedgerOutcom
 from slimjobs.projections.schedules.tables import LATE_MS, NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Fire, FireList, FireOutcome, ScheduleList, ScheduleRow
+from slimjobs.projections.work.catch_up import window_ms
 from slimjobs.projections.work.last_outcomes import LAST_OUTCOME_LEVEL
 from slimjobs.projections.work.unmet import END_OF_TIME
 
@@ -34,7 +37,17 @@ def schedules_of(state: State, job: str, wanted: ParameterFilter = (), viewer: R
         present = version.definition
         found = (each for each in found if matches_parameters(wanted, present, present, each.plan.overrides, viewer))
     shown = shown_parameters(state, job)
-    return ScheduleList(tuple(schedule_row(each, shown, state.level) for each in found))
+    return ScheduleList(tuple(listed_row(state, each, shown) for each in found))
+
+
+def listed_row(state: State, schedule: Schedule, shown: tuple[str, ...]) -> ScheduleRow:
+    """The row in the list of a job, from which the make-up command learns about `CatchUpSeconds`."""
+    row = schedule_row(schedule, shown, state.level)
+    version = state.definition_for(schedule.job)
+    if version is None or not window_ms(state, schedule):
+        return row
+    owed = state.owed.by_id.get(schedule.schedule)
+    return replace(row, catch_up_of=version.name, unlisted_times=0 if owed is None else owed.unlisted_total)
 
 
 def filter_error(state: State, jobs: Iterable[str], wanted: ParameterFilter, viewer: Rights) -> str:

@@ -16,11 +16,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from msgspec.structs import replace
+
 from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.runs import RunSucceeded
 from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy, ScheduleId
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import State
+from slimjobs.projections.state import Run, State
 from slimjobs.projections.work.owed import Owed, SkipNotification
 from slimjobs.projections.work.unmet import Unmet
 
@@ -77,6 +80,13 @@ def settle(state: State, schedule: ScheduleId, instant: int) -> None:
         state.work.of(version.name).settle(unmet.run)  # after a move, it may be for a later time than this success
     state.owed.settle_only(schedule, instant)
     state.owed.drop_overlaps(schedule)  # from before an edit of its policy
+
+
+def marked_success(state: State, run: Run, event: RunSucceeded) -> RunSucceeded:
+    """Tells the history, which has no state, if this success settles no earlier time."""
+    schedule = state.owed.schedule_of(run.run)
+    only_own_time = has_key(state, run.job) and (schedule is None or counts_every_time(state, schedule))
+    return replace(event, only_own_time=True) if only_own_time else event
 
 
 def note_change(state: State, schedule: ScheduleId) -> None:

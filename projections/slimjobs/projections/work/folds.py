@@ -6,7 +6,7 @@ Take a dump whose run for 02:30 has failed, and whose run for 03:30 is still run
     04:10  the run for 03:30 fails                     03:30 is unmet: a dismissal does not cover later failures
 
 The events of runs, schedules and queues belong to other topics. Their folds call `run_folds`, `schedule_folds` and
-`outcome_folds`.
+`outcome_folds`. `dismissal_folds` has the dismissal of one schedule or run.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from slimjobs.eventlog.events.schedules import JobDismissed, ScheduleId
-from slimjobs.projections.notifications.undone import GivenUp
+from slimjobs.eventlog.events.schedules import JobDismissed, RunDismissed, ScheduleDismissed, ScheduleId
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.topic import SnapshotTable, Topic, in_batches, mapping_table, one_per_block
-from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, skipped_times, usual_time
+from slimjobs.projections.work import dismissal_folds, intended, last_outcomes, outage_folds, skipped_times, usual_time
 from slimjobs.projections.work.outcomes import JobOutcomes
 from slimjobs.projections.work.owed import Owed
 
@@ -32,24 +32,23 @@ OwedRow = tuple[ScheduleId, Owed]
 
 def _apply_dismissal(state: State, event: JobDismissed) -> None:
     intended.mark(state, event)  # silences the job's notices that the event names, such as a long pause
-    _dismiss_owed_times(state, event.job)
+    for schedule in schedules_of_dismissed(state, event.job):
+        dismissal_folds.drop_owed_times(state, schedule)
     _dismiss_failures(state, event.job)
 
 
-def _dismiss_owed_times(state: State, dismissed: str) -> None:
+def schedules_of_dismissed(state: State, dismissed: str) -> Iterator[Schedule]:
+    """The schedules that the dismissal of a job covers."""
     jobs = {dismissed}
     if dismissed == DEFAULT_DEFINITION:  # `Default` runs every job that has no definition of its own
         jobs |= state.schedules.by_job.keys() - state.current.keys()
     for job in jobs:
-        for schedule in state.schedules.of(job):
-            state.schedules.settle_skip(schedule)
-            with catch_up.giving_up(state, schedule, GivenUp.DISMISSED):
-                state.owed.dismiss(schedule.schedule, state.level)
+        yield from state.schedules.of(job)
 
 
 def _dismiss_failures(state: State, dismissed: str) -> None:
     """`dismissed` is the name of a definition, or one of the job names that share the definition `Default`."""
-    definition = dismissed if dismissed in state.queues else DEFAULT_DEFINITION
+    definition = dismissal_folds.definition_of(state, dismissed)
     if definition not in state.queues:
         return
 
@@ -93,7 +92,11 @@ def _in_small_blocks(rows: Iterable[OwedRow]) -> Iterator[Sequence[OwedRow]]:
 
 
 TOPIC: Final = Topic(
-    folds={JobDismissed: _apply_dismissal},
+    folds={
+        JobDismissed: _apply_dismissal,
+        ScheduleDismissed: dismissal_folds.apply_to_schedule,
+        RunDismissed: dismissal_folds.apply_to_run,
+    },
     tables=(
         last_outcomes.TABLE,
         intended.TABLE,

@@ -200,6 +200,11 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         """Stop reporting the failure and the warning of this run."""
         self._change(lambda each: replace(each, has_failed=False, warning="") if each.run == run else each)
 
+    def exchange(self, dismissed: RunId, other: RunId, ended_at: int) -> None:
+        """Report another failure in the place of a dismissed one."""
+        changes = {"run": other, "at": ended_at, "warning": "", "requeued_as": None}
+        self._change(lambda each: replace(each, **changes) if each.run == dismissed else each)
+
     def clock_jump_ms(self, at: int) -> int:
         """After a clock reset to `at`: how far the wrong clock was ahead at least, judging by the last outcome."""
         return 0 if self.ended_last is None else max(self.ended_last.at - at, 0)

@@ -277,3 +277,19 @@ def test_recovery_after_a_failure_is_named(tmp_path):
             rows, warnings = ask(f"history --failed {source}")
             assert ["NotChecked" in row for row in rows] == [False, True]
             assert "restored or recovered afterwards" in warnings
+
+
+def test_archive_has_single_dismissals(tmp_path):
+    KEY.save(tmp_path / "key")
+    with node(tmp_path / "data", {"pay": FAILING}) as served:
+        client = served.ready().client
+        client.set_schedule("pay", "acme", "@yearly")
+        scheduled = client.wait(client.run_schedule("pay", "acme"))
+        dismissed, other = (client.wait(client.trigger("pay")) for _ in range(2))
+        client.dismiss_run(dismissed, reason="one run")
+        client.dismiss_schedule("pay", "acme", reason="one schedule")
+        ask(f"archive {tmp_path}/archive --key {tmp_path}/key --url {served.url}")
+        for source in (f"--url {served.url}", f"--archive {tmp_path}/archive"):
+            rows, _ = ask(f"history --failed {source}")
+            reasons = {row["Id"]: followed(row)[1] for row in rows}
+            assert reasons == {scheduled.id: "one schedule", dismissed.id: "one run", other.id: None}

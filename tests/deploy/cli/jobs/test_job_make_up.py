@@ -59,7 +59,7 @@ def test_only_times_that_were_due_are_made_up(app, monkeypatch, token):
         "slimjobs: 7 schedules, 8 scheduled times: 6 missed, 1 failed, 1 succeeded",
         "slimjobs: left out 1 paused schedule, 1 removed schedule, 2 times before a schedule was added, "
         "2 times during a pause",
-        "slimjobs: times that were dismissed, or that an extra run has settled, are made up too",
+        "slimjobs: times that were dismissed with the whole job, or that an extra run has settled, are made up too",
         "slimjobs: 7 runs would be queued",
     ]
     assert app.states(last=9) == expected

@@ -366,5 +366,19 @@ EVENTS: tuple[Event, ...] = (
         waiting=1,
         instead_of=(AT - 120_000,),
     ),
+    runs.RunSucceeded(RUN, only_own_time=True),
+    schedules.ScheduleDismissed(SCHEDULE, "fib"),
+    schedules.ScheduleDismissed(SCHEDULE, "fib", ("a" * 16,), schedules.OpenFailure("b" * 16, AT), "OPS-142"),
+    schedules.RunDismissed("a" * 16, "fib"),
+    schedules.RunDismissed(
+        "a" * 16,
+        "fib",
+        run_ids=("c" * 16,),
+        schedule=SCHEDULE,
+        instant=AT,
+        last_failure=schedules.OpenFailure("b" * 16, AT),
+        neighbour=schedules.OpenFailure("d" * 16, AT, AT - 60_000),
+        note="OPS-142",
+    ),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""

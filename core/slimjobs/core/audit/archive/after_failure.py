@@ -37,6 +37,7 @@ from slimjobs.projections.history.views import HistoryStart
 
 _CHANGE_TYPES: Final = frozenset(
     {"JobDismissed", "ClusterFounded", "ClockReset", "DefinitionDeclared", "ScheduleAdded", "ScheduleRemoved"}
+    | {"ScheduleDismissed", "RunDismissed"}
 )
 _FIRST_SEARCH_PARTS: Final = 4
 _SEARCH_GROWTH: Final = 4

@@ -17,6 +17,7 @@ from slimjobs.core.decide.runs.finishing import IsSpared, spare_none
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import marked_success
 
 ITEMS_FAILED: Final = "ItemsFailed"
 
@@ -45,7 +46,7 @@ def _end_group(state: State, run: runs.RunId) -> tuple[Event, ...]:
         return runs.RunFailed(run, runs.CANCELLED), ended
     if failed := group.total - group.succeeded:
         return runs.RunFailed(run, ITEMS_FAILED, f"{failed} of {group.total} items did not succeed"), ended
-    return runs.RunSucceeded(run), ended
+    return marked_success(state, state.active[run], runs.RunSucceeded(run)), ended
 
 
 def _end_items(

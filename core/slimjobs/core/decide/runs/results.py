@@ -22,6 +22,7 @@ from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.record import Event
 from slimjobs.projections.runs.folds import EARLY_RESULTS_LEVEL
 from slimjobs.projections.state import Run, State
+from slimjobs.projections.work.catch_up import marked_success
 
 _RESULT_LOST: Final = "the pod was gone before its result was read, so any result that the job wrote is lost"
 
@@ -32,6 +33,7 @@ def with_result(
     state: State, run: Run, job: ObservedJob | None, progress: tuple[Event, ...], end: tuple[Event, ...]
 ) -> tuple[Event, ...]:
     """The events of one observation, with the run's result between its `progress` and its `end`, if it is due."""
+    end = tuple(marked_success(state, run, each) if type(each) is runs.RunSucceeded else each for each in end)
     if not state.versions[run.definition].definition.keep_result:
         return (*progress, *end)
     latest = next((event for event in reversed(progress) if isinstance(event, _OF_ATTEMPTS)), None)

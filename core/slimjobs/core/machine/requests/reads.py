@@ -28,8 +28,8 @@ from slimjobs.projections.runs.visibility import is_private_run
 from slimjobs.projections.schedules.listing import (
     filter_error,
     fires_of,
+    listed_row,
     owed_times,
-    schedule_row,
     schedules_of,
     shown_parameters,
 )
@@ -98,7 +98,7 @@ def list_schedules(query: queries.ListSchedules, ctx: ReadContext) -> ScheduleLi
         found = state.schedules.by_id.get(query.schedule)
         if found is None or found.job != job:
             return UnknownSchedule(job, query.schedule)
-        return ScheduleList((schedule_row(found, shown_parameters(state, job), state.level),))
+        return ScheduleList((listed_row(state, found, shown_parameters(state, job)),))
     if error := filter_error(state, (job,), query.parameters, query.rights):
         return Invalid((FieldError("", error),))
     return schedules_of(state, job, query.parameters, query.rights)

@@ -119,6 +119,10 @@ def _if_true(value: bool, _: Rights) -> bool | None:
     return value or None
 
 
+def _if_admin(value: msgspec.Struct | None, viewer: Rights) -> object:
+    return _render(value, viewer) if viewer.is_admin else None
+
+
 def _output(value: bytes, _: Rights) -> str:
     return value.decode(errors="replace")
 
@@ -151,6 +155,9 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "detail": redacted,
     "error": redacted,
     "note": lambda note, viewer: note if viewer.has_role else None,
+    "run_ids": lambda ids, viewer: list(ids) if ids and viewer.has_role else None,  # some may be private
+    "last_failure": _if_admin,
+    "neighbour": _if_admin,
     "alias": lambda alias, viewer: alias if viewer.has_role else None,
     "warning": lambda warning, viewer: warning if viewer.is_admin else None,
     "cpu_ms": lambda cpu_ms, _: None if cpu_ms is None else cpu_ms / 1000,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
+from slimjobs.core.decide.commands import DismissRun, DismissSchedule
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.runs.retries import ItemsToRetry
 from slimjobs.core.node.history.rendering import (
@@ -122,6 +123,9 @@ class HistoryQueries(HistoryLookups, Protocol):
         Raises `HistoryUnavailable` if rows that it needs may still arrive, or if the node lacks the memory.
         """
 
+    def complete_dismissal(self, command: DismissRun | DismissSchedule) -> DismissRun | DismissSchedule:
+        """The command with the failed runs that it covers, and the other failures that these have hidden."""
+
     def last_try(self, run: RunId) -> StoredRun | None:
         """The `row` of the last automatic try of a run, which may be the run itself."""
 
@@ -170,7 +174,7 @@ class HistoryQueries(HistoryLookups, Protocol):
     def job_pasts(
         self, last_ends: Mapping[str, views.LastEnd | None], axis: Axis
     ) -> views.HistoryResult[dict[str, JobPast]]:
-        """The runs of these definitions, which the caller must be allowed to see, and their last runs in full."""
+        """The lanes of these definitions, which the caller must be allowed to see, and their last runs in full."""
 
     def loads(self, at: int, job: str | None = None) -> views.HistoryResult[list[views.JobLoad]]:
         """The jobs that had queued or admitted runs at this time, by name. Raises `HistoryTooLarge`."""

@@ -12,12 +12,14 @@ from slimjobs.core.node.event_feed.cursor import OLDEST
 from slimjobs.core.node.event_feed.rendering import render_event
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.roles import Rights
+from slimjobs.eventlog.events.schedules import RunDismissed, ScheduleDismissed
 from slimjobs.projections.history.rows import StoredChange
 from slimjobs.projections.history.views import ChangeTopic
 
 _NOT_SETTINGS: Final = frozenset(
     {"Index", "At", "Cause", "Type", "Job", "Name", "Number", "Schedule", "Pool"}
     | {"NextDue", "LastFired", "PausedSince", "Unfinished", "Replaces", "PassedOver", "OwedFrom", "OwedUntil"}
+    | {"RunIds", "LastFailure", "Neighbour"}
 )
 _UNWRAPPED: Final = ("Definition.", "Plan.Overrides.", "Plan.")
 
@@ -41,7 +43,9 @@ def _fields(event: Event | None, viewer: Rights) -> dict[str, object]:
     if event is None:
         return {}
     shown = render_event(OLDEST, Record(0, "", ()), event, None, viewer=viewer)
-    document = msgspec.json.decode(msgspec.json.encode({key: shown[key] for key in shown if key not in _NOT_SETTINGS}))
+    is_dismissal = isinstance(event, RunDismissed | ScheduleDismissed)  # its change has the job's name
+    hidden = _NOT_SETTINGS - {"Schedule"} if is_dismissal else _NOT_SETTINGS
+    document = msgspec.json.decode(msgspec.json.encode({key: shown[key] for key in shown if key not in hidden}))
     fields: dict[str, object] = {}
     for path, value in leaves("", document):
         prefix = next((each for each in _UNWRAPPED if path.startswith(each)), "")

@@ -22,7 +22,13 @@ from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.record import Record, type_name
 from slimjobs.eventlog.events.roles import Rights, Role
-from slimjobs.eventlog.events.schedules import JobDismissed, SkipReason, schedule_id_text
+from slimjobs.eventlog.events.schedules import (
+    JobDismissed,
+    RunDismissed,
+    ScheduleDismissed,
+    SkipReason,
+    schedule_id_text,
+)
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.utc import utc_millis
 from slimjobs.projections.history import views
@@ -81,11 +87,15 @@ class MadeUpByJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class RunDismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The first dismissal of a job after a failure. `Reason` needs a role, and `Caller` is for administrators."""
+    """The first dismissal that covers a failure. `Reason` needs a role, and `Caller` is for administrators.
+
+    `Of` is `Run` or `Schedule`. The dismissal of a whole job does not have it.
+    """
 
     at: int
     reason: str
     caller: CallerJson | None
+    of: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -471,10 +481,11 @@ def _successor_json(row: StoredChange) -> str | msgspec.UnsetType | None:
 
 def dismissal_json(row: StoredChange | None, viewer: Rights) -> RunDismissalJson | None:
     """The change that records a dismissal, as a failed run shows it."""
-    if row is None or not isinstance(row.after, JobDismissed):
+    if row is None or not isinstance(row.after, JobDismissed | ScheduleDismissed | RunDismissed):
         return None
     caller = _caller_json(row.actor, row.cause) if viewer.is_admin else None
-    return RunDismissalJson(row.at, row.after.note if viewer.has_role else "", caller)
+    of = row.action.removesuffix("Dismissed") or msgspec.UNSET
+    return RunDismissalJson(row.at, row.after.note if viewer.has_role else "", caller, of)
 
 
 def describe_gaps(gaps: Sequence[views.HistoryGap]) -> str:

@@ -6,36 +6,71 @@ import json
 
 import click
 
+from slimjobs.client import Client, Dismissal, NotFound
 from slimjobs.deploy.cli.arguments import options
+from slimjobs.deploy.cli.arguments.confirmation import counted
 from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import print_line, with_local_times
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 
 
 @click.command()
-@click.argument("job")
+@click.argument("target", metavar="JOB[/ID]")
 @click.option("--reason", help="Why, such as a ticket's number; shown in `changes` and by `show`.")
 @options.client_options
-def dismiss(job: str, reason: str | None, url: str, as_json: bool) -> None:
+def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
     """Dismiss a job's failures, missed times and day-old notices.
 
     `slimjobs status` stops listing the failures of JOB so far, and the times that its schedules owe. Later ones are
     listed again.
 
-    Alerts stop sending the job's notices that are a day old: a run that may be a permanent worker, a paused schedule,
-    and a pause or limit with an end. Each is printed. That lasts until the worker's job succeeds, or the pause ends.
+    JOB/SCHEDULE, with an id or alias, dismisses only that schedule. JOB/RUN dismisses only that failure and its
+    scheduled time. Times that wait to be made up (`CatchUpSeconds`) are dropped, and counted.
+
+    With JOB alone, alerts also stop sending its notices that are a day old: a run that may be a permanent worker, a
+    paused schedule, and a pause or limit with an end. Each is printed. That lasts until the worker's job succeeds, or
+    the pause ends.
 
     No run is stopped or changed. A run that hangs stays listed until it ends, and an overdue job until it succeeds.
     """
-    intended = connect(url).dismiss(job, reason=reason)
-    if as_json:
-        click.echo(json.dumps({"Name": job.lower()}))
+    job, slash, name = target.partition("/")
+    if slash and (not job or not name or "/" in name):  # with an unset variable, JOB/ must not dismiss the job
+        raise CommandError(ExitCode.USAGE, printable(f"'{target}' is not JOB, JOB/SCHEDULE or JOB/RUN"))
+    job = job.lower()
+    client = connect(url)
+    if slash:
+        kind, dismissal = _dismiss_one(client, job, name, reason)
+        row = {"Name": job, kind: name, "DroppedTimes": dismissal.dropped_times}
     else:
-        print_line(f"the failures and missed times of {job.lower()} are dismissed")
-    for notice in intended:
-        line = f"marked as intended: {with_local_times(notice.text)}"
+        kind = "Job"
+        dismissal = client.dismiss(target, reason=reason)
+        row = {"Name": job}
+    if as_json:
+        click.echo(json.dumps(row))
+    elif kind == "Run":
+        print_line(f"the failure of {job}/{name} is dismissed")
+    else:
+        print_line(f"the failures and missed times of {job}{slash}{name} are dismissed")
+    notes = [f"marked as intended: {with_local_times(notice.text)}" for notice in dismissal]
+    if dismissal.dropped_times:
+        notes.append(f"dropped {counted(dismissal.dropped_times, 'waiting time')}, which slimjobs will not make up")
+    for line in notes:
         if is_for_terminal() and not as_json:
             print_line(line)
         else:
             print_stderr(f"slimjobs: {printable(line)}")
+
+
+def _dismiss_one(client: Client, job: str, name: str, reason: str | None) -> tuple[str, Dismissal]:
+    """Returns whether the name was that of a `Schedule` or a `Run`. Their ids have the same form."""
+    try:
+        return "Schedule", client.dismiss_schedule(job, name, reason=reason)
+    except NotFound:
+        if not options.RUN_ID.fullmatch(name):
+            raise
+    try:
+        return "Run", client.dismiss_run(f"{job}/{name}", reason=reason)
+    except NotFound as missing:
+        raise CommandError(ExitCode.FAILED, printable(f"'{job}' has no schedule or run {name}: {missing}")) from None

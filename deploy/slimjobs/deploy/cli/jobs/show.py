@@ -29,7 +29,7 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
     """Show a run: its status, what happened to it, and why it is waiting.
 
     The NAME of a job means its latest run. Expired and deleted runs are read from the history. On a terminal, a
-    failure names a retry or make-up that has succeeded, and the first later dismissal of its job. It ends with its last
+    failure names a retry or make-up that has succeeded, and the first dismissal that covers it. It ends with its last
     lines of output, and the commands to retry or dismiss it.
     """
     is_for_people = is_for_terminal() and not as_json

@@ -45,8 +45,11 @@ def followed_lines(run: Row) -> Iterator[str]:
         by = f" by {actor}" if (actor := actor_text(dismissal)) else ""
         reason = f": {dismissal['Reason']}" if dismissal["Reason"] else ""
         dismissed = f"dismissed at {local_time(dismissal['At'], dated=True)}{by}{reason}"
+        subject = f"the {dismissal.get('Of', 'Job').lower()} was"
         if run["DismissedWhileOpen"] is False:
-            dismissed = f"a later success ended its fault; after that, the job was {dismissed}"
+            dismissed = f"a later success ended its fault; after that, {subject} {dismissed}"
+        elif "Of" in dismissal:
+            dismissed = f"{subject} {dismissed}"
         yield dismissed
 
 

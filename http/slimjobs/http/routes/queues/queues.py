@@ -148,10 +148,14 @@ async def remove_limit(api: ApiContext, context: RequestContext, arguments: Rout
 
 @schema_name("Dismissal")
 class DismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """`Intended` has the day-old notices of the job that alerts no longer send."""
+    """`Intended` has the day-old notices of the job that alerts no longer send.
+
+    `DroppedTimes` counts the skipped times that the leader was still to make up (`CatchUpSeconds`).
+    """
 
     name: str
     intended: list[AttentionJson]
+    dropped_times: int | msgspec.UnsetType = msgspec.UNSET
 
 
 def _prefers_body(header: str) -> bool:
@@ -193,7 +197,8 @@ async def dismiss_job(api: ApiContext, context: RequestContext, arguments: Route
     if isinstance(reply.value, Dismissed):
         if arguments[PREFERS_BODY]:
             intended = [attention_json(each) for each in reply.value.intended]
-            return json_response(200, DismissalJson(arguments[JOB], intended), reply.index)
+            dropped = reply.value.dropped_times or msgspec.UNSET
+            return json_response(200, DismissalJson(arguments[JOB], intended, dropped), reply.index)
         return HttpResponse(204, b"", index=reply.index)
     return api.failure(reply, context, "The job's faults may or may not have been dismissed. Look at /attention.")
 

@@ -20,6 +20,7 @@ from slimjobs.core.node.history.queries.conditions import Scope, visible
 from slimjobs.core.node.history.queries.make_ups import make_ups_of, scheduled_times
 from slimjobs.core.node.history.queries.open_faults import DismissedFailure, open_at_dismissal
 from slimjobs.core.node.history.queries.retries import SUCCESSES_OF_PIECE
+from slimjobs.core.node.history.queries.single_dismissals import first_single_dismissals
 from slimjobs.core.node.history.store.tables import LAST_SEQ, Tables
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.roles import Rights
@@ -47,6 +48,7 @@ def after_failures(
     recovery = _last_recovery(tables, failures[0].failure_seq)
     times = scheduled_times(tables, scope, failures)
     make_ups = make_ups_of(tables, scope, failures, times)
+    singly = first_single_dismissals(tables, scope, [row.seq for row in failures])
     fields: dict[int, AfterFailure] = {}
     dismissed: list[DismissedFailure] = []
     # Changes have no index, and a run may have 1,000 tries. So an answer serves later failures while it is valid.
@@ -62,6 +64,8 @@ def after_failures(
             dismissal = _first_dismissal(tables, scope, row)
         retries[row.id] = retry
         dismissals[names] = dismissal
+        if row.seq in singly and (dismissal is None or singly[row.seq] < dismissal.seq):
+            (dismissal,) = tables.at(StoredChange, "changes", [singly[row.seq]])
         fields[row.seq] = {
             "succeeded_retry": retry,
             "dismissal": rendering.dismissal_json(dismissal, scope.viewer),

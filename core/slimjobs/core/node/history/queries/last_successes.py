@@ -4,6 +4,9 @@ Say Monday's and Tuesday's runs fail. A successful retry of Tuesday's run counts
 settles Monday too. So does a success on Wednesday, even if an edit has given the schedule a new id in between.
 
 But if somebody has asked for Monday, by a make-up or a retry, only another run for Monday settles that run's failure.
+
+With `CatchUpSeconds`, a success settles no earlier time. As in the state, the key counts as it was at that success. A
+failure then needs another run for its time, or a time that has taken it over after a move.
 """
 
 from __future__ import annotations
@@ -21,6 +24,8 @@ _SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
 _IS_BY_HAND: Final = f"+caller IN (SELECT caller FROM callers WHERE name = '{ActorKind.INTERNAL.casefold()}')"
 _IS_REQUESTED: Final = f"({_IS_BY_HAND} AND (SELECT instant FROM origins WHERE seq = runs.seq) >= 0) IS TRUE"
 """SQL for whether the row `runs` is a make-up or a retry of a scheduled time that a caller has asked for."""
+
+_SETTLES_EARLIER: Final = f"status = {_SUCCEEDED} AND runs.seq NOT IN own_time_successes"
 
 IS_SETTLED: Final = f"""(
     SELECT last_successes.seq FROM origins CROSS JOIN last_successes USING (schedule) WHERE origins.seq = runs.seq
@@ -45,10 +50,10 @@ class LastSuccesses:
         seen = visible(self._scope)
         seen.add("seq >= ?", self._first)
         own_success = f"""SELECT seq FROM runs INDEXED BY runs_by_schedule
-            WHERE schedule = form AND status = {_SUCCEEDED} AND {seen.sql} ORDER BY seq DESC LIMIT 1"""
+            WHERE schedule = form AND {_SETTLES_EARLIER} AND {seen.sql} ORDER BY seq DESC LIMIT 1"""
         repaired = f"""SELECT max(source) FROM origins INDEXED BY retries_by_schedule
             WHERE schedule = form AND source != seq
-            AND EXISTS (SELECT 1 FROM runs WHERE seq = origins.seq AND status = {_SUCCEEDED} AND {seen.sql})
+            AND EXISTS (SELECT 1 FROM runs WHERE seq = origins.seq AND {_SETTLES_EARLIER} AND {seen.sql})
             AND EXISTS (SELECT 1 FROM runs WHERE seq = source AND {seen.sql})"""
         self._tables.connection.execute(
             f"""INSERT INTO last_successes SELECT origin, (
@@ -60,14 +65,19 @@ class LastSuccesses:
             (*seen.parameters * 4, json_array(runs)),
         )
 
-    def requested_again(self, runs: list[int]) -> set[int]:
-        """The make-ups and retries among these `seq` whose time another one has taken over."""
+    def taken_over(self, runs: list[int]) -> set[int]:
+        """Those of these `seq` whose time another run has taken over, or after a move another time."""
         seen = visible(self._scope)
-        taking_over = other_runs(f"""other.schedule IN ({own_forms(seen.sql)})
+        is_requested = f"EXISTS (SELECT 1 FROM runs WHERE seq = own.seq AND {_IS_REQUESTED})"
+        taking_over = other_runs(f"""other.seq != own.seq AND other.schedule IN ({own_forms(seen.sql)})
             AND (run.seq > own.seq OR run.status = {_SUCCEEDED} AND run.ended_at >= own_run.ended_at)
-            AND EXISTS (SELECT 1 FROM runs WHERE seq = run.seq AND {_IS_BY_HAND} AND {seen.sql})""")
-        select = f"""SELECT own.seq FROM {OWN}
-            WHERE own.seq IN (SELECT seq FROM runs WHERE seq IN {EACH} AND {_IS_REQUESTED})
-            AND EXISTS (SELECT 1 FROM {taking_over})"""
-        parameters = (json_array(runs), *seen.parameters * 2)
+            AND EXISTS (SELECT 1 FROM runs WHERE seq = run.seq AND {seen.sql} AND CASE
+                WHEN {_IS_BY_HAND} AND {is_requested} THEN 1
+                ELSE (SELECT catches_up(body) FROM definitions WHERE number = runs.definition) END)""")
+        moved = f"""moved_times AS moved INDEXED BY moved_times_by_time
+            WHERE moved.instant = own.instant AND moved.schedule IN ({own_forms(seen.sql)})
+            AND (moved.seq > own.seq OR NOT {is_requested})"""
+        select = f"""SELECT own.seq FROM {OWN} WHERE own.seq IN {EACH} AND own.instant >= 0
+            AND (EXISTS (SELECT 1 FROM {taking_over}) OR EXISTS (SELECT 1 FROM {moved}))"""
+        parameters = (json_array(runs), *seen.parameters * 3)
         return {seq for (seq,) in self._tables.tuples(tuple[int], "seq", select, parameters)}

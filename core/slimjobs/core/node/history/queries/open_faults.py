@@ -1,4 +1,4 @@
-"""Tells whether a failure was still a fault when its job was dismissed, or whether a success had ended that fault.
+"""Tells whether a failure was still a fault when it was dismissed, or whether a success had ended that fault.
 
 Say a dump fails on 1 July, and succeeds on 2 July. It fails again on 26 July, and is dismissed with a ticket. That is
 the first dismissal after both failures, but it was written only for the second.
@@ -7,7 +7,8 @@ The state has forgotten both by then. So this applies the rules of `slimjobs.pro
 
     every failure         is a fault until a run of its definition succeeds that has started and ended after it
     a scheduled failure   is also a fault while its time is owed. That ends with a success of the schedule for this or a
-                          later time, with a success by hand that has the schedule's input, or with the schedule itself
+                          later time, with a success by hand that has the schedule's input, or with the schedule itself.
+                          With `CatchUpSeconds`, only a success for this time ends it, or for the time it has moved to
 
 Each search reads successes from the dismissal backwards, and serves all failures that share the dismissal.
 """
@@ -197,10 +198,14 @@ def _ended_by_later_run(successes: list[StoredRun], faults: list[_Fault]) -> Ite
 
 
 def _ended_by_later_time(successes: list[StoredRun], faults: list[_Fault]) -> Iterator[_Fault]:
-    ends = [(row.instant, _position_of(row, RunSucceeded)) for row in successes]
+    ends = [(row, row.settles_only_own_time, _position_of(row, RunSucceeded)) for row in successes]
     for fault in faults:
-        if any(instant >= fault.row.instant and end > fault.since for instant, end in ends):
-            yield fault
+        owed = fault.row.instant
+        for row, only_own_time, end in ends:
+            settles = owed in (row.instant, *row.instead_of) if only_own_time else row.instant >= owed
+            if settles and end > fault.since:
+                yield fault
+                break
 
 
 class _ScheduleInputs:
@@ -229,7 +234,7 @@ class _ScheduleInputs:
             if origin.seq == seq:
                 retry = [row for row in successes if row.seq == seq]
                 yield from _ended_by_later_time(retry, [fault for fault in faults if origin.schedule in fault.forms])
-        triggered = [row for row in successes if row.instant < 0]
+        triggered = [row for row in successes if row.instant < 0 and not row.settles_only_own_time]
         triggers = {each.seq: each for each in self._tables.at(StoredTrigger, "triggers", (r.seq for r in triggered))}
         for row in triggered:
             trigger = triggers.get(row.seq, NO_TRIGGER)

@@ -9,6 +9,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
 
+from slimjobs.core.decide.commands import DismissRun, DismissSchedule
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.decide.runs.retries import ItemsToRetry
 from slimjobs.core.json.memory_cost import Shape, cost
@@ -258,6 +259,16 @@ class HistoryReader:
     def row(self, run: RunId) -> views.HistoryResult[history_rows.StoredRun | None]:
         """See `HistoryQueries`."""
         return self._result(self._find(run))
+
+    @_query
+    def complete_dismissal(self, command: DismissRun | DismissSchedule) -> DismissRun | DismissSchedule:
+        """See `HistoryQueries`. A node on which nothing is dismissed singly saves the memory of the module."""
+        from slimjobs.core.node.history.queries import dismissal_commands
+
+        if isinstance(command, DismissSchedule):
+            return dismissal_commands.for_schedule(self.tables, self._scope, command)
+        row = self._find(command.run)
+        return command if row is None else dismissal_commands.for_run(self.tables, self._scope, command, row)
 
     @_query
     def run(self, run: RunId) -> views.HistoryResult[rendering.HistoryRunDetailJson | None]:

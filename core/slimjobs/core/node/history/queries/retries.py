@@ -70,12 +70,15 @@ def _work_state(row: str) -> str:
         ) SELECT max(state) FROM work) END"""
 
 
-SUCCESSES_OF_PIECE: Final = f"""WITH RECURSIVE work (id, seq, has_succeeded) AS (
+PIECE_OF_RUN: Final = f"""WITH RECURSIVE work (id, seq, has_succeeded) AS (
     SELECT {first_run_of("failed")}, 0, 0 FROM runs AS failed WHERE failed.seq = ?
     UNION ALL
     SELECT other.id, other.seq, other.status = {_SUCCEEDED}
     FROM work CROSS JOIN runs AS other INDEXED BY runs_by_original WHERE other.retry_of = work.id AND NOT has_succeeded
-) SELECT seq FROM work WHERE has_succeeded"""
+)"""
+"""SQL that gives a SELECT the table `work`: the piece of work of the failed run with a given `seq`."""
+
+SUCCESSES_OF_PIECE: Final = f"{PIECE_OF_RUN} SELECT seq FROM work WHERE has_succeeded"
 """SQL for the successes in the piece of work of the failed run with a given `seq`."""
 
 

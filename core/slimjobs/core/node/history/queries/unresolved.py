@@ -4,8 +4,9 @@ Say one customer's invoice fails, and the next customer's succeeds. The job then
 still missing. Its run is *unresolved* until one of these happens:
 
 - it is retried, requeued or replaced. A retry that fails is unresolved in its turn
-- its job is dismissed or removed
-- a later run of its schedule succeeds. A failed make-up or retry instead needs another run for the same time
+- it, its schedule or its job is dismissed, or its job is removed
+- a later run of its schedule succeeds. A failed make-up or retry instead needs another run for the same time, and so
+  does every failed time with `CatchUpSeconds` (see `last_successes`)
 - a newer trigger of its `ReplaceQueued` key is under way or has succeeded, so that a retry would bring back old input
 
 A cancelled run is never unresolved. A group stands for its items, and is resolved too once all that failed are retried.
@@ -38,6 +39,7 @@ from slimjobs.core.node.history.queries.groups import ITEMS
 from slimjobs.core.node.history.queries.last_successes import IS_SETTLED, LastSuccesses
 from slimjobs.core.node.history.queries.retries import first_run_of, has_retry
 from slimjobs.core.node.history.queries.schedule_runs import add_schedule_with_retries
+from slimjobs.core.node.history.queries.single_dismissals import first_single_dismissals
 from slimjobs.core.node.history.queries.superseded import superseded_among
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
@@ -94,7 +96,8 @@ def _unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int |
         if not batch:
             return
         successes.read_for(batch)
-        remaining = sorted(set(batch) - successes.requested_again(batch))
+        resolved = successes.taken_over(batch).union(first_single_dismissals(tables, scope, batch))
+        remaining = sorted(set(batch) - resolved)
         yield from _unresolved_among(tables, scope, remaining, once_per_job=selected.unresolved is Unresolved.LATEST)
         last = min(batch) - 1
         batch_rows = 4 * BATCH_ROWS

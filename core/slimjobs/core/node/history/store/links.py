@@ -12,21 +12,25 @@ S, which gives it the id T, and the new run D makes up for 06:00:
 `root` is the oldest run that `retry_of` leads to, and `source` the nearest one that names the schedule itself. A plain
 `schedule run` has the instant -1. Items of groups have no row, and `edits` has only declared schedules.
 
-Both tables follow from the rows of `runs` and `changes`, in whatever order those arrive. So peers do not copy them.
+`dismissed` has the ids of the runs and schedules that each single dismissal names. With `CatchUpSeconds`,
+`own_time_successes` has the successes that settle no earlier time, and `moved_times` has the times that a run or a
+skip has taken over after a move.
+
+All these tables follow from the stored rows, in whatever order those arrive. So peers do not copy them.
 """
 
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 import msgspec
 
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import parse_run_id
-from slimjobs.eventlog.events.schedules import ScheduleAdded
-from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun
+from slimjobs.eventlog.events.schedules import RunDismissed, ScheduleAdded, ScheduleDismissed
+from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun, StoredSkip
 
 _LAST_POSITION: Final = (1 << POSITION_BITS) - 1
 
@@ -58,18 +62,32 @@ _LINK_ONLY_PAIRS: Final = f"""UPDATE edits SET new = (
 ) WHERE NOT is_known AND job = ?1 AND seq BETWEEN ?2 - {_LAST_POSITION} AND ?2"""
 
 
-def link_runs(connection: sqlite3.Connection, runs: Iterable[StoredRun]) -> None:
-    """Add these stored runs to `origins`."""
+def link_runs(connection: sqlite3.Connection, runs: Collection[StoredRun]) -> None:
+    """Add these stored runs to `origins`, `own_time_successes` and `moved_times`."""
     instants = {row.seq: row.instant for row in runs if (row.schedule or row.retry_of) and row.group is None}
     if instants:
         connection.execute(_LINK_RUNS, (msgspec.json.encode(instants).decode(),))
+    successes = [(row.seq,) for row in runs if row.seq in instants and row.settles_only_own_time]
+    if successes:
+        connection.executemany("INSERT OR IGNORE INTO own_time_successes VALUES (?)", successes)
+    link_moved_times(connection, runs)
+
+
+def link_moved_times(connection: sqlite3.Connection, rows: Iterable[StoredRun | StoredSkip]) -> None:
+    moved = [(row.seq, row.schedule, instant) for row in rows for instant in row.instead_of]
+    if moved:
+        connection.executemany("INSERT OR IGNORE INTO moved_times VALUES (?, ?, ?)", moved)
 
 
 def link_changes(connection: sqlite3.Connection, changes: Iterable[StoredChange]) -> None:
-    """Add the additions and removals of declared schedules among these changes to `edits`."""
+    """Add the additions and removals of declared schedules to `edits`, and single dismissals to `dismissed`."""
     edits: list[tuple[int, str, bytes | None, bytes | None, bool]] = []
     for row in changes:
-        if _is_declared(row.after):
+        if isinstance(row.after, RunDismissed | ScheduleDismissed):
+            named = row.after.schedule if isinstance(row.after, ScheduleDismissed) else parse_run_id(row.after.run_id)
+            ids = (named, *map(parse_run_id, row.after.run_ids))
+            connection.executemany("INSERT OR IGNORE INTO dismissed VALUES (?, ?)", ((row.seq, each) for each in ids))
+        elif _is_declared(row.after):
             edits.append((row.seq, row.job, None, parse_run_id(row.name), True))
         elif row.successor or _is_declared(row.before):
             edits.append((row.seq, row.job, parse_run_id(row.name), row.successor or None, row.successor is not None))

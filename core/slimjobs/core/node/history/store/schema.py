@@ -18,6 +18,7 @@ import msgspec
 
 from slimjobs.core.node.history.store.migrations import FIRST_VERSION, is_known
 from slimjobs.core.node.history.store.name_index import CREATE_NAME_INDEX
+from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import ParameterType
 from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
@@ -112,7 +113,7 @@ CREATE INDEX dependencies_by_name ON dependencies (name);
 """
 
 # Releases up to 0.9.0 ignore these tables, so they need no new schema version, and a node can still roll back.
-# They do not fill them either; `upgrade` does that afterwards. `links` explains `origins` and `edits`.
+# They do not fill them either; `upgrade` does that afterwards. `links` explains all but `skips`.
 _ADDED_TABLES: Final = """
 CREATE TABLE IF NOT EXISTS skips (seq INTEGER PRIMARY KEY, at, job, schedule, last, private, body);
 CREATE INDEX IF NOT EXISTS skips_by_schedule ON skips (schedule);
@@ -124,6 +125,17 @@ CREATE TABLE IF NOT EXISTS edits (seq INTEGER PRIMARY KEY, job, old, new, is_kno
 CREATE INDEX IF NOT EXISTS edits_by_old ON edits (old);
 CREATE INDEX IF NOT EXISTS edits_by_new ON edits (new);
 CREATE TRIGGER IF NOT EXISTS drop_edit AFTER DELETE ON changes BEGIN DELETE FROM edits WHERE seq = old.seq; END;
+CREATE TABLE IF NOT EXISTS dismissed (seq, id, PRIMARY KEY (seq, id)) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS dismissed_by_id ON dismissed (id);
+CREATE TRIGGER IF NOT EXISTS drop_dismissed AFTER DELETE ON changes BEGIN
+    DELETE FROM dismissed WHERE seq = old.seq; END;
+CREATE TABLE IF NOT EXISTS own_time_successes (seq INTEGER PRIMARY KEY);
+CREATE TABLE IF NOT EXISTS moved_times (seq, schedule, instant, PRIMARY KEY (seq, instant)) WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS moved_times_by_time ON moved_times (instant, schedule);
+CREATE TRIGGER IF NOT EXISTS drop_links_of_run AFTER DELETE ON runs BEGIN
+    DELETE FROM own_time_successes WHERE seq = old.seq; DELETE FROM moved_times WHERE seq = old.seq; END;
+CREATE TRIGGER IF NOT EXISTS drop_links_of_skip AFTER DELETE ON skips BEGIN
+    DELETE FROM moved_times WHERE seq = old.seq; END;
 """
 
 _DAMAGE_CODES: Final = frozenset(
@@ -179,6 +191,7 @@ def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
         connection.create_function("started_at", 1, _started_at, deterministic=True)
         connection.create_function("failure_seq", 1, _failure_seq, deterministic=True)
         connection.create_function("change_action", 1, _change_action, deterministic=True)
+        connection.create_function("catches_up", 1, _catches_up, deterministic=True)
         connection.create_function("from_hex", 1, bytes.fromhex, deterministic=True)  # SQLite's `unhex` needs 3.41
         connection.executescript(f"PRAGMA cache_size = -{CACHE_KIB}; PRAGMA temp_store = MEMORY")
     except BaseException:
@@ -197,6 +210,10 @@ def _parameter_value(trigger: bytes, name: str, kind: str) -> str | None:
         if each.name == name and each.value is not None:
             return canonical_text(ParameterType(kind), each.value)
     return None
+
+
+def _catches_up(definition: bytes) -> bool:
+    return msgspec.msgpack.decode(definition, type=DefinitionDeclared).definition.catch_up_seconds is not None
 
 
 def _is_replaced(run: bytes) -> bool:

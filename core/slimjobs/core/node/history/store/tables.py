@@ -17,7 +17,7 @@ from typing import Final, TypeVar, cast
 
 import msgspec
 
-from slimjobs.core.node.history.store.links import link_changes, link_runs
+from slimjobs.core.node.history.store.links import link_changes, link_moved_times, link_runs
 from slimjobs.core.node.history.store.migrations import is_known
 from slimjobs.core.node.history.store.schema import PERIOD_MS, STATUS_CODES
 from slimjobs.eventlog.events.actors import Actor
@@ -180,6 +180,7 @@ class Tables:
         self._insert("INSERT OR IGNORE INTO callers", callers.rows())
         skips = [(row.seq, row.at, row.job, row.schedule, row.last, row.private, _encode(row)) for row in rows.skips]
         self._insert("INSERT OR IGNORE INTO skips", skips)
+        link_moved_times(self.connection, rows.skips)
 
     def _save_runs(self, rows: NewRows, callers: _Callers) -> None:
         runs = [

@@ -31,6 +31,7 @@ _LEFT_OUT: Final = {
     LeftOut.OUT_OF_BOUNDS: ("time", " outside a schedule's present NotBefore or NotAfter"),
     LeftOut.SKIPPED_BY_FORBID: ("time", " that Forbid skipped"),
     LeftOut.MOVED: ("time", make_up.MOVED),
+    LeftOut.DISMISSED: ("dismissed time", ""),
 }
 
 
@@ -79,7 +80,8 @@ def _plan(job: RemoteJob, first: date, last: date) -> JobPlan:
 def _totals(job: RemoteJob, plan: JobPlan) -> Iterator[str]:
     states = Counter(time.planned.state for time in plan.open_times)
     states[PieceOutcome.SUCCEEDED] = plan.succeeded
-    nothing = "no time of the period needs a run" if plan.replacements else "no time of the period was due"
+    has_had_times = plan.replacements or plan.left_out[LeftOut.DISMISSED]
+    nothing = "no time of the period needs a run" if has_had_times else "no time of the period was due"
     totals = make_up.summary(states) if states.total() else nothing
     yield f"{counted(plan.selected, 'schedule')}, {totals}"
     counts = plan.left_out.copy()
@@ -90,7 +92,9 @@ def _totals(job: RemoteJob, plan: JobPlan) -> Iterator[str]:
 
 
 def _warnings(plan: JobPlan) -> Iterator[str]:
-    yield "times that were dismissed, or that an extra run has settled, are made up too"
+    if plan.catching_up < plan.selected:
+        scope = "where CatchUpSeconds does not apply, " if plan.catching_up else ""
+        yield f"{scope}times that were dismissed with the whole job, or that an extra run has settled, are made up too"
     yield from make_up.policy_warning(plan.policies)
     yield from make_up.restore_warning((time.planned for time in plan.open_times), plan.restored_at)
 

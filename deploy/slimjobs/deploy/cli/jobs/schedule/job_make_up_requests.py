@@ -6,6 +6,7 @@ continues when it is repeated.
 
 from __future__ import annotations
 
+import heapq
 import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -65,6 +66,7 @@ class RemoteJob:
         self.history = RemoteHistory(client)
         self._listed_at = 0
         self._has_waited = False
+        self._catch_up_of: str | None = None
         self.history.retry_outages()
 
     # No route tells the time itself, and a simulation has a clock of its own. Instants are whole minutes.
@@ -79,7 +81,9 @@ class RemoteJob:
     def schedules(self) -> Iterator[Row]:
         path = with_query(schedules_path(self.job), {"param": parameter_pairs(self.parameters or None)})
         with read_json(self._client, path, self._read_index) as reader:
-            yield from reader.values()
+            for row in reader.values():
+                self._catch_up_of = row.get("CatchUpOf", self._catch_up_of)
+                yield row
 
     def _read_index(self, headers: Message) -> None:
         self._listed_at = int(headers[INDEX_HEADER])
@@ -88,8 +92,13 @@ class RemoteJob:
         return self._listed_at
 
     def changes(self, since: int, page_rows: int) -> Iterable[Row]:
-        where = HistoryFilter(kind="Schedule", job=self.job, since=since)
-        return self.history.rows_in_pages("changes", where, page_rows)
+        own = self.history.rows_in_pages("changes", HistoryFilter(job=self.job, since=since), page_rows)
+        if self._catch_up_of in (None, self.job.lower()):
+            return own
+        # The job runs under `Default`, whose dismissal covers it too.
+        where = HistoryFilter(kind="Queue", job=self._catch_up_of, since=since)
+        of_default = self.history.rows_in_pages("changes", where, page_rows)
+        return heapq.merge(own, of_default, key=lambda row: -row["Index"])
 
     def runs(self, since: int, page_rows: int) -> Iterable[Row]:
         return self.history.rows_in_pages("runs", HistoryFilter(job=self.job, since=since), page_rows)

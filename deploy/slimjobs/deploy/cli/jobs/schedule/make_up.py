@@ -101,8 +101,13 @@ def _advice(job: str, plan: JobPlan, times: Sequence[OpenTime]) -> Iterator[str]
     if len(cancelled) > MAX_ADVISED_RUNS:
         yield f"  and {len(cancelled) - MAX_ADVISED_RUNS:,} more; with --json, each cancelled time has its run as Id"
     if plan.replacements:
-        yield "if `status` still reports a replaced time, the next success of its schedule ends that"
-    if plan.replacements or any(time.doubt is not None for time in times):
+        success = "the success of its replacement" if plan.catching_up else "the next success of its schedule"
+        yield f"if `status` still reports a replaced time, {success} ends that"
+    if plan.unlisted:
+        target = job if len(plan.unlisted) > 1 else f"{job}/{min(plan.unlisted)}"
+        yield f"no success settles {counted(sum(plan.unlisted.values()), 'missing time')} that the service only counts"
+        yield f"when all times that you need have succeeded, end the fault: slimjobs dismiss {target}"
+    elif plan.replacements or any(time.doubt is not None for time in times):
         yield f"to end the job's faults without that work: slimjobs dismiss {job}"
 
 

@@ -17,6 +17,7 @@ from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 
 _KEYS_OF_THE_SERVICE: Final = frozenset(
     {"Owner", "Ended", "PassedOver", "NextExecutionTimestamp", "LastExecutionTimestamp", "LastOutcome", "Warnings"}
+    | {"CatchUpOf", "UnlistedTimes"}
 )
 
 

@@ -28,6 +28,8 @@ const PROGRESS_KEYS = [
   "LastExecutionTimestamp",
   "LastOutcome",
   "OwedSince",
+  "CatchUpOf",
+  "UnlistedTimes",
   "PassedOver",
   "Ended",
   "Paused",

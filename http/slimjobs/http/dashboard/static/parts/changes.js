@@ -11,7 +11,13 @@ const MAX_OPEN_FIELDS = 3;
 const MAX_OPEN_CHARACTERS = 400;
 const VARIABLE_VALUE = /(^Environments|\.env)\..*\.value$/s;
 const TIME_FIELDS = ["Until", "NoSuccessSince", "OverdueSince"];
-const SUMMARIES = { Overdue: "Job overdue", Recovered: "Job recovered", Dismissed: "Faults dismissed" };
+const SUMMARIES = {
+  Overdue: "Job overdue",
+  Recovered: "Job recovered",
+  Dismissed: "Faults dismissed",
+  ScheduleDismissed: "Schedule dismissed",
+  RunDismissed: "Run dismissed",
+};
 
 function valueText(field, value) {
   if (TIME_FIELDS.includes(field) && value > 0) return fullTime(value);

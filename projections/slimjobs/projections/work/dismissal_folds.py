@@ -1,0 +1,102 @@
+"""Applies the dismissal of one schedule or one run. The job's other failures stay.
+
+Take a job whose runs for the customers A and B have failed, in this order:
+
+    an operator dismisses B's run    B's time is no longer owed, and A's failure is the job's last outcome
+    then A's schedule                the job is no longer failing, and its fault is closed as dismissed
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+from msgspec.structs import replace
+
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
+from slimjobs.eventlog.events.schedules import OpenFailure, RunDismissed, ScheduleDismissed, ScheduleId
+from slimjobs.projections.notifications.undone import GivenUp
+from slimjobs.projections.notifications.undone_folds import is_unfinished
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.work import catch_up
+from slimjobs.projections.work.queries import has_failed_schedule, owing_schedules
+from slimjobs.projections.work.run_folds import give_up_time
+from slimjobs.projections.work.schedule_folds import mark_unmet
+from slimjobs.projections.work.unmet import Cause, Unmet
+
+_HasTime = Callable[[ScheduleId | None, int | None], bool]
+"""Whether a dismissal covers this schedule's time."""
+
+
+def definition_of(state: State, job: str) -> str:
+    """The name under which the job's outcomes are kept."""
+    return job if job in state.queues else DEFAULT_DEFINITION
+
+
+def drop_owed_times(state: State, schedule: Schedule) -> None:
+    state.schedules.settle_skip(schedule)
+    with catch_up.giving_up(state, schedule, GivenUp.DISMISSED):
+        state.owed.dismiss(schedule.schedule, state.level)
+
+
+def apply_to_schedule(state: State, event: ScheduleDismissed) -> None:
+    drop_owed_times(state, state.schedules.by_id[event.schedule])
+    _drop_failures(state, event, _parsed(event.run_ids), lambda schedule, _: schedule == event.schedule)
+
+
+def apply_to_run(state: State, event: RunDismissed) -> None:
+    runs = _parsed((event.run_id, *event.run_ids))
+    times = {(event.schedule, event.instant)} if event.schedule else set()
+    for schedule, unmet in unmet_times_of(state, event.job, runs):
+        times.add((schedule.schedule, unmet.instant))  # an edit may have changed both since the run
+        give_up_time(state, schedule, unmet.instant, GivenUp.DISMISSED)
+        other = event.neighbour
+        if other is not None and other.instant is not None:
+            # Its input is unknown, so the remedy is a new run instead of a retry.
+            failed = Unmet(other.instant, Cause.FAILED, parse_run_id(other.run_id), other.ended_at, is_outdated=True)
+            mark_unmet(state, schedule.schedule, failed)
+    _drop_failures(state, event, runs, lambda schedule, instant: (schedule, instant) in times)
+
+
+def unmet_times_of(state: State, job: str, runs: Collection[RunId]) -> list[tuple[Schedule, Unmet]]:
+    """The unmet times whose last run is one of these."""
+    owing = owing_schedules(state, job)
+    found = ((schedule, owed.unmet_of(run)) for schedule, owed in owing for run in runs if run in owed.packed_unmet)
+    return [(schedule, unmet) for schedule, unmet in found if unmet is not None]
+
+
+def _parsed(run_ids: Collection[str]) -> list[RunId]:
+    return list(filter(None, map(parse_run_id, run_ids)))
+
+
+def _drop_failures(
+    state: State, event: ScheduleDismissed | RunDismissed, runs: list[RunId], has_time: _HasTime
+) -> None:
+    definition = definition_of(state, event.job)
+    state.deferred_failures.drop(lambda each: each.run.run in runs or has_time(each.schedule, each.scheduled_at))
+    for name in {event.job, definition}:
+        for fault in state.undone.get(name, {}).values():
+            kept = tuple(
+                each
+                for each in fault.undone
+                if is_unfinished(state, each.run)
+                or not (each.run in runs or has_time(each.schedule, each.scheduled_at))
+            )
+            if len(kept) < len(fault.undone):
+                fault.undone = kept
+                fault.given_up = GivenUp.DISMISSED
+    _settle_outcomes(state, definition, runs, event.last_failure)
+    is_failing = any(each.has_failed and each.job == event.job for each in state.work.of(definition).outcomes)
+    if not is_failing and not has_failed_schedule(state, event.job):
+        health = state.health.of(definition)
+        state.health.put(definition, replace(health, failing=tuple(job for job in health.failing if job != event.job)))
+
+
+def _settle_outcomes(state: State, definition: str, runs: list[RunId], other: OpenFailure | None) -> None:
+    outcomes = state.work.of(definition)
+    reported = outcomes.failure
+    other_run = None if other is None else parse_run_id(other.run_id)
+    if reported is not None and other is not None and other_run is not None:
+        outcomes.exchange(reported.run, other_run, other.ended_at)
+    for run in runs:
+        outcomes.settle(run)

@@ -32,6 +32,10 @@ def described(payload):
     return f"{payload['timestamp']} {', '.join(lists)}"
 
 
+def outages_of(payload):
+    return [each for each in payload["data"]["Notices"] if each["Kind"] == "Outage"]
+
+
 class FaultReceiver:
     """`was_clock_ahead` tells whether a timestamp may come from a clock that was set ahead.
 
@@ -81,6 +85,8 @@ class FaultReceiver:
         if abs(at - self._last_at) < MINUTE or (at < self._last_at and not self._was_clock_ahead(self._last_at)):
             broken.append(f"it comes {at - self._last_at} s after the last message")
         self._last_at = at
+        earlier = {each["Key"] for message in self.payloads for each in outages_of(message)}
+        broken += (f"{each['Key']} is repeated" for each in outages_of(payload) if each["Key"] in earlier)
         self.payloads.append(payload)
         for entry in (each for name in LISTS for each in data[name]):
             self.failures[entry["Job"]] += entry["Failures"]
@@ -151,7 +157,8 @@ class FaultReceiver:
         """Whether this may be the daily message, which holds nothing back."""
         follows_by_a_day = any(0 <= at - time_of(each) - DAY < HOUR for each in self.payloads)
         may_have_doubled = any(each["Failures"] >= MIN_DOUBLED for each in data["Began"])
-        return bool(data["Ongoing"] or data["Notices"]) or follows_by_a_day or may_have_doubled
+        has_lasting_notice = any(each["Kind"] != "Outage" for each in data["Notices"])
+        return bool(data["Ongoing"]) or has_lasting_notice or follows_by_a_day or may_have_doubled
 
     def _begin(self, data, at):
         for entry in data["Began"]:

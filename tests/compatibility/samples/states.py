@@ -554,6 +554,11 @@ SMALL_LOGS = {
         [FaultsChanged(("ops",), affected=(AffectedWork("ScheduleSkipped/fib", "fib", "", schedule(2), AT),))],
         [ScheduleRemoved(schedule(2), "fib")],
     ],
+    "outage": [
+        *FOUNDING,
+        [LevelRaised(10), FaultsChanged(("ops",)), ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],
+        [ScheduleSkipped(schedule(1), AT - 86_400_000, AT, 2, SkipReason.NO_LEADER, AT + 86_400_000)],
+    ],
     "requested-times": [
         *FOUNDING,
         [LevelRaised(10), FaultsChanged(("ops",))],

@@ -9,7 +9,7 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from slimjobs.projections.notifications.undone import MAX_PER_FAULT, MAX_ROWS
-from tests.core.machine.support.alert_scene import AlertScene, many_jobs, summaries
+from tests.core.machine.support.alert_scene import OUTAGE, AlertScene, many_jobs, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
 
 MONTHLY, AT = plan("0 1 15 * *"), 1_700_010_000_000
@@ -180,7 +180,9 @@ def test_closed_skip_names_the_latest_time():
         assert ends(scene) == []
     scene.send(commands.DismissJob("dump", True))
     command = f"slimjobs schedule run dump/{schedule_id_text(scene.schedule())} --for 2023-11-15T03:00:00Z"
-    assert ends(scene) == closed("it was dismissed", command)
+    period = "slimjobs schedule run --from 2023-11-15 --to 2023-11-15 dump"
+    text = "it was dismissed, and its work was not done; 2 times since 2023-11-15 got no run of their own"
+    assert ends(scene) == [("Closed", text, f"{command}; for all times without a run: {period}")]
 
 
 @pytest.mark.parametrize("is_made_up", [True, False])
@@ -188,7 +190,7 @@ def test_skip_is_not_about_the_later_times_that_a_blocking_run_settles(is_made_u
     scene = AlertScene([plan("0 * * * *", concurrency=ConcurrencyPolicy.FORBID)])
     scene.wait(HOUR + 30 * MINUTE)
     scene.outage(HOUR)
-    assert summaries(scene.wait(2 * HOUR)) == [{"Began": [("ScheduleSkipped", "dump")]}]
+    assert summaries(scene.wait(2 * HOUR)) == [{"Began": [("ScheduleSkipped", "dump")], "Notices": [OUTAGE]}]
     scene.succeed()
     if is_made_up:
         scene.send(commands.RunSchedule("dump", scene.schedule(), scene.new_id(), True, instant=AT + 1000 * HOUR))

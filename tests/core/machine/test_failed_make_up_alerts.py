@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.runs import run_id_text
-from slimjobs.eventlog.events.schedules import schedule_id_text
 from tests.core.machine.support.alert_scene import AlertScene
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, plan
 
@@ -104,8 +103,7 @@ def test_command_keeps_the_time_after_an_edit_of_the_input():
     scene, [run] = after_outage(1)
     scene.fail(run)
     scene.declare([plan("0 1 * * *", "corrected")])
-    period = "--from 2023-11-15 --to 2023-11-15"
-    expected = f"slimjobs schedule run {period} dump/{schedule_id_text(scene.schedule())}"
+    expected = "slimjobs schedule run --from 2023-11-15 --to 2023-11-15 dump"
     assert ends_by_next_success(scene)["RunFailed"]["Remedy"] == expected
 
 

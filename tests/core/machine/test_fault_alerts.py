@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.faults import FaultsChanged
 from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
-from tests.core.machine.support.alert_scene import AlertScene, counts, failures, many_jobs, summaries
+from tests.core.machine.support.alert_scene import OUTAGE, AlertScene, counts, failures, many_jobs, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
 from tests.simulation.fault_receiver import FaultReceiver, time_of
 
@@ -143,8 +143,11 @@ def test_outage_that_skips_a_thousand_schedules_is_one_short_message():
     scene.outage(2 * HOUR)
     scene.fail_once("other")
     [began] = scene.wait(3 * HOUR)
-    assert (counts([began]), len(began.message.text) < 3000) == ([(1001, 0, 0)], True)
-    assert began.summary == {"Began": [("RunFailed", "other")] + [("ScheduleSkipped", "dump")] * 9}
+    assert counts([began]) == [(1001, 0, 0)]
+    notice, _, faults = began.message.text.partition("\n\n")
+    assert len(notice) < 300
+    assert len(faults) < 3000
+    assert began.summary == {"Began": [("RunFailed", "other")] + [("ScheduleSkipped", "dump")] * 9, "Notices": [OUTAGE]}
     assert "991 more faults began" in began.message.text
     assert (len(scene.state.faults.by_key), scene.state.faults.others) == (11, (("ScheduleSkipped", 990),))
     scene.outage(5)
@@ -219,7 +222,8 @@ def test_edit_of_a_skipped_schedule_sends_nothing():
 def test_skip_does_not_end_before_the_next_run_has_succeeded():
     scene = AlertScene([plan("0 1,4 * * *")])
     scene.outage(2 * HOUR)
-    assert (summaries(scene.wait(3 * HOUR)), scene.faults()) == ([{"Began": [("ScheduleSkipped", "dump")]}], [])
+    assert summaries(scene.wait(3 * HOUR)) == [{"Began": [("ScheduleSkipped", "dump")], "Notices": [OUTAGE]}]
+    assert scene.faults() == []
     scene.succeed()
     assert summaries(scene.wait(MINUTE)) == [{"Ended": [("ScheduleSkipped", "dump")]}]
 
@@ -261,7 +265,8 @@ def test_late_work_does_not_end_when_a_skip_hides_it():
     scene = AlertScene([plan("0 */6 * * *")])
     assert summaries(scene.wait(2 * DAY + HOUR)) == [{"Began": [LATE]}]
     scene.outage(6 * HOUR)
-    assert summaries(scene.wait(2 * HOUR)) == [{"Began": [("ScheduleSkipped", "dump")], "Ongoing": [LATE]}]
+    [received] = scene.wait(2 * HOUR)
+    assert received.summary == {"Began": [("ScheduleSkipped", "dump")], "Ongoing": [LATE], "Notices": [OUTAGE]}
 
 
 # Pauses and conditions ----------------------------------------------------------------------------------------------

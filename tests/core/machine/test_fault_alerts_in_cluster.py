@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands, errors
 from slimjobs.core.machine.inputs import DeliveryEnded, HandOver, ProblemsReported, TokensLoaded, WebhooksLoaded
+from slimjobs.core.machine.leader.scheduler import MAX_FIRES_PER_BATCH
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.deploy.simulation.timeline import MILLISECOND
@@ -312,3 +313,31 @@ def test_older_event_level_sends_nothing_and_lists_a_problem():
     [fault] = scene.next_message()["Began"]
     assert fault["Nodes"] == ["node-1"]
     assert not any("Webhook" in each.text for name in NAMES for each in listed_faults(world, name))
+
+
+# Outages --------------------------------------------------------------------------------------------------------------
+
+
+def test_outage_is_one_notice_although_the_leader_dies_amid_its_skips():
+    scene = Scene()
+    world = scene.world
+    total = 3 * MAX_FIRES_PER_BATCH
+    first_ms = world.consistency.state.at // 60_000 * 60_000 + 5 * 60_000
+    plan = Plan(f"{first_ms // 60_000 % 60} {first_ms // 3_600_000 % 24} * * *", "UTC")
+    name = leader_of(world).name
+    for number in range(total):
+        world.call(name, commands.AddSchedule(b"%010d" % number, "fib", plan, internal=True))
+    scene.until(lambda: len(world.consistency.state.schedules.by_id) == total)
+    for name in NAMES:
+        world.crash(name)
+    world.run_for(3600)
+    world.boot_all()
+    scene.until(lambda: world.consistency.state.outages)
+    name = leader_of(world).name
+    world.crash(name)
+    assert len(world.consistency.state.skipped_times) < total
+    (notice,) = scene.next_message()["Notices"]
+    assert notice["Text"].endswith(f", so {total} scheduled times were skipped: fib ({total})")
+    world.boot(name)
+    scene.kill_leader()
+    scene.assert_quiet()

@@ -192,11 +192,20 @@ def test_skips_that_return_within_a_day_share_their_messages():
 
 def test_alert_names_the_command_for_all_schedules_once():
     scene = AlertScene(at_one(2), {"dump": WIDE})
+    scene.outage(2 * HOUR)
+    [began] = scene.wait(5 * MINUTE)
+    command = "slimjobs schedule run --from 2023-11-15 --to 2023-11-15 dump"
+    assert [each["MakeUpCommand"] for each in began.data["Began"]] == [command] * 2
+    assert began.message.text.count(f"To make up for all its schedules: {command}\n") == 1
+
+
+def test_alert_does_not_repeat_the_command_that_a_remedy_has():
+    scene = AlertScene(at_one(2), {"dump": WIDE})
     scene.outage(DAY + 2 * HOUR)
     [began] = scene.wait(5 * MINUTE)
     command = "slimjobs schedule run --from 2023-11-15 --to 2023-11-16 dump"
-    assert [each["MakeUpCommand"] for each in began.data["Began"]] == [command] * 2
-    assert began.message.text.count(f"To make up for all its schedules: {command}\n") == 1
+    assert [(each["Remedy"], each["MakeUpCommand"]) for each in began.data["Began"]] == [(command, command)] * 2
+    assert "To make up for all its schedules" not in began.message.text
 
 
 def test_alert_of_failing_schedules_names_the_command_too():
@@ -212,5 +221,7 @@ def test_alert_of_failing_schedules_names_the_command_too():
 def test_ten_thousand_skips_are_one_message():
     scene = AlertScene(at_one(10_000), {"dump": WIDE})
     scene.outage(2 * HOUR)
-    assert counts(scene.wait(2 * HOUR)) == [(10_000, 0, 0)]
+    [received] = scene.wait(2 * HOUR)
+    assert counts([received]) == [(10_000, 0, 0)]
+    assert received.data["Notices"][0]["Text"].endswith("10000 scheduled times were skipped: dump (10000)")
     assert len(scene.state.faults.by_key) == 10

@@ -4,7 +4,9 @@ A message may lag behind its fault. So a difference that the inspector sees star
 minutes, and it is a violation only if it outlasts the promised delay.
 """
 
+import re
 from collections import Counter, defaultdict
+from datetime import datetime
 from math import inf
 
 from tests.simulation.fault_receiver import MAX_LISTED, MIN_DOUBLED, FaultReceiver, described, time_of
@@ -93,7 +95,9 @@ class Recipient:
                 self.world.diary.append(
                     (at, job and job.name, f"{label}: {entry['Key']}, {entry['Failures']} failures")
                 )
-                if job is None:
+                if entry["Kind"] == "Outage":
+                    self._check_outage(entry)
+                elif job is None:
                     self._violation(None, "false message", f"at {text(at)}: {entry}")
                 elif name in checks:
                     for rule, detail in checks[name](entry, Judge(self.world.facts, job, runs, at)):
@@ -157,6 +161,14 @@ class Recipient:
         is_last = not (self._open(job) or self.receiver.unnamed) and judge.now < job.removed_at
         if at_beginning and is_last and (verdict := judge.verdict_on_work()).fault is Fault.REQUIRED:
             yield "false end", verdict.reason
+
+    def _check_outage(self, entry):
+        since, until = (datetime.fromisoformat(each).timestamp() for each in re.findall(r"\S+\+00:00", entry["Text"]))
+        outages = self.world.facts.outages
+        if not any(each.start - 1 <= since <= each.end for each in outages):
+            self._violation(None, "false notice", f"the service was up at its beginning: {entry}")
+        if not any(abs(until - each.end) < MINUTE for each in outages):
+            self._violation(None, "false notice", f"no outage has ended then: {entry}")
 
     def _check_notice(self, entry, judge):
         if not may_have_notice(judge, entry["Kind"]):

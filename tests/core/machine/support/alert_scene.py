@@ -9,6 +9,9 @@ from slimjobs.core.node.notifications.links import NotificationLinks
 from slimjobs.core.node.notifications.messages import Message, render
 from tests.core.machine.support.work_scene import JOB, MIDNIGHT_MS, Scene
 
+OUTAGE = "Outage", None
+"""The notice of an outage in a `summary`."""
+
 
 class Received(NamedTuple):
     second: float

@@ -28,6 +28,7 @@ from slimjobs.core.machine.attention.extent import (
     with_missing_times,
 )
 from slimjobs.core.machine.attention.missing_times import without_run
+from slimjobs.core.machine.attention.remedies import make_up
 from slimjobs.core.machine.stepping import UNLIMITED, at_once
 from slimjobs.eventlog.events.faults import Fault, FaultOutcome, ReportedFault
 from slimjobs.eventlog.events.schedules import Author, ScheduleId
@@ -67,9 +68,16 @@ class FaultDescriber:
         """A later success ends a skip's fault, but the reader may need a run for each of its times."""
         schedule = None if skip.schedule is None else self._state.schedules.by_id.get(skip.schedule)
         missing = None if schedule is None else without_run(self._state, schedule)
-        if missing is None or (entry.outcome is FaultOutcome.CLOSED and missing.total == 1 and not entry.failed_run):
+        if schedule is None or missing is None:
             return entry
-        return replace(entry, text=entry.text + missing.text_at_end, remedy=missing.remedy(self._outcomes.kept_since))
+        if missing.total == 1 and entry.remedy == make_up(schedule, missing.oldest):
+            return entry  # it is closed, with the command for its only time
+        remedy = missing.remedy(self._outcomes.kept_since)
+        if schedule.is_paused:
+            remedy = f"resume the schedule, then: {remedy}"
+        if entry.remedy:
+            remedy = f"{entry.remedy}; for all times without a run: {remedy}"
+        return replace(entry, text=entry.text + missing.text_at_end, remedy=remedy)
 
     def open_fault(self, fault: AnyFault) -> Fault:
         """The entry of a fault that begins or goes on, or of a notice."""

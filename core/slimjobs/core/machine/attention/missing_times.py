@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import date, datetime
+from itertools import pairwise
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -29,7 +30,7 @@ from slimjobs.projections.work import skipped_times
 from slimjobs.projections.work.catch_up import has_key, window_ms
 from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.skipped_times import SkippedTimes
-from slimjobs.projections.work.unmet import MISSED, MISSING
+from slimjobs.projections.work.unmet import END_OF_TIME, MISSED, MISSING
 
 MAX_ZONE_OFFSET_MS: Final = DAY_MS
 """No time zone is this far from UTC."""
@@ -156,11 +157,10 @@ def of_schedule(state: State, schedule: Schedule) -> MissingTimes | None:
         return None
     owed = state.owed.by_id[schedule.schedule]
     first = owed.first(MISSING)
-    last = owed.latest(MISSING)
     assert first is not None
-    assert last is not None
-    unlisted = owed.unlisted
-    ends = [first.first_time, last.last_time, *(() if unlisted is None else (unlisted.last,))]
+    # After a change of zone, a later time can have an earlier day. So each plan's times are looked at.
+    plan_ends = [0, *(last for last, _, _ in schedule.former_plans), END_OF_TIME]
+    ends = [each for since, until in pairwise(plan_ends) for each in owed.ends_of_missing(since + 1, until)]
     days = [day for instant in ends for day in possible_days(instant, schedule.plan_of(instant).time_zone)]
     return MissingTimes(
         job=schedule.job,
@@ -176,6 +176,8 @@ def of_schedule(state: State, schedule: Schedule) -> MissingTimes | None:
 
 def of_skip(state: State, schedule: Schedule) -> MissingTimes | None:
     """What the open fault of a skip adds to its text. None if that text names the only such time."""
+    if schedule.is_paused:
+        return None
     if window_ms(state, schedule):
         return of_schedule(state, schedule)
     skipped = without_run(state, schedule)
@@ -188,7 +190,7 @@ def of_skip(state: State, schedule: Schedule) -> MissingTimes | None:
 
 def without_run(state: State, schedule: Schedule) -> MissingTimes | None:
     """The skipped times without a run, settled or not. None if there are none, or if `CatchUpSeconds` applies."""
-    if schedule.is_paused or window_ms(state, schedule):
+    if window_ms(state, schedule):
         return None
     times = _within_plan(skipped_times.of(state, schedule.schedule), schedule)
     if not times.total:

@@ -294,6 +294,33 @@ def test_key_that_is_switched_on_starts_nothing_that_was_decided_earlier():
     assert scene.fault().remedy == "slimjobs schedule run --from 2023-11-15 --to 2023-11-17 dump"
 
 
+def test_key_that_is_removed_before_the_next_skip_notifies_of_each_time_once():
+    scene = held_back(17)
+    scene.world.now = replace(scene.world.now, wall_ms=at(19, 12))
+    deploy(scene, replace(SMALL_QUEUE, catch_up_seconds=None))
+    scene.wait(HOUR)
+    assert sum(count for _, _, count in scene.skip_notifications()) == 5
+
+
+def test_new_start_drops_a_time_by_the_date_of_its_own_zone():
+    scene = held_back(16, 23)
+    hourly = replace(daily(expression="0 * * * *"), time_zone="Pacific/Honolulu")
+    subscribe(scene, hourly)
+    scene.down_until(17, 0.5)  # 00:00 UTC is still the 16th in Honolulu
+    subscribe(scene, replace(hourly, not_before="2023-11-17"))
+    scene.work_off()
+    assert scene.queued_days() == []
+
+
+def test_new_end_drops_a_time_by_the_date_of_its_own_zone():
+    scene = held_back(16, 23)
+    elsewhere = replace(daily(), time_zone="Pacific/Honolulu")  # there, 09:00 UTC is the day before
+    subscribe(scene, elsewhere)
+    subscribe(scene, replace(elsewhere, not_after="2023-11-15"))
+    scene.work_off()
+    assert scene.queued_days() == [15]
+
+
 def test_key_that_is_switched_off_ends_the_waiting_for_good():
     scene = held_back(17)
     deploy(scene, replace(SMALL_QUEUE, catch_up_seconds=None))
@@ -376,6 +403,19 @@ def test_count_stays_exact_through_failures_outages_and_failed_repairs():
     scene.fail()
     assert scene.gauge() == 56
     assert scene.state.owed.by_id[ACME].entry_count == owed.SURE_ENTRIES
+
+
+@pytest.mark.usefixtures("short_lists")
+def test_counted_times_keep_the_dates_of_their_former_zone():
+    scene = CatchUpScene(())
+    subscribe(scene, replace(daily(expression="0 23 * * *"), time_zone="Pacific/Honolulu"))
+    scene.down_until(16)
+    scene.work_off(failing=(14, 15))
+    subscribe(scene, daily(expression="0 * * * *"))
+    scene.down_until(60)
+    subscribe(scene, replace(daily(), time_zone="Asia/Tokyo"))
+    (skip,) = (each for each in scene.entries() if each.kind == "ScheduleSkipped")
+    assert " times since 2023-11-14 are missing" in skip.text
 
 
 @pytest.mark.usefixtures("short_lists")

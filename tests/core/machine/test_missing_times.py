@@ -203,5 +203,18 @@ def test_fault_names_for_and_dismiss_once_the_history_may_lack_its_times():
         assert entry.remedy.endswith(f"slimjobs dismiss {target}")
 
 
+def test_command_has_every_day_although_a_change_of_zone_has_put_them_out_of_order():
+    scene = CatchUpScene(())
+    subscribe(scene, replace(daily(expression="0 0,10 * * *"), time_zone="Asia/Tokyo"))
+    scene.until(15, 2)
+    scene.fail()  # 10:00 on the 15th
+    subscribe(scene, replace(daily(expression="0 0,20 * * *"), time_zone="Pacific/Honolulu"))
+    scene.until(15, 7)
+    scene.fail()  # 20:00 on the 14th
+    scene.until(15, 11)
+    scene.fail()
+    assert "schedule run --from 2023-11-14 --to 2023-11-15 dump" in scene.fault().remedy
+
+
 def test_job_without_the_key_has_no_gauge():
     assert CatchUpScene(job=JOB).gauge() is None

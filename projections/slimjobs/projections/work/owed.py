@@ -220,6 +220,14 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         listed = {instant for instant, cause in unmet if cause != Cause.UNLISTED}
         return sorted(listed.union(instant for instant, _, _ in _PENDING.iter_unpack(pending)))
 
+    def ends_of_missing(self, since: int, until: int) -> list[int]:
+        """The first and the last missing time of this period that have entries, and the ends of the unlisted ones."""
+        packed = entries.between(self.packed_unmet, since, until)
+        listed = entries.first_of(packed, MISSING - _UNLISTED), entries.last_of(packed, MISSING - _UNLISTED)
+        unlisted = self.unlisted
+        counted = () if unlisted is None else (unlisted.first, unlisted.last)
+        return [each.instant for each in listed if each] + [each for each in counted if since <= each <= until]
+
     @property
     def entry_count(self) -> int:
         return len(self.packed_unmet) // ENTRY_BYTES

@@ -24,7 +24,7 @@ from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 from slimjobs.projections.work.owed import Claim, Owed, Pending
-from slimjobs.projections.work.unmet import MISSING, Cause, Unlisted, Unmet
+from slimjobs.projections.work.unmet import END_OF_TIME, MISSING, Cause, Unlisted, Unmet
 
 
 def mark_pending(state: State, schedule_id: ScheduleId, pending: Pending) -> None:
@@ -51,6 +51,8 @@ def mark_unmet(state: State, schedule_id: ScheduleId, unmet: Unmet) -> None:
     if catch_up.counts_every_time(state, schedule_id):
         notify_of_listed_times(state, schedule_id, catch_up.list_unmet(state, schedule_id, [unmet]))
     elif state.schedules.by_id[schedule_id].author is not Author.EXTERNAL:
+        # If the key has just stopped applying, times may still wait. `put_unmet` would drop them without a word.
+        notify_of_listed_times(state, schedule_id, state.owed.stop_waiting(schedule_id, through=END_OF_TIME))
         state.owed.put_unmet(schedule_id, unmet)
 
 
@@ -167,8 +169,9 @@ def _former_plans(former: Schedule, owed: Owed) -> tuple[FormerPlan, ...]:
     """The plan that ends now and the earlier ones, as far as the schedule owes a time of each."""
     kept = []
     since = 0
-    for plan in (*former.former_plans, (owed.newest, *former.plan.recurrence)):
-        if since <= plan[0] and owed.instants_between(since, plan[0]):
+    newest = max([owed.newest, *owed.ends_of_missing(0, END_OF_TIME)])
+    for plan in (*former.former_plans, (newest, *former.plan.recurrence)):
+        if since <= plan[0] and (owed.instants_between(since, plan[0]) or owed.ends_of_missing(since, plan[0])):
             kept.append(plan)
         since = plan[0] + 1
     return tuple(kept)

@@ -7,6 +7,7 @@ With other times, the leader no longer makes up a refused time.
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import takewhile
 from typing import Final
 
 from msgspec.structs import replace
@@ -39,11 +40,19 @@ def with_past_times(
     owed = state.owed.by_id.get(former.schedule)
     oldest = at if owed is None else owed.oldest
     zones = {former.plan.time_zone, *(zone for last, _, zone in former.former_plans if last >= oldest)}
-    in_zones = [calendar(replace(edited.plan, time_zone=zone)) for zone in sorted(zones)]
+    in_zones = {zone: calendar(replace(edited.plan, time_zone=zone)) for zone in sorted(zones)}
+    listed = owed.instants_between(0, at) if owed is not None and len(zones) > 1 else []
+
+    def in_own_zone(instant: int) -> Timetable:
+        return in_zones[former.plan_of(instant).time_zone]
+
     if edited.plan.not_before is not None:
-        edited = replace(edited, owed_from=min(each.first_ms for each in in_zones))
+        too_early = takewhile(lambda each: each < in_own_zone(each).first_ms, listed)
+        start = max([min(each.first_ms for each in in_zones.values()), *(each + 1 for each in too_early)])
+        edited = replace(edited, owed_from=start)
     if edited.plan.not_after is not None:
-        end = max(each.last_ms for each in in_zones)
+        too_late = takewhile(lambda each: each > in_own_zone(each).last_ms, reversed(listed))
+        end = min([max(each.last_ms for each in in_zones.values()), *(each - 1 for each in too_late)])
         edited = replace(edited, owed_until=_last_time_until(state, former, calendar, end, at))
     if is_paused or state.level < PASSED_OVER_LEVEL:
         return edited

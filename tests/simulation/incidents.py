@@ -4,6 +4,7 @@ Sixteen `customers` have a report every few minutes, across a midnight in Paris.
 failing runs and wrong deployments. Operators cancel runs, dismiss the job, send reports by hand, and make up for the
 whole job, alone or two at once. After the incidents, they repeat that command until it has nothing left to do.
 Customers change their times, zones and bounds throughout. `repairs` does that with daily, weekly and monthly reports.
+In half of the later seeds, the job gains and loses `CatchUpSeconds`. `catch_up` does that with daily reports.
 
 The model judges each plan, each run and its date, each second that a refused time waits, and each `LastOutcome`.
 """
@@ -75,7 +76,7 @@ class Incidents(chaos.Chaos):
 
     has_schedules = True
 
-    def __init__(self, seed):
+    def __init__(self, seed, customers=ManyCustomers):
         self.scenario = Scenario(seed, SECONDS)
         super().__init__(ClusterWorld(chaos.NAMES[: 3 if seed % 2 else 1], {JOB: report_job()}, seed), {})
         for host in self.world.hosts.values():
@@ -83,7 +84,7 @@ class Incidents(chaos.Chaos):
         self.grows = False
         self.settling_seconds = 60
         self.timeout_seconds = 600
-        self.customers = ManyCustomers(self)
+        self.customers = customers(self)
         self.customers.has_trouble = True
         self._checker = self.customers.checker
         self._history = CommittedHistory(self.world.consistency.entries)
@@ -195,7 +196,7 @@ class Incidents(chaos.Chaos):
     def _deploy(self, **settings):
         self._settings |= settings
         self.world.record_line("the job is deployed:", self._settings)
-        self.world.reload({JOB: report_job(**self._settings)})
+        self.world.reload({JOB: report_job(**self._settings, **self.customers.keys)})
 
     def _slow_runs(self):
         self._for_some_minutes("moves_ms", (4000, 12_000), FAST_MOVES_MS)
@@ -212,7 +213,9 @@ class Incidents(chaos.Chaos):
             self._send(CancelRun(self.random.choice(unfinished), True))
 
     def _dismiss(self):
-        self._send(DismissJob(JOB, True))
+        """With `CatchUpSeconds`, a plan leaves out dismissed times. The model of plans does not know that rule."""
+        if not self.customers.keys:
+            self._send(DismissJob(JOB, True))
 
     def _send_by_hand(self):
         customers = self._checker.customers

@@ -10,9 +10,13 @@ DEFERRING_LEVEL = 10
 
 
 class RefusalChecker:
-    """`has_subscriber` tells whether a webhook gets the skips of a job."""
+    """`has_subscriber` tells whether a webhook gets the skips of a job.
 
-    def __init__(self, checked, has_subscriber):
+    `judged_elsewhere` has the `MakeUpGivenUp` events that concern `CatchUpSeconds`.
+    """
+
+    def __init__(self, checked, has_subscriber, judged_elsewhere):
+        self._judged_elsewhere = judged_elsewhere
         self._checked = checked
         self._has_subscriber = has_subscriber
         self._level = 1
@@ -26,7 +30,7 @@ class RefusalChecker:
     def defers(self, skip):
         """Whether the notification of this skip waits."""
         is_external = self._added[skip.schedule].author is schedules.Author.EXTERNAL
-        is_made_up = skip.reason is schedules.SkipReason.REFUSED and not is_external
+        is_made_up = skip.reason is schedules.SkipReason.REFUSED and not is_external and not skip.instants
         return is_made_up and self._level >= DEFERRING_LEVEL and self._has_subscriber(skip.job)
 
     def read(self, record):
@@ -36,7 +40,7 @@ class RefusalChecker:
                 self._unscheduled[event.run] = event, record.at
             self._read_event(event, ended)
         for event in record.events:
-            if isinstance(event, schedules.MakeUpGivenUp):
+            if isinstance(event, schedules.MakeUpGivenUp) and event not in self._judged_elsewhere:
                 self._checked.count(Invariant.NOTIFIED)
                 if event.schedule not in ended:
                     assert event.schedule in self._expired(record.at), f"{event} has no cause"

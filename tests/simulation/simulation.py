@@ -107,7 +107,7 @@ class Simulation(Chaos):
         self.small_disks = SmallDisks(self)
         self.ordering = RunOrdering(scenario.seed, self.world)
         self.groups = GroupTriggers(self)
-        self.receivers = Receivers(self.world, scenario.seed)
+        self.receivers = Receivers(self.world, scenario.seed, self.customers.checker.catch_up)
         self.fault_alerts = FaultAlerts(self)
         self.receivers.subscribe()
         self.world.consistency.on_read = self._read
@@ -134,12 +134,12 @@ class Simulation(Chaos):
         self.server.read(record)
         self.expiry_checker.read(record)
         self.clock_operator.read(record)
+        self.customers.checker.read(self.world.consistency.last_index, record)
         self.receivers.read(record)
         self.fault_alerts.read(record)
         self.start_deadlines.read(record)
         self.late_stops.read(record)
         self.run_operator.checker.read(record)
-        self.customers.checker.read(self.world.consistency.last_index, record)
 
     def _draw(self, rng: Random) -> None:
         election_seconds = rng.choice(ELECTION_SECONDS)

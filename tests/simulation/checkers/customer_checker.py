@@ -9,7 +9,10 @@ from dataclasses import dataclass
 from slimjobs.core.decide import commands, errors
 from slimjobs.eventlog.events import runs, schedules
 from slimjobs.eventlog.events.cluster import ClockReset
+from slimjobs.eventlog.events.faults import FaultMessageQueued
 from tests.simulation.checkers.client_checker import NOT_APPLIED
+from tests.simulation.checkers.customer_catch_up import CatchUpChecker
+from tests.simulation.checkers.customer_faults import FaultChecker
 from tests.simulation.checkers.customer_model import Customer, Report, Run, Subscription, day_of
 from tests.simulation.checkers.customer_waits import WaitChecker
 from tests.simulation.checkers.invariants import Invariant
@@ -53,9 +56,14 @@ class CustomerChecker:
         self.requests = {}
         self.by_schedule = {}
         self.waits = WaitChecker(checked, count_case)
+        self.catch_up = CatchUpChecker(self.waits, checked, count_case)
+        self.faults = FaultChecker(customers, self.catch_up, self._customer_of, checked)
         self._owners = {}
         self._runs = {}
         self._checked, self._count_case = checked, count_case
+
+    def _customer_of(self, schedule_text):
+        return self.by_schedule.get(runs.parse_run_id(schedule_text))
 
     # The log ----------------------------------------------------------------------------------------------------------
 
@@ -63,6 +71,7 @@ class CustomerChecker:
         """Check a committed record."""
         if isinstance(record.events[0], ClockReset):
             for customer in self.customers:
+                self.catch_up.of(customer).reset_clock(record.at)
                 customer.reset_clock(record.at)
         actor = record.actor_at(0)
         if actor is not None and actor.request_id in self.requests:
@@ -70,6 +79,8 @@ class CustomerChecker:
         else:
             self._read_events(record)
         self.waits.read(self.customers, record)
+        for customer in self.customers:
+            self.catch_up.follow_key(customer)
 
     def _read_events(self, record):
         for event in record.events:
@@ -81,6 +92,11 @@ class CustomerChecker:
                 self._read_run(self._owners[event.run], event, record)
             elif isinstance(event, runs.RunEnqueued) and event.retry_of in self._owners:
                 self._read_retry(event)
+            elif isinstance(event, schedules.JobDismissed):
+                for dismissed in (each for each in self.customers if each.job == event.job):
+                    self.catch_up.of(dismissed).dismiss()
+            elif isinstance(event, FaultMessageQueued):
+                self.faults.read_message(event)
 
     def _read_request(self, request, index, record):
         customer = request.customer
@@ -102,6 +118,7 @@ class CustomerChecker:
         assert not customer.due, f"{request} passes over the times {list(customer.due)}"
         self._count_change(request, before, after, record.at)
         customer.change(index, after, record.at)
+        self.catch_up.of(customer).follow_edit()
 
     def _count_change(self, request, before, after, at):
         customer = request.customer
@@ -125,16 +142,23 @@ class CustomerChecker:
             self._fired(customer, event, record)
         elif isinstance(event, schedules.ScheduleMadeUp):
             self._made_up(customer, event, record)
+        elif isinstance(event, schedules.MakeUpGivenUp) and self.catch_up.of(customer).waiting:
+            self.catch_up.read_give_up(customer, event, record.at)
         elif isinstance(event, schedules.MakeUpGivenUp):  # `RefusalChecker` judges its time
             customer.waiting = None
             self._count_case("refused times given up")
         elif isinstance(event, schedules.ScheduleSkipped):
             instants = [each for each in customer.due if event.first <= each <= event.last]
             assert len(instants) == event.count, f"{event} differs from the times of {customer}: {instants}"
+            catches_up = self.catch_up.of(customer).catches_up(instants, record.at)
+            has_key = bool(self.catch_up.of(customer).window_ms)
             for instant in instants:
-                assert _is_good_reason(event.reason, customer, instant, record.at, request), f"{customer} loses {event}"
+                is_good = _is_good_reason(event.reason, customer, instant, record.at, request, has_key=has_key)
+                stays_behind = catches_up and len(instants) > 1 and event.reason in ("Deadline", "NoLeader")
+                assert is_good or stays_behind, f"{customer} loses {event}"
                 customer.decide(instant, str(event.reason))
                 self._count_case(f"times skipped as {event.reason}")
+            self.catch_up.read_skip(customer, event, instants, record.at)
 
     def _fired(self, customer, event, record):
         assert event.instant in customer.due, f"{event} is not due for {customer}"
@@ -153,11 +177,15 @@ class CustomerChecker:
         assert time.state in ("Missed", "Failed"), f"{event} is for a time that is {time.state}"
         assert event.after_failure == bool(time.runs), f"{event} is for a time with the runs {time.runs}"
         assert customer.still_wants(time), f"{event} is outside the bounds of {customer}"
-        if _is_by_schedule(record):
+        backlog = self.catch_up.of(customer)
+        if _is_by_schedule(record) and backlog.waiting:
+            self.catch_up.check_make_up(customer, event.instant, record.at)
+        elif _is_by_schedule(record):
             self.waits.check_make_up(customer, event.instant, record.at)
         else:
             self._count_case("new runs after a failure" if time.runs else "times made up by a command")
         self._count_former_plan(time, customer.subscription.report)
+        backlog.waiting.discard(event.instant)
         customer.made_up.append((event.instant, event.run))
         self._read_new_run(customer, event, record, customer.subscription.report)
 
@@ -178,12 +206,16 @@ class CustomerChecker:
         time = customer.times[event.instant]
         assert run.scheduled_date == time.day, f"{run} does not have the date {time.day}"
         self._own(customer, Run(run.run, time, record.at, _is_by_schedule(record)))
+        self.catch_up.of(customer).take_over(event.instant)
 
     def _read_retry(self, event):
         original = self._runs[event.retry_of]
         assert event.scheduled_date == original.time.day, f"{event} does not have the date {original.time.day}"
         is_by_schedule = original.is_by_schedule and bool(event.requeues)
-        self._own(self._owners[event.retry_of], Run(event.run, original.time, original.input_at, is_by_schedule))
+        customer = self._owners[event.retry_of]
+        is_missing = original.time.instant in self.catch_up.of(customer).missing
+        need = original.need if event.requeues else "Needed" if is_missing else "Doubtful"
+        self._own(customer, Run(event.run, original.time, original.input_at, is_by_schedule, need))
 
     def _own(self, customer, run):
         self._owners[run.id] = customer
@@ -192,6 +224,7 @@ class CustomerChecker:
         customer.unfinished[run.id] = run
 
     def _read_run(self, customer, event, record):
+        self.catch_up.read_run(customer, self._runs[event.run], event)
         actor = record.actor_at(0)
         if isinstance(event, runs.RunDeleted) and actor is not None and actor.schedule:
             self._checked.count(Invariant.CUSTOMERS_APART)
@@ -246,10 +279,12 @@ def _end_state(event):
     return "Failed" if isinstance(event, runs.RunFailed) and event.reason != "Cancelled" else "Cancelled"
 
 
-def _is_good_reason(reason, customer, instant, at, request):
+def _is_good_reason(reason, customer, instant, at, request, *, has_key):
     """Whether this due time may go without a run. `request` is the one whose record skips it, if any."""
     report, is_paused = customer.due[instant]
     action = None if request is None else request.action
+    if action == "pause" and has_key and not is_paused:
+        return reason == "NoLeader"
     if is_paused or action == "pause":
         return reason == "Paused"
     if action is not None:

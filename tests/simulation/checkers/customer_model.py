@@ -1,6 +1,6 @@
 """What an application knows of one customer: the schedule, the times at which it was due, and their runs.
 
-This imports nothing from slimjobs. Its calendar knows a few expressions, and two zones in November.
+This imports nothing from slimjobs. Its calendar knows a few expressions, and some zones in winter.
 """
 
 from bisect import bisect_right
@@ -9,16 +9,26 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 MINUTE_MS = 60_000
+DAY_MS = 1440 * MINUTE_MS
 TIMES = {
     "* * * * *": (1, 0),
     "*/2 * * * *": (2, 0),
     "1-59/2 * * * *": (2, 1),
     "*/3 * * * *": (3, 0),
     "*/5 * * * *": (5, 0),
+    "0 */6 * * *": (360, 0),
+    "30 0 * * *": (1440, 30),
+    "0 9 * * *": (1440, 540),
+    "30 23 * * *": (1440, 1410),
 }
-"""For each expression: a divisor, and the remainder of the minutes at which it is due."""
+"""For each expression: a divisor, and the remainder of the local minutes at which it is due."""
 
-OFFSETS_MS = {"UTC": 0, "Europe/Paris": 60 * MINUTE_MS}
+OFFSETS_MS = {
+    "UTC": 0,
+    "Europe/Paris": 60 * MINUTE_MS,
+    "Asia/Tokyo": 540 * MINUTE_MS,
+    "Pacific/Honolulu": -600 * MINUTE_MS,
+}
 
 
 def time_text(at):
@@ -54,9 +64,24 @@ class Report(NamedTuple):
     def input(self):
         return self.arguments, self.has_format
 
+    def instants(self, after, until):
+        """The times that match in this period, whatever the bounds."""
+        step = TIMES[self.times][0] * MINUTE_MS
+        phase = TIMES[self.times][1] * MINUTE_MS - OFFSETS_MS[self.zone]
+        return range(((after - phase) // step + 1) * step + phase, until + 1, step)
+
     def matches(self, instant):
         divisor, remainder = TIMES[self.times]
-        return instant // MINUTE_MS % divisor == remainder
+        return (instant + OFFSETS_MS[self.zone]) // MINUTE_MS % divisor == remainder
+
+    @property
+    def is_daily(self):
+        return TIMES[self.times][0] * MINUTE_MS == DAY_MS
+
+    def instant_on(self, day):
+        """The time of a daily report on this day."""
+        midnight = 1000 * int(datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp()) - OFFSETS_MS[self.zone]
+        return midnight + TIMES[self.times][1] * MINUTE_MS
 
     def includes(self, instant):
         """Whether the instant is within the bounds. Days and times in UTC both sort as text."""
@@ -115,6 +140,8 @@ class Run:
     """When its input was taken from the schedule."""
     is_by_schedule: bool
     """No caller has requested it, so the schedule's policy counts it."""
+    need: str = "Needed"
+    """Whether its failure leaves its time missing (see `customer_backlog`): Needed, Doubtful or Dropped."""
     state: str = "Unfinished"
     is_stopping: bool = False
 
@@ -165,8 +192,7 @@ class Customer:
         """Note the times that have come by now."""
         if self.subscription is not None:
             report = self.subscription.report
-            first = (self.seen_until // MINUTE_MS + 1) * MINUTE_MS
-            for instant in filter(report.matches, range(first, at + 1, MINUTE_MS)):
+            for instant in report.instants(self.seen_until, at):
                 if report.includes(instant):
                     self.due[instant] = self.subscription
                     self.times[instant] = DueTime(instant, self.subscription, len(self.history) - 1)

@@ -8,7 +8,6 @@ has no earlier run to wait for.
 from collections import Counter
 
 from slimjobs.eventlog.events import cluster, runs, schedules
-from tests.simulation.checkers.customer_model import MINUTE_MS
 from tests.simulation.checkers.invariants import Invariant
 
 PATIENCE_SECONDS = 3
@@ -102,22 +101,32 @@ class WaitChecker:
         if customer.waiting is None:
             return "no waiting time"
         report = customer.subscription.report
-        later = range(customer.waiting + MINUTE_MS, at + 1, MINUTE_MS)
-        if any(report.matches(each) and report.includes(each) for each in later):
+        if any(map(report.includes, report.instants(customer.waiting, at))):
             return "the next time"
         if at - customer.waiting > 1000 * report.deadline_seconds:
             return "the deadline"
-        name = customer.job if customer.job in self._definitions else "default"
-        definition = self._definitions[name]
-        if any(each.required for each in definition.parameters) and not report.has_format:
-            return "a required parameter"
-        limit = definition.max_queued_jobs
-        if limit is not None and 2 * sum(each == name for each in self._queued.values()) >= limit:
-            return "a half-full queue"
+        if refusal := self.refusal(customer):
+            return refusal
         earlier = [run for run in customer.unfinished.values() if run.is_by_schedule]
         if is_certain:
             earlier = [run for run in earlier if _was_always_forbid(customer, run)]
         return "an earlier run" if report.policy == "Forbid" and earlier else ""
+
+    def refusal(self, customer):
+        """Why the job would not accept a make-up by the leader now; empty if it would."""
+        name = customer.job if customer.job in self._definitions else "default"
+        definition = self._definitions[name]
+        if any(each.required for each in definition.parameters) and not customer.subscription.report.has_format:
+            return "a required parameter"
+        limit = definition.max_queued_jobs
+        if limit is not None and 2 * sum(each == name for each in self._queued.values()) >= limit:
+            return "a half-full queue"
+        return ""
+
+    def key_seconds(self, customer):
+        """The `CatchUpSeconds` of the customer's job, or None."""
+        definition = self._definitions.get(customer.job)
+        return None if definition is None else definition.catch_up_seconds
 
 
 def _has_input_of(customer, event):

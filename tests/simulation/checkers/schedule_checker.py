@@ -12,7 +12,7 @@ import msgspec
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
 from slimjobs.eventlog.events import causes, schedules
-from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
+from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DefinitionRemoved, LevelRaised
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
@@ -23,6 +23,7 @@ from slimjobs.eventlog.events.runs import (
     RunStopping,
     RunSucceeded,
 )
+from tests.simulation.checkers.customer_backlog import MAX_GAP_MS
 from tests.simulation.checkers.invariants import CheckCounter, Invariant
 from tests.simulation.checkers.scheduled_work import ScheduledWork
 
@@ -61,6 +62,8 @@ class ScheduleChecker:
         self._enqueued: dict[RunId, RunEnqueued] = {}
         self._not_awaited: set[RunId] = set()
         self._level = 1
+        self._added_as: dict[schedules.ScheduleId, schedules.ScheduleAdded] = {}
+        self._catch_up_seconds: dict[str, int | None] = {}
         self._checked = checked
 
     def read(self, record: Record) -> None:
@@ -72,6 +75,7 @@ class ScheduleChecker:
         pauses = {event.schedule for event in record.events if isinstance(event, schedules.SchedulePaused)}
         for event in record.events:
             self._note_not_awaited(event)
+            self._note_window(event)
             match event:
                 case schedules.ScheduleAdded(replaces=True):
                     self._edited(event, record.at)
@@ -153,6 +157,24 @@ class ScheduleChecker:
                     may_repeat = done.retry_of is not None and done.scheduled_at is not None
                     if is_own or may_repeat or done.overrides.args == each.plan.overrides.args:
                         self._not_awaited |= each.runs | each.exited
+
+    def _note_window(self, event: object) -> None:
+        match event:
+            case DefinitionDeclared(name=job, definition=definition):
+                self._catch_up_seconds[job] = definition.catch_up_seconds
+            case DefinitionRemoved(name=job):
+                del self._catch_up_seconds[job]
+            case schedules.ScheduleAdded(schedule):
+                self._added_as[schedule] = event
+
+    def _window_ms(self, schedule: schedules.ScheduleId) -> int:
+        """How late `CatchUpSeconds` lets the leader make up a time; 0 if the key does not apply."""
+        added = self._added_as[schedule]
+        seconds = self._catch_up_seconds.get(added.job)
+        drops_times = added.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
+        if seconds is None or drops_times or added.author is schedules.Author.EXTERNAL:
+            return 0
+        return 1000 * max(seconds, added.plan.starting_deadline_seconds)
 
     def _instant_of(self, run: RunId) -> int:
         return self._enqueued[run].scheduled_at or 0
@@ -264,6 +286,10 @@ class ScheduleChecker:
         is_exclusive = expected.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
         assert not (is_exclusive and expected.runs), f"{event} starts beside an earlier run"
         assert not expected.paused, f"{event} starts while its schedule is paused"
+        window_ms = self._window_ms(event.schedule)
+        if window_ms:  # `CatchUpChecker` knows which time is next
+            assert at - event.instant <= window_ms, f"{event} is beyond the window"
+            return
         assert at - event.instant <= 1000 * expected.plan.starting_deadline_seconds, f"{event} is too late"
         assert _next(expected.timetable, event.instant) == expected.due, f"{event} is not for the latest instant"
 
@@ -284,14 +310,17 @@ class ScheduleChecker:
         if not expected.paused:  # a pause also skips what was due just before it
             self._were_due[event.schedule].update(instants)
         late_ms = at - event.last
+        window_ms = self._window_ms(event.schedule)
         if event.reason in (schedules.SkipReason.DEADLINE, schedules.SkipReason.NO_LEADER):
             too_late = late_ms > 1000 * expected.plan.starting_deadline_seconds
-            assert too_late or fires or not may_fire, f"{event} could have fired ({late_ms} ms late)"
+            stays_behind = window_ms and event.count > 1 and at - event.first <= max(window_ms, MAX_GAP_MS)
+            is_excused = too_late or fires or not may_fire or stays_behind or (window_ms and pauses)
+            assert is_excused, f"{event} could have fired ({late_ms} ms late)"
         if event.reason is schedules.SkipReason.OVERLAP:
             self._checked.count(Invariant.OVERLAP)
             assert expected.plan.concurrency is schedules.ConcurrencyPolicy.FORBID, f"{event}: it may overlap"
             assert expected.runs or expected.not_awaited, f"{event}: no earlier run is in the way"
-        paused = expected.paused or pauses
+        paused = expected.paused or (pauses and not window_ms)
         assert paused == (event.reason is schedules.SkipReason.PAUSED), f"{event}: paused is {paused}"
         self._advance(expected, event.last, event.next_due, at, fires=fires)
 

@@ -1,0 +1,207 @@
+"""Which times a customer lacks if the job has `CatchUpSeconds`, and which of them the leader must make up.
+
+Like `customer_model`, this imports nothing from slimjobs. Take a daily report with a window of two days:
+
+    Thu 12:00  the service is back, and skips Monday to Thursday   four times are *missing*, and the last two *wait*
+    Thu 12:01  Wednesday succeeds, and Thursday fails              three are missing, and none waits
+
+Where the key does not apply, the service keeps only some unmet times. Those of such a period are *doubtful*: once the
+key applies, a fault may count them, but none may start.
+"""
+
+from math import inf
+
+from tests.simulation.checkers.customer_model import DAY_MS
+
+MAX_GAP_MS = 31 * DAY_MS
+LIST_SIZE = 2500
+
+
+class Backlog:
+    """`list_size` is the number of entries that the service has for this customer."""
+
+    def __init__(self, customer, count_case):
+        self._customer = customer
+        self._count_case = count_case
+        self.list_size = LIST_SIZE
+        self.window_ms = 0
+        """0 while the key does not apply."""
+        self.missing = {}
+        """Why each time is missing: Skipped, Failed or Stopped."""
+        self.doubtful = set()
+        self.waiting = set()
+        self.counted = set()
+        """The missing times that the list had no room for. Only a dismissal ends them."""
+        self.given_up = 0
+        """How many skipped times have never waited, or have stopped waiting, since the checker last took this."""
+
+    def follow_key(self, key_seconds):
+        """Call it whenever the job or the subscription may have changed."""
+        subscription = self._customer.subscription
+        if key_seconds and subscription is not None and subscription.report.policy == "Allow":
+            self.window_ms = 1000 * max(key_seconds, subscription.report.deadline_seconds)
+            return
+        self.window_ms = 0
+        self._doubt(list(self.missing))
+        for run in self._customer.unfinished.values():
+            if run.need == "Needed":
+                run.need = "Doubtful"
+
+    # Due times --------------------------------------------------------------------------------------------------------
+
+    def catches_up(self, instants, at):
+        """Whether these times may wait if they are skipped now."""
+        return bool(self.window_ms) and at - instants[0] <= max(self.window_ms, MAX_GAP_MS)
+
+    def skip(self, instants, at):
+        """These times were skipped together, outside a pause."""
+        if not self.window_ms:
+            self.give_up(set(self.waiting), "without the key")
+            self.doubtful.update(instants)
+            return
+        for instant in instants:
+            self.take_over(instant)
+            self.doubtful.discard(instant)
+            self.missing[instant] = "Skipped"
+        is_long_gap = not self.catches_up(instants, at)
+        too_old = {each for each in instants if is_long_gap or at - each > self.window_ms}
+        self.waiting.update(instants)
+        if too_old:
+            self.give_up(too_old | self.expired(at), "after a long gap" if is_long_gap else "beyond the window")
+        self._fit_list()
+
+    def take_over(self, instant):
+        """This time has fired, was skipped or is made up. It stands for the other times of its day."""
+        customer = self._customer
+        with_run = {run.time.instant for run in customer.unfinished.values()}
+        for former in sorted({*self.missing, *self.doubtful, *with_run} - self.counted) if self.window_ms else ():
+            if self.new_time_of(former) != instant:
+                continue
+            if former in self.doubtful:
+                self.doubtful.add(instant)
+                continue
+            if former in self.missing:
+                self.missing[instant] = self.missing[former]
+                self._count_case("missing times taken over after a move")
+            self._drop([former])
+
+    def new_time_of(self, instant):
+        """The other time that the present plan has for this time's day; None if it has none."""
+        time = self._customer.times.get(instant)
+        present = self._customer.subscription.report
+        if time is None or not (time.subscription.report.is_daily and present.is_daily):
+            return None
+        new = present.instant_on(time.day)
+        return new if new != instant and present.includes(new) else None
+
+    def expired(self, at):
+        """The waiting times that the leader must give up."""
+        if self.window_ms and self._customer.subscription.is_paused:
+            return set()
+        return {each for each in self.waiting if at - each > self.window_ms}
+
+    def give_up(self, instants, why):
+        self.waiting -= instants
+        self.given_up += len(instants)
+        for _ in instants:
+            self._count_case(f"skipped times given up {why}")
+
+    def _fit_list(self):
+        """One entry counts all the times that have none of their own."""
+        listed = sorted(self.missing.keys() - self.counted)
+        if len(listed) + bool(self.counted) > self.list_size:
+            oldest = set(listed[: 1 - self.list_size])
+            self.counted |= oldest
+            self.give_up(oldest & self.waiting, "for lack of room in the list")
+
+    # Runs -------------------------------------------------------------------------------------------------------------
+
+    def succeed(self, run):
+        instant = run.time.instant
+        if not self.window_ms:
+            self._drop_between(-inf, instant)
+        elif instant not in self.counted:
+            if instant in self.missing:
+                self._count_case(f"successes of missing times that had {self.missing[instant]}")
+            self._drop([instant])
+            if min(self.missing, default=inf) < instant:
+                self._count_case("successes that leave an earlier time missing")
+
+    def fail(self, run, why="Failed"):
+        """The run has ended without success, and has no next try."""
+        instant = run.time.instant
+        if run.need == "Dropped":
+            return
+        if run.need == "Doubtful" and instant not in self.missing:
+            self.doubtful.add(instant)
+        elif why == "Failed" or instant not in self.missing:
+            self.doubtful.discard(instant)
+            self.missing[instant] = why
+            self._count_case(f"times missing as {why}")
+            self._fit_list()
+
+    def cancel(self, run):
+        """An operator does not want this run, nor its time."""
+        instant = run.time.instant
+        if run.need != "Dropped" and instant not in self.counted:
+            self.missing.pop(instant, None)
+            self.doubtful.discard(instant)
+        run.need = "Dropped"
+
+    def delete_ended(self, run):
+        """That drops its time, unless another run has failed for it since."""
+        if run.time.instant in self.missing:
+            self._doubt([run.time.instant])
+
+    # Requests ---------------------------------------------------------------------------------------------------------
+
+    def follow_edit(self):
+        """Call it after each change of the subscription."""
+        customer = self._customer
+        if customer.subscription is None:
+            self._count_each(self.missing, "missing times dropped by a removal")
+            self._drop_between(-inf, inf)
+            return
+        unwanted = {each for each in self._known() if not self._is_wanted(each)}
+        self._count_each(unwanted & self.missing.keys(), "missing times dropped by new bounds")
+        self._drop(unwanted)
+
+    def _is_wanted(self, instant):
+        time = self._customer.times.get(instant)
+        return time is None or self._customer.still_wants(time)
+
+    def dismiss(self):
+        """An unfinished run that fails later is missing again."""
+        self._count_each(self.missing, "missing times dropped by a dismissal")
+        for times in (self.missing, self.doubtful, self.waiting, self.counted):
+            times.clear()
+
+    def reset_clock(self, at):
+        self._drop_between(at + 1, inf)
+
+    def _known(self):
+        return {*self.missing, *self.doubtful, *self.waiting} | {
+            run.time.instant for run in self._customer.unfinished.values()
+        }
+
+    def _drop_between(self, first, last):
+        self._drop([each for each in self._known() if first <= each <= last])
+
+    def _drop(self, instants):
+        """Nobody needs these times any more, whatever becomes of their runs."""
+        for instant in instants:
+            self.missing.pop(instant, None)
+        for times in (self.doubtful, self.waiting, self.counted):
+            times.difference_update(instants)
+        for run in self._customer.unfinished.values():
+            if run.time.instant in instants:
+                run.need = "Dropped"
+
+    def _doubt(self, instants):
+        for instant in instants:
+            del self.missing[instant]
+        self.doubtful.update(instants)
+
+    def _count_each(self, instants, case):
+        for _ in instants:
+            self._count_case(case)

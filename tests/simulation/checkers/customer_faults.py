@@ -1,0 +1,92 @@
+"""Compares what an operator is told about missing times with the customers' backlogs: faults, their ends, the gauge.
+
+The times of a paused schedule, and of one to which the key does not apply, are not counted.
+"""
+
+import re
+
+from tests.simulation.checkers.invariants import Invariant
+
+COUNT = re.compile(r"; (\d+) times? since (\S+) (?:is|are) missing(?:, and slimjobs is making (?:up (\d+)|(\w+) up))?")
+KINDS_ABOUT_WORK = ("RunFailed", "ScheduleSkipped", "WorkLate")
+
+
+class FaultChecker:
+    """`customer_of` finds a customer by the text of its schedule's id."""
+
+    def __init__(self, customers, catch_up, customer_of, checked):
+        self._customers = customers
+        self._catch_up = catch_up
+        self._customer_of = customer_of
+        self._checked = checked
+
+    def _counting(self, customers):
+        return [each for each in customers if self._catch_up.of(each).window_ms and not each.subscription.is_paused]
+
+    def _concerned(self, kind, job, subject):
+        if kind != "ScheduleSkipped":
+            return [each for each in self._customers if each.job == job]
+        customer = self._customer_of(subject)
+        return [] if customer is None else [customer]
+
+    def _check_count(self, customers, count, where):
+        """Returns whether the model knows the exact count."""
+        self._checked.count(Invariant.MISSING_TIMES)
+        backlogs = {str(each): self._catch_up.of(each) for each in customers}
+        least = sum(len(each.missing) for each in backlogs.values())
+        most = sum(len(each.missing.keys() | each.doubtful) for each in backlogs.values())
+        missing = {name: each.missing for name, each in backlogs.items() if each.missing}
+        assert least <= count <= most, f"{where} counts {count} missing times, not {least} to {most}: {missing}"
+        return least == most
+
+    def check_gauge(self, job, count, *, has_key):
+        assert (count is not None) == has_key, f"the gauge of {job} is {count}"
+        customers = self._counting(each for each in self._customers if each.job == job)
+        if self._check_count(customers, count or 0, "the gauge") and count:
+            self._catch_up.count_case("gauges compared exactly")
+
+    def check_entries(self, job, entries):
+        """`entries` are all of `GET /attention`."""
+        covered = set()
+        for entry in entries:
+            if entry.job == job and entry.is_fault and entry.kind in KINDS_ABOUT_WORK:
+                customers = self._counting(self._concerned(entry.kind, job, entry.subject))
+                self._check_text(customers, entry.text)
+                covered.update(customers)
+        for customer in self._counting(each for each in self._customers if each.job == job):
+            for instant, why in self._catch_up.of(customer).missing.items():
+                is_repeated = why == "Failed" and _has_unfinished_run(customer, instant)
+                assert customer in covered or is_repeated, f"no fault counts {instant} of {customer} ({why})"
+
+    def _check_text(self, customers, text):
+        found = COUNT.search(text)
+        count = 0 if found is None else int(found[1])
+        if not self._check_count(customers, count, repr(text)) or not count:
+            return
+        self._catch_up.count_case("faults compared exactly")
+        times = [(each, instant) for each in customers for instant in self._catch_up.of(each).missing]
+        first_day = min(each.times[instant].day for each, instant in times)
+        assert found[2] == first_day, f"{text!r} does not begin with {first_day}"
+        in_progress = sum(self._is_in_progress(each, instant) for each, instant in times)
+        told = count if found[4] else int(found[3] or 0)
+        assert told == in_progress, f"{text!r}, but {in_progress} times wait or have a run"
+
+    def _is_in_progress(self, customer, instant):
+        backlog = self._catch_up.of(customer)
+        return instant in backlog.waiting or (instant not in backlog.counted and _has_unfinished_run(customer, instant))
+
+    def read_message(self, message):
+        """No fault is resolved while one of its times is missing."""
+        for fault in message.ended.listed:
+            if fault.kind not in KINDS_ABOUT_WORK:
+                continue
+            for customer in self._concerned(fault.kind, fault.job, fault.key.rpartition("/")[2]):
+                self._checked.count(Invariant.MISSING_TIMES)
+                missing = self._catch_up.of(customer).missing
+                assert fault.outcome != "Resolved" or not missing, f"{fault} ends, but {customer} lacks {missing}"
+            if self._counting(self._concerned(fault.kind, fault.job, fault.key.rpartition("/")[2])):
+                self._catch_up.count_case(f"faults {fault.outcome}")
+
+
+def _has_unfinished_run(customer, instant):
+    return any(run.time.instant == instant and not run.is_stopping for run in customer.unfinished.values())

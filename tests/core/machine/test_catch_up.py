@@ -406,6 +406,28 @@ def test_count_stays_exact_through_failures_outages_and_failed_repairs():
 
 
 @pytest.mark.usefixtures("short_lists")
+def test_first_failure_between_counted_times_is_counted_too():
+    scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=1))
+    scene.down_until(15)
+    scene.until(16, 10)
+    scene.down_until(28)
+    assert scene.gauge() == 13
+    assert scene.state.owed.by_id[ACME].entry_count == owed.SURE_ENTRIES
+    scene.fail()
+    assert scene.gauge() == 14
+
+
+@pytest.mark.usefixtures("short_lists")
+def test_failed_repair_of_a_counted_time_is_not_counted_again_although_the_list_has_room():
+    scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=30 * DAY))
+    scene.down_until(26)
+    scene.work_off()
+    scene.send(commands.RunSchedule("dump", ACME, scene.new_id(), internal=True, instant=at(16)))
+    scene.fail()
+    assert scene.gauge() == 4
+
+
+@pytest.mark.usefixtures("short_lists")
 def test_counted_times_keep_the_dates_of_their_former_zone():
     scene = CatchUpScene(())
     subscribe(scene, replace(daily(expression="0 23 * * *"), time_zone="Pacific/Honolulu"))

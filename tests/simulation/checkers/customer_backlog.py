@@ -130,7 +130,7 @@ class Backlog:
     def fail(self, run, why="Failed"):
         """The run has ended without success, and has no next try."""
         instant = run.time.instant
-        if run.need == "Dropped":
+        if run.need == "Dropped" or instant in self.counted:
             return
         if run.need == "Doubtful" and instant not in self.missing:
             self.doubtful.add(instant)

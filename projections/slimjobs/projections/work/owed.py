@@ -220,6 +220,11 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         listed = {instant for instant, cause in unmet if cause != Cause.UNLISTED}
         return sorted(listed.union(instant for instant, _, _ in _PENDING.iter_unpack(pending)))
 
+    def is_among_unlisted(self, instant: int) -> bool:
+        """Whether this time has no entry, and lies between the first and the last unlisted one."""
+        unlisted = self.unlisted
+        return unlisted is not None and unlisted.first <= instant <= unlisted.last and self.unmet_at(instant) is None
+
     def ends_of_missing(self, since: int, until: int) -> list[int]:
         """The first and the last missing time of this period that have entries, and the ends of the unlisted ones."""
         packed = entries.between(self.packed_unmet, since, until)
@@ -375,10 +380,7 @@ class OwedTable:
         cut = len(listed) - (room - 1) * ENTRY_BYTES
         oldest = list(entries.unpack(listed[:cut]))
         given_up = self.stop_waiting(schedule, through=oldest[-1].instant)
-        # A time among the unlisted ones gets an entry again if its make-up fails. It was counted already.
-        known = owed.unlisted
-        total = sum(known is None or not known.first <= each.instant <= known.last for each in oldest)
-        self._store_with_unlisted(schedule, listed[cut:], Unlisted(oldest[0].instant, oldest[-1].instant, total))
+        self._store_with_unlisted(schedule, listed[cut:], Unlisted(oldest[0].instant, oldest[-1].instant, len(oldest)))
         return given_up
 
     def add_unlisted(self, schedule: ScheduleId, times: Unlisted) -> None:

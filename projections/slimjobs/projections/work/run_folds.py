@@ -216,7 +216,9 @@ def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) ->
         return
     schedule_id, pending = taken
     note_incident(state, state.schedules.by_id[schedule_id], pending.instant, pending.instant)
-    if not pending.is_settled:
+    owed = state.owed.by_id.get(schedule_id, Owed())
+    is_counted = pending.claim != Claim.DUE and owed.is_among_unlisted(pending.instant)  # its repair has failed
+    if not (pending.is_settled or is_counted):
         unmet = _to_unmet(state, schedule_id, pending, Cause.FAILED, run)
         mark_unmet(state, schedule_id, unmet._replace(run=failed, ended_at=failed_at))
 

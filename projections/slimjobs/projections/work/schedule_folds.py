@@ -93,9 +93,9 @@ def _list_skipped_times(state: State, event: schedules.ScheduleSkipped) -> list[
     not_named = event.count - len(event.instants)
     listed = event.instants[1:] if not_named else event.instants
     cause = Cause[event.reason.name]
-    given_up += catch_up.list_unmet(state, event.schedule, [Unmet(each, cause) for each in listed])
     if not_named:
         state.owed.add_unlisted(event.schedule, Unlisted(event.first, event.instants[0], not_named + 1))
+    given_up += catch_up.list_unmet(state, event.schedule, [Unmet(each, cause) for each in listed])
     if event.waiting:
         state.owed.start_waiting(event.schedule, event.instants[-event.waiting])
     return given_up

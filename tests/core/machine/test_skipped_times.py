@@ -143,6 +143,13 @@ def test_closed_skip_of_a_paused_schedule_has_the_count_too():
     assert remedy.endswith(f"resume the schedule, then: {period(15, 18)}")
 
 
+def test_times_of_a_dismissed_schedule_are_not_counted_again():
+    scene = down_until(16)
+    scene.send(commands.DismissSchedule("dump", ACME, internal=True))
+    scene.down_until(18)
+    assert skip(scene) == ("2 times since 2023-11-17 have no run", period(17, 18))
+
+
 def test_unfinished_run_for_a_later_time_does_not_shorten_the_advice():
     scene = down_until(18)
     scene.until(19, 13)

@@ -111,6 +111,10 @@ class Inspector:
         if not (found := COMMAND.search(entry.remedy)):
             return "it has no command"
         line, verb = found[0].strip(), found[1]
+        if "--from" in line:  # the judge has no model of a whole period's runs, so only the named time gets one
+            if problem := self._wrong_period(job, line, entry.text):
+                return problem
+            line = f"slimjobs schedule run {entry.job}/{entry.subject} --for {entry.at.isoformat()}"
         label, target = verb + " --for" * ("--for" in line), line.split()[-1]
         if verb == "cancel" and admin.get(target).id not in world.facts.hung_runs and not admin.get(target).progress:
             yield from self._until_ended(target)  # the advice is only for a run that hangs
@@ -140,6 +144,12 @@ class Inspector:
         if problem := self._wrong_work(before, run, label, entry):
             return problem
         return self._count_if_gone(job, entry, label)
+
+    def _wrong_period(self, job, line, description):
+        """What is wrong, if the command would make up fewer times than the text counts."""
+        planned = self.world.command(job, f"{line} --dry-run --json").stdout.splitlines()
+        counted = int(re.search(r"(\d+) times? since", description)[1])
+        return None if len(planned) >= counted else f"'{line}' covers {len(planned)} of {counted} times"
 
     def _retry_cancelled(self, job, entry, target):
         """The second half of the remedy for a hung run, which may belong to another job."""
@@ -172,6 +182,8 @@ class Inspector:
         """The commands of a closed fault are all that is left of its work."""
         for entry in closed:
             for found in COMMAND.finditer(entry["Remedy"]):
+                if "--from" in found[0]:
+                    continue  # it follows the command for the latest time
                 judge = self.world.judge(job)
                 missing = {run.piece for run in judge.runs} | judge.skipped
                 missing -= {run.piece for run in judge.successes}

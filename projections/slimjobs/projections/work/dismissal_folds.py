@@ -41,6 +41,7 @@ def drop_owed_times(state: State, schedule: Schedule) -> None:
 
 def apply_to_schedule(state: State, event: ScheduleDismissed) -> None:
     drop_owed_times(state, state.schedules.by_id[event.schedule])
+    state.skipped_times.pop(event.schedule, None)  # the make-up command leaves these out, so no message counts them
     _drop_failures(state, event, _parsed(event.run_ids), lambda schedule, _: schedule == event.schedule)
 
 
@@ -60,8 +61,7 @@ def apply_to_run(state: State, event: RunDismissed) -> None:
 
 def unmet_times_of(state: State, job: str, runs: Collection[RunId]) -> list[tuple[Schedule, Unmet]]:
     """The unmet times whose last run is one of these."""
-    owing = owing_schedules(state, job)
-    found = ((schedule, owed.unmet_of(run)) for schedule, owed in owing for run in runs if run in owed.packed_unmet)
+    found = ((schedule, owed.unmet_of(run)) for schedule, owed in owing_schedules(state, job) for run in runs)
     return [(schedule, unmet) for schedule, unmet in found if unmet is not None]
 
 

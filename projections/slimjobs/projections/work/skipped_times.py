@@ -32,6 +32,9 @@ SKIPPED_TIMES_LEVEL: Final = 10
 MAX_PERIODS: Final = 4
 """Beyond this, the two oldest periods are joined. The count stays as it is."""
 
+ROW_BYTES: Final = 100
+"""The memory that a schedule's times take after an outage, with their place in the table."""
+
 _HEADER: Final = struct.Struct(">IB")
 _PERIOD: Final = struct.Struct(">QQ")
 _MAX_TOTAL: Final = (1 << 32) - 1
@@ -57,6 +60,11 @@ def of(state: State, schedule: ScheduleId) -> SkippedTimes:
     total, flags = _HEADER.unpack_from(packed)
     periods = tuple(_PERIOD.iter_unpack(packed[_HEADER.size :]))
     return SkippedTimes(total, periods, fits_plan=bool(flags & 1), is_complete=bool(flags & 2))
+
+
+def growth(state: State, catching_up: int) -> int:
+    """The bytes to set aside, since a skip cannot be refused. `catching_up` schedules have `CatchUpSeconds`."""
+    return ROW_BYTES * max(len(state.schedules.by_id) - catching_up - len(state.skipped_times), 0)
 
 
 def _from_owed_times(state: State, schedule: ScheduleId) -> SkippedTimes:

@@ -31,7 +31,7 @@ def test_skipped_dump_fails_status_until_its_remedy_is_used():
 
 
 def test_released_lines_are_those_of_an_older_node(monkeypatch):
-    def too_old(client):
+    def too_old(client, outage):
         raise ServerTooOld(client.url, "attention")
 
     jobs = {"late": {**JOB, "ExpectSuccessSeconds": 60}, "slow": JOB}

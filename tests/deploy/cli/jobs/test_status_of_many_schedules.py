@@ -5,7 +5,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from slimjobs.client import AttentionItem, Client
+from slimjobs.client import AttentionItem, Client, RequestInvalid
+from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.testing import AttemptOutcome, Simulation
 from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
 
@@ -132,12 +133,51 @@ def test_paused_schedules_and_those_with_a_run_need_no_command(simulation):
     assert [each.make_up_command for each in simulation.client.attention()] == [None]
 
 
+def test_terminal_does_not_repeat_the_command_that_a_remedy_has(simulation, status):
+    subscribe(simulation, "report", 2)
+    simulation.outage(34 * HOUR)
+    lines, _ = status(on_terminal=True)
+    ending = "; 2 times since 2030-01-07 have no run; slimjobs schedule run --from 2030-01-07 --to 2030-01-08 report"
+    assert lines[0].endswith(ending)
+    assert lines[1].endswith(ending)
+    assert lines[2] == "0 running, 0 queued"
+
+
+def test_only_a_terminal_shows_an_outage_whose_times_are_settled(simulation, status):
+    subscribe(simulation, "report", 1, "*/5 * * * *")
+    simulation.outage(HOUR + 60)
+    simulation.advance(60)
+    lines, _ = status(on_terminal=True, code=0)
+    assert lines[0] == "nothing needs attention"
+    assert lines[2].startswith(f"notice: The service was down at least from {local_time(1_893_974_700_000)} to ")
+    assert "11 scheduled times were skipped: report (11)" in lines[2]
+    assert "+00:00" not in lines[2]
+    assert status(code=0) == (["nothing needs attention", "0 running, 0 queued"], [])
+    assert simulation.client.attention() == []
+
+
+def test_terminal_copes_with_a_node_that_refuses_to_list_outages(simulation, status, monkeypatch):
+    request = Client.request
+
+    def as_older_node(client, method, path, *arguments, **keywords):
+        if "outage=" in path:
+            problem = {"detail": "unknown parameter 'outage'", "status": 400}
+            raise RequestInvalid(400, problem)
+        return request(client, method, path, *arguments, **keywords)
+
+    monkeypatch.setattr(Client, "request", as_older_node)
+    fail_one_after_another(simulation)
+    lines, _ = status(on_terminal=True)
+    assert lines[0] == "report: 5 schedules are failing, the newest is customer-4"
+
+
 def test_counts_are_right_beyond_the_listed_entries_and_no_job_hides_another(simulation, status):
     subscribe(simulation, "invoice", 120)
     subscribe(simulation, "report", 4)
     subscribe(simulation, "acme", 2)
     simulation.outage(10 * HOUR)
     lines, _ = status(on_terminal=True)
+    assert lines.pop().startswith("notice: The service was down at least from ")
     assert [line.partition(": its run for ")[0] for line in lines] == [
         "1 more schedules were skipped; slimjobs schedule list",
         "acme: customer-0",
@@ -165,7 +205,7 @@ def test_entries_of_an_older_node_are_folded_as_far_as_they_are_listed(simulatio
     subscribe(simulation, "report", 103)
     simulation.outage(10 * HOUR)
     rows = [{key: each.raw[key] for key in each.raw.keys() - ADDED_FIELDS} for each in simulation.client.attention()]
-    monkeypatch.setattr(Client, "attention", lambda _: [AttentionItem(each) for each in rows])
+    monkeypatch.setattr(Client, "attention", lambda _, outage: [AttentionItem(each) for each in rows])
     lines, _ = status(on_terminal=True)
     assert lines[0].startswith("3 more schedules were skipped")
     assert lines[1].startswith("report: 100 schedules were skipped, such as this one: its run for ")

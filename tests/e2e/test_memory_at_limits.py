@@ -60,7 +60,7 @@ def test_schedules_of_customers_are_refused_before_a_node_is_killed(tmp_path, re
 
 
 @pytest.mark.release_check
-def test_customers_that_catch_up_fit_pods_while_all_fail_for_a_month(tmp_path, record_property):
+def test_customers_that_catch_up_fit_pods_while_all_miss_a_month(tmp_path, record_property):
     with control_plane(tmp_path / "plane") as plane:
         accepted, missing, peaks = run_customers_that_catch_up(plane, tmp_path, POD_MIB, CUSTOMERS_IN_A_POD, days=30)
     record_property("peaks", peaks)

@@ -306,11 +306,14 @@ class Filler:
             yield from log_seeding.failed_firing(state, schedule)
             yield log_seeding.replacement(schedule)
 
-    def days_of_failures(self, days, state):
-        """The schedules fail side by side, as in `full_ledgers`."""
-        for days_ago in reversed(range(days)):
+    def missing_days(self, days, state):
+        """The lists of the schedules fill side by side, as in `full_ledgers`. The last day fails."""
+        for days_ago in range(days - 1, 0, -1):
             for schedule in state.schedules.by_id.values():
-                yield from log_seeding.failed_firing(state, schedule, days_ago)
+                yield log_seeding.listed_skip(state, schedule, days_ago)
+        for schedule in state.schedules.by_id.values():
+            yield from log_seeding.failed_firing(state, schedule)
+            yield log_seeding.replacement(schedule)
 
     def missing_times(self):
         lines = self._request("GET", "/metrics").decode().splitlines()

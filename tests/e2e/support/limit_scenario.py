@@ -83,14 +83,14 @@ def run_failing_customers(plane, directory, limit_mib):
 
 
 def run_customers_that_catch_up(plane, directory, limit_mib, customers, days):
-    """The same with `CatchUpSeconds`, while all customers fail for days.
+    """The same with `CatchUpSeconds`, while all customers miss so many days.
 
     Returns how many were accepted, how many times are missing, and each node's peak.
     """
     with _pods_with_mail(plane, directory, CATCH_UP_CONFIGURATION, limit_mib) as (cluster, has_mail):
         filler = Filler(cluster[LEADER].port)
         filler.set_customer_schedules(customers)
-        _append_to_log(cluster, partial(filler.days_of_failures, days))
+        _append_to_log(cluster, partial(filler.missing_days, days))
         cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
         filler.read_dashboard()
         _snapshot_and_back_up(cluster, filler)

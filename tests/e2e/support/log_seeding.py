@@ -78,12 +78,18 @@ def full_ledgers(schedules):
             yield ScheduleSkipped(schedule.schedule, instant, instant, 1, SkipReason.DEADLINE, schedule.next_due)
 
 
-def failed_firing(state, schedule, days_ago=0):
+def listed_skip(state, schedule, days_ago):
+    """With `CatchUpSeconds`, it leaves an entry of the same size as a failure does, and takes a tenth of the time."""
+    instant = state.at - days_ago * DAY_MS
+    fields = schedule.schedule, instant, instant, 1, SkipReason.DEADLINE, schedule.next_due
+    return ScheduleSkipped(*fields, job=schedule.job, instants=(instant,))
+
+
+def failed_firing(state, schedule):
     """A run of the schedule that has failed just now, and has then left the lists."""
     run, job = secrets.token_bytes(RUN_ID_BYTES), schedule.job
-    instant = state.at - days_ago * DAY_MS
-    yield RunEnqueued(run, job, state.current[job], schedule.plan.overrides, scheduled_at=instant)
-    yield ScheduleFired(schedule.schedule, instant, run, schedule.next_due)
+    yield RunEnqueued(run, job, state.current[job], schedule.plan.overrides, scheduled_at=state.at)
+    yield ScheduleFired(schedule.schedule, state.at, run, schedule.next_due)
     yield RunAdmitted(run)
     yield RunFailed(run, "DeadlineExceeded")
     yield RunsExpired((run,))

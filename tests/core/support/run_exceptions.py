@@ -89,6 +89,7 @@ NEVER_SET = {
         "has_result": "only a finishing run has it, and no other form copies it",
         "has_newer_success": "only an active run has it, and no other form copies it",
     },
+    "StoredRun": {"instead_of": "only a scheduled run after a move has it, and no other form copies it"},
     "RunJson": {
         "estimated_start_timestamp": "it is computed for each request",
         **dict.fromkeys(("logs_url", "result", "result_truncated", "result_masked"), _ADDED_BY_ROUTE),

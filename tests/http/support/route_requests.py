@@ -63,7 +63,7 @@ class Requests:
             values["id"] = await self.run(job, "Failed")
             await self.clients.admin.delete(f"/job/{job}/{values['id']}")
         elif RUN in route.parameters:
-            values["id"] = await self.run(job, "Failed" if route.name == "retryRun" else "Running")
+            values["id"] = await self.run(job, "Failed" if route.name in ("retryRun", "dismissRun") else "Running")
         if "time" in query:
             query["time"] = int(time.time() * 1000)
         if has_job_filter(route):

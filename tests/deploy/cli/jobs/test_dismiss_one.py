@@ -180,6 +180,7 @@ def test_refusals_name_their_cause_and_dismiss_nothing(start, monkeypatch):
     assert "is not JOB, JOB/SCHEDULE or JOB/RUN" in app.command("dismiss report/", code=2).err
     assert "'operate' for job 'other'" in app.command(f"dismiss other/{failed}", code=1).err
     monkeypatch.setenv("SLIMJOBS_TOKEN", app.simulation.tokens["ops"])
+    assert f"write JOB/{failed}" in app.command(f"dismiss {failed}", code=1).err
     assert "'other' has no schedule or run" in app.command(f"dismiss other/{failed}", code=1).err
     assert unresolved(app) == [("a", 1)]
 
@@ -302,3 +303,34 @@ def test_with_the_key_the_dismissal_of_default_covers_the_times_of_its_names(sta
     assert {each["Subject"] for each in faults(app)} == {rows(app)["a", 1]["Id"]}
     app.command("dismiss default")
     assert app.states("--dry-run") == []
+
+
+def test_with_the_key_a_cancelled_time_gets_a_run_only_if_it_is_still_owed(start):
+    app = start(CatchUpSeconds=WEEK)
+    app.subscribe("a")
+    app.client.pause_queue("report")
+    app.advance(7 * HOUR)
+    cancelled = rows(app)["a", 1]
+    app.client.cancel(cancelled["Id"])
+    app.client.resume_queue("report")
+    assert app.states("--dry-run") == [("a", 1, "Cancelled")]
+    service = RemoteJob(app.client, "report", {})
+    service.fires = lambda _: {"Owed": [cancelled["ScheduledTimestamp"]]}  # as after an external caller's cancellation
+    list(make_up_job(service, job_plan.plan_job(service, date(2030, 1, 1), date(2030, 1, 1))))
+    assert app.served() == [("a", 1)]
+
+
+def test_group_and_its_item_are_dismissed_separately(start):
+    app = start()
+    group_job = {"GroupOf": ["item"], "CatchUpSeconds": WEEK}
+    app.simulation.reload({"Configurations": {"item": {"Command": ["work"], "BackoffLimit": 0}, "all": group_job}})
+    app.simulation.job("item", exit_codes=[1, 0])
+    app.client.set_schedule("all", "a", "0 6 * * *")
+    app.advance(DAY + 7 * HOUR)
+    (item,) = app.client.runs(job="item", status="Failed")
+    (group,) = app.client.runs(job="all", status="Failed")
+    app.client.dismiss_run(item)
+    assert [each["Subject"] for each in faults(app)] == [group.id]
+    assert [row["Id"] for row in app.client.request("GET", "/runs?unresolved=all").body] == [group.id]
+    app.client.dismiss_run(group)
+    assert faults(app) == []

@@ -45,7 +45,7 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
         row = {"Name": job, kind: name, "DroppedTimes": dismissal.dropped_times}
     else:
         kind = "Job"
-        dismissal = client.dismiss(target, reason=reason)
+        dismissal = _dismiss_job(client, target, reason)
         row = {"Name": job}
     if as_json:
         click.echo(json.dumps(row))
@@ -61,6 +61,15 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
             print_line(line)
         else:
             print_stderr(f"slimjobs: {printable(line)}")
+
+
+def _dismiss_job(client: Client, job: str, reason: str | None) -> Dismissal:
+    try:
+        return client.dismiss(job, reason=reason)
+    except NotFound as missing:
+        if not options.RUN_ID.fullmatch(job):
+            raise
+        raise CommandError(ExitCode.FAILED, str(missing), f"for a run or a schedule, write JOB/{job}") from None
 
 
 def _dismiss_one(client: Client, job: str, name: str, reason: str | None) -> tuple[str, Dismissal]:

@@ -67,7 +67,10 @@ def _newest_ids(tables: Tables, seqs: Iterable[int]) -> tuple[RunId, ...]:
 
 
 def _last_other_failure(tables: Tables, scope: Scope, job: str, dismissed: set[int]) -> OpenFailure | None:
-    newest = _unresolved(tables, scope, RunFilter(job=job), len(dismissed) + 1)
+    # A failure before a success is no fault of the job, so the search ends there.
+    select = f"SELECT ended_at FROM runs INDEXED BY runs_by_job WHERE job = ? AND NOT {NOT_SUCCEEDED} ORDER BY seq DESC"
+    last_success = tables.number(f"{select} LIMIT 1", (job,))
+    newest = _unresolved(tables, scope, RunFilter(job=job, from_ms=last_success), len(dismissed) + 1)
     return next(_open_failures(tables, [seq for seq in newest if seq not in dismissed][:1]), None)
 
 

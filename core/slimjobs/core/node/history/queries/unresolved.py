@@ -96,8 +96,8 @@ def _unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int |
         if not batch:
             return
         successes.read_for(batch)
-        resolved = successes.taken_over(batch).union(first_single_dismissals(tables, scope, batch))
-        remaining = sorted(set(batch) - resolved)
+        not_dismissed = set(batch).difference(first_single_dismissals(tables, scope, batch))
+        remaining = sorted(not_dismissed - successes.taken_over(sorted(not_dismissed)))
         yield from _unresolved_among(tables, scope, remaining, once_per_job=selected.unresolved is Unresolved.LATEST)
         last = min(batch) - 1
         batch_rows = 4 * BATCH_ROWS

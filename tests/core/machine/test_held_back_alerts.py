@@ -7,7 +7,7 @@ from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeve
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.inputs import AttentionReported
 from slimjobs.eventlog.events.queues import PoolPaused, QueueLimitChanged, QueuePaused, QueueResumed
-from tests.core.machine.support.alert_scene import AlertScene, counts, failures, many_jobs, summaries
+from tests.core.machine.support.alert_scene import OUTAGE, AlertScene, counts, failures, many_jobs, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, plan
 
 FAILED, OTHER, SKIPPED = ("RunFailed", "dump"), ("RunFailed", "other"), ("ScheduleSkipped", "dump")
@@ -108,7 +108,11 @@ def test_skip_that_returned_and_was_dismissed_is_in_the_daily_message():
         received += scene.wait(5 * MINUTE)
         scene.send(commands.DismissJob("dump", True))
         received += scene.wait(5 * MINUTE)
-    assert summaries(received) == [{"Began": [SKIPPED]}, {"Ended": [SKIPPED]}]
+    assert summaries(received) == [
+        {"Began": [SKIPPED], "Notices": [OUTAGE]},
+        {"Ended": [SKIPPED]},
+        {"Notices": [OUTAGE]},
+    ]
     [daily] = scene.wait(DAY)
     assert daily.data["Ended"][0]["Remedy"].endswith("--for 2023-11-15T03:00:00Z")
 
@@ -117,7 +121,7 @@ def test_skip_of_a_schedule_that_is_paused_before_its_message_is_sent_when_it_is
     scene = AlertScene([plan("0 1 15 * *")])
     scene.outage(2 * HOUR)
     scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
-    assert summaries(scene.wait(DAY + HOUR)) == [{"Notices": [("SchedulePaused", "dump")]}]
+    assert summaries(scene.wait(DAY + HOUR)) == [{"Notices": [OUTAGE]}, {"Notices": [("SchedulePaused", "dump")]}]
     scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=False, internal=True))
     assert summaries(scene.wait(MINUTE)) == [{"Began": [SKIPPED]}]
 

@@ -93,6 +93,8 @@ class CatchUp(Incidents):
         self.has_short_lists = random.random() < 0.25
         self._catch_up = self._checker.catch_up
         self._settings |= {"catch_up_seconds": random.choice(WINDOWS_SECONDS), "notify": SKIPS_TO_OPS}
+        self._long_gap_step = random.randrange(5 * STEPS)
+        """A fifth of the seeds are down for more than a month before one of their steps."""
         self._receivers = Receivers(self.world, seed, self._catch_up)
         self._receivers.on_fault_message = lambda _: None  # the model reads these messages in the log
         self.world.consistency.on_record = lambda *_: self._receivers.check_skips()
@@ -115,7 +117,9 @@ class CatchUp(Incidents):
             self.world.run_for(self.settling_seconds)
             self.customers.start()
             self.world.run_for(5)
-            for _ in range(STEPS):
+            for step in range(STEPS):
+                if step == self._long_gap_step:
+                    self._stay_down(32 * DAY)
                 self._step()
             self._end_incidents()
             self._repair()

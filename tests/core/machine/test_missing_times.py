@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
-from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from slimjobs.projections.notifications.undone import MAX_PER_FAULT
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
 from tests.core.machine.support.subscriptions import ACME, deploy, subscribe
@@ -115,6 +115,21 @@ def test_failure_is_not_resolved_while_a_skipped_time_is_missing():
     scene.wait(2 * HOUR)
     assert scene.ends() == []
     scene.succeed(make_up(scene, 16))
+    assert scene.ends() == RESOLVED * 2
+
+
+def test_failure_of_a_schedule_with_forbid_is_not_resolved_while_it_counts_the_time_of_another():
+    scene = CatchUpScene(job=NO_WINDOW)
+    scene.down_until(15)
+    subscribe(scene, daily("bolt", "0 13,15 * * *", concurrency=ConcurrencyPolicy.FORBID))
+    scene.until(15, 14)
+    scene.fail()
+    scene.until(15, 16)
+    assert [each["Kind"] for each in scene.alerts("Began")] == ["ScheduleSkipped", "RunFailed"]
+    scene.succeed()
+    scene.wait(2 * HOUR)
+    assert scene.ends() == []
+    scene.succeed(make_up(scene, 15))
     assert scene.ends() == RESOLVED * 2
 
 

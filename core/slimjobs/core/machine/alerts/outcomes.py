@@ -105,7 +105,8 @@ class Outcomes:
         """With `CatchUpSeconds`: the schedules that must have all their times done before this fault is resolved."""
         state = self._state
         work = self._work(fault)
-        if not is_about_work(fault) or not (has_key(state, fault.job) if work is None else work.follows_owed_times):
+        counts_times = has_key(state, fault.job) or (work is not None and work.follows_owed_times)
+        if not is_about_work(fault) or not counts_times:
             return
         for schedule_id in state.schedules.by_job.get(fault.job, ()) if fault.schedule is None else (fault.schedule,):
             owed = state.owed.by_id.get(schedule_id)

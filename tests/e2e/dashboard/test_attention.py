@@ -181,9 +181,9 @@ def test_many_skipped_or_paused_schedules_of_a_job_share_one_line(page):
         visit(page, simulation.url)
         attention = card(page, "Needs attention")
         expect(attention.get_by_role("listitem")).to_contain_text(
-            ["30 schedules are affected", "20 schedules are paused"]
+            ["The service was down", "30 schedules are affected", "20 schedules are paused"]
         )
-        expect(attention.get_by_role("listitem")).to_have_count(2)
+        expect(attention.get_by_role("listitem")).to_have_count(3)
         expect(attention.locator("summary")).to_have_count(0)
         expect(attention.locator("code")).to_have_text(client.attention()[0].make_up_command)
         owing = attention.get_by_role("link", name="Open schedules of report")

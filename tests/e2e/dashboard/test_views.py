@@ -182,7 +182,7 @@ def test_expired_run_shows_phases_and_output(page, shown):
             "Pulling the image",
             "Starting",
             "Attempt 1",
-            "Waiting to retry",
+            "Waiting to restart",
             "Attempt 2",
         ]
     )

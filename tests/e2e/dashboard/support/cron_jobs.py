@@ -84,9 +84,9 @@ def add_runs(past, schedule, kind, is_failing):
         luck = past.random.random() if at != instants[-1] else 1
         fails = (is_failing and at in instants[-2:]) or luck < 0.04
         if 0.04 <= luck < 0.07 and not fails:
-            past.add(
-                at + 5 * MINUTE, ScheduleSkipped(schedule.schedule, at, at, 1, SkipReason.NO_LEADER, at + kind.period)
-            )
+            next_due = at + kind.period
+            skipped = ScheduleSkipped(schedule.schedule, at, at, 1, SkipReason.NO_LEADER, next_due, job=schedule.job)
+            past.add(at + 5 * MINUTE, skipped)
             continue
         delay = 3 * MINUTE if 0.07 <= luck < 0.11 else 0
         actor = Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=at)

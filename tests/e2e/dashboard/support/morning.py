@@ -77,7 +77,8 @@ def add_scheduled_runs(past, name, job):
     due_times = sorted((at, each.schedule) for each in schedules for at in range(each.next_due, NOW, job.period))
     for at, schedule in due_times:
         if (name, at) == ("exchange-rates", SKIPPED_AT):
-            past.add(at + 5 * MINUTE, ScheduleSkipped(schedule, at, at, 1, SkipReason.NO_LEADER, at + job.period))
+            skipped = ScheduleSkipped(schedule, at, at, 1, SkipReason.NO_LEADER, at + job.period, job=name)
+            past.add(at + 5 * MINUTE, skipped)
             continue
         actor = Actor(ActorKind.SCHEDULE, schedule=schedule, instant=at)
         if (name, at) in FAILURES:

@@ -113,7 +113,8 @@ def add_day(past, now):
     past.add(first - 1, ScheduleAdded(schedule, "backup", Source.API, plan, first, author=Author.INTERNAL), actor=WEB)
     for at in range(first, now - 2 * MINUTE, HOUR):
         if at == first + 20 * HOUR:
-            past.add(at + 5 * MINUTE, ScheduleSkipped(schedule, at, at, 1, SkipReason.DEADLINE, at + HOUR))
+            skipped = ScheduleSkipped(schedule, at, at, 1, SkipReason.DEADLINE, at + HOUR, job="backup")
+            past.add(at + 5 * MINUTE, skipped)
             continue
         actor = Actor(ActorKind.SCHEDULE, schedule=schedule, instant=at)
         past.run("backup", at, plan.overrides.args, actor, 30 * SECOND)
@@ -141,7 +142,8 @@ def add_nights(past, now):
     [nightly] = past.state.schedules.of("db-dump")
     for night, at in enumerate(range(nightly.next_due, now, DAY), 1):
         if night == 4:
-            past.add(at + HOUR, ScheduleSkipped(nightly.schedule, at, at, 1, SkipReason.NO_LEADER, at + DAY))
+            skipped = ScheduleSkipped(nightly.schedule, at, at, 1, SkipReason.NO_LEADER, at + DAY, job=nightly.job)
+            past.add(at + HOUR, skipped)
             continue
         actor = Actor(ActorKind.SCHEDULE, schedule=nightly.schedule, instant=at)
         errors = [ERRORS["db-dump"]] * (night == NIGHTS)

@@ -60,7 +60,7 @@ class MissingWork(msgspec.Struct, frozen=True, rename="pascal"):
     `ScheduledTimestamp` is the latest of them. It belongs to `Schedule`, and may be `Skipped`.
     `Schedules` is how many schedules have such times. Paused ones are left out.
     `Times` is their number. Without `CatchUpSeconds`, it is known only for the skips of a single schedule.
-    `InProgress`: each schedule's latest one has an unfinished run. With `CatchUpSeconds`, each one has, or waits for it.
+    `InProgress`: each schedule's latest one has an unfinished run. With `CatchUpSeconds`, all have or await one.
     An external caller gets only skipped times, and no `Times`.
     """
 

@@ -51,7 +51,7 @@ function intervalsOf(run) {
     const isLast =
       attempt === run.AttemptList.at(-1) && (attempt.ExitCode === 0 || hasEnded(run)) && run.Reason !== "Cancelled";
     intervals.push({
-      name: isLast ? "Finishing" : "Waiting to retry",
+      name: isLast ? "Finishing" : "Waiting to restart",
       tone: "neutral medium",
       from: attempt.FinishTimestamp,
       to: -1,

@@ -93,8 +93,9 @@ def run_customers_that_catch_up(plane, directory, limit_mib, customers, days):
         _append_to_log(cluster, partial(filler.missing_days, days))
         cluster.until(has_mail, "the failures are reported", TIMEOUT_SECONDS)
         filler.read_dashboard()
+        missing = filler.missing_times()  # the next step pauses a schedule
         _snapshot_and_back_up(cluster, filler)
-        return len(filler.schedules), filler.missing_times(), take_peaks_mib(cluster)
+        return len(filler.schedules), missing, take_peaks_mib(cluster)
 
 
 @contextmanager

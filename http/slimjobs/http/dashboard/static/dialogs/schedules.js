@@ -77,7 +77,7 @@ function openRunNow(schedule) {
 }
 
 /** The buttons for one schedule. Only its source can remove a declared one, and only internal callers can pause it. */
-export function scheduleButtons(schedule, kind, mayHaveFaults = schedule.OwedSince > 0) {
+export function scheduleButtons(schedule, kind, offersDismissal = false) {
   const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
   if (!mayUse("operate")) return [];
   const path = `job-schedules/${job}/${id}`;
@@ -104,7 +104,7 @@ export function scheduleButtons(schedule, kind, mayHaveFaults = schedule.OwedSin
     button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${subject}` });
   return [
     named("Run now", () => openRunNow(schedule)),
-    may("operate") && mayHaveFaults && named("Dismiss", () => openScheduleDismissal(schedule)),
+    may("operate") && offersDismissal && named("Dismiss", () => openScheduleDismissal(schedule)),
     may("operate") && named("Edit", edit),
     (source === "Api" || may("operate")) && named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
     source === "Api" && named("Remove", remove),

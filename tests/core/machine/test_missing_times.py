@@ -1,11 +1,14 @@
 """With `CatchUpSeconds`, a failed or skipped time stays a fault until it has succeeded or is given up."""
 
+from unittest import mock
+
 import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from slimjobs.projections.notifications.undone import MAX_PER_FAULT
+from slimjobs.projections.work import catch_up
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
 from tests.core.machine.support.subscriptions import ACME, deploy, subscribe
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB
@@ -233,3 +236,39 @@ def test_command_has_every_day_although_a_change_of_zone_has_put_them_out_of_ord
 
 def test_job_without_the_key_has_no_gauge():
     assert CatchUpScene(job=JOB).gauge() is None
+
+
+@pytest.mark.parametrize(("outage_days", "missing"), [(0, 5), (20, 25)])
+def test_deployment_that_drops_the_key_for_a_while_erases_no_missing_time(outage_days, missing):
+    scene = CatchUpScene(job=NO_WINDOW)
+    scene.down_until(18)
+    deploy(scene, JOB)
+    scene.until(19, 10)
+    scene.fail()
+    scene.down_until(19 + outage_days)
+    deploy(scene, NO_WINDOW)
+    assert scene.gauge() == missing
+    scene.succeed(make_up(scene, 15))
+    assert scene.gauge() == missing - 1
+
+
+def test_times_from_before_the_key_are_a_lower_bound_and_their_end_names_those_without_a_run():
+    scene = CatchUpScene(job=JOB)
+    scene.down_until(19)
+    scene.wait(120)
+    deploy(scene, NO_WINDOW)
+    assert scene.fault().text.endswith("; at least 2 times since 2023-11-15 are missing")
+    scene.succeed(make_up(scene, 15))
+    scene.succeed(make_up(scene, 19))
+    assert scene.ends() == [("Resolved", "3 times since 2023-11-16 got no run of their own")]
+
+
+def test_room_of_a_schedule_does_not_visit_every_job_for_each_skip(monkeypatch):
+    names = [f"job-{number}" for number in range(50)]
+    scene = CatchUpScene(())
+    scene.jobs = {"default": NO_WINDOW}
+    scene.declare({name: (daily(),) for name in names})
+    has_key = mock.Mock(wraps=catch_up.has_key)
+    monkeypatch.setattr(catch_up, "has_key", has_key)
+    scene.down_until(30)
+    assert 0 < has_key.call_count <= 3 * len(names)

@@ -51,6 +51,7 @@ def test_outage_is_sent_although_a_run_has_settled_its_times():
 def test_notice_leads_the_message_with_the_faults_in_the_zone_of_the_schedules():
     (received,) = after_night([replace(plan("0 2 * * *"), time_zone="Europe/Paris")]).wait(MINUTE)
     assert received.summary == {"Began": [("ScheduleSkipped", "dump")], "Notices": [("Outage", None)]}
+    assert received.message.subject == "dump missed a scheduled time; the service was down"
     assert received.message.text.startswith("Notice: The service was down at least from 2023-11-15T02:00:00+01:00 to")
 
 

@@ -91,7 +91,7 @@ class MemoryGauge:
         self._measured: MemoryMeasured | None = None
         self._view_bytes = 0
         self._catching_up = 0
-        """The schedules of jobs with `CatchUpSeconds`, at the last measurement. Counting them visits every job."""
+        """The schedules of jobs with `CatchUpSeconds`, at the last measurement. Counting them may visit every job."""
         self._finished_bytes: int | None = None
 
     def on_measured(self, measured: MemoryMeasured) -> None:

@@ -268,6 +268,9 @@ class Schedules:
         self.override_bytes = self.ledger_growth = self.largest_input = 0
         self.removed_at = self.snapshot_at = NEVER
         self.replacements = 0  # in this process, for caches
+        self.additions_and_removals = 0  # likewise
+        self.catching_up: tuple[tuple[int, ...], int] | None = None
+        """The cache of `catch_up.count_schedules`."""
         self.switched_at: dict[schedules.ScheduleId, int] = {}
         self.doubles = DoubleIndex()
         self.seen_failing: dict[str, schedules.ScheduleId] = {}
@@ -325,6 +328,7 @@ class Schedules:
     def enter(self, schedule: Schedule) -> None:
         """Adds a schedule to all tables."""
         schedule.job = next((sibling.job for sibling in self.of(schedule.job)), schedule.job)  # shares the string
+        self.additions_and_removals += 1
         self.by_id[schedule.schedule] = schedule
         self.by_job.setdefault(schedule.job, {})[schedule.schedule] = None
         self._index(schedule)
@@ -342,6 +346,7 @@ class Schedules:
     def leave(self, schedule: schedules.ScheduleId) -> None:
         """Removes a schedule from all tables. Raises KeyError if it is unknown."""
         removed = self.by_id.pop(schedule)
+        self.additions_and_removals += 1
         self._unindex(removed)
         self.switched_at.pop(schedule, None)
         of_job = self.by_job[removed.job]

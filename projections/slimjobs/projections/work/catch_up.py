@@ -24,7 +24,7 @@ from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy, Schedu
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Run, State
-from slimjobs.projections.work.owed import Owed, SkipNotification
+from slimjobs.projections.work.owed import SURE_ENTRIES, Owed, SkipNotification
 from slimjobs.projections.work.unmet import Unmet
 
 
@@ -56,7 +56,12 @@ def counts_every_time(state: State, schedule_id: ScheduleId | None) -> bool:
 
 def count_schedules(state: State) -> int:
     """The number of schedules of the jobs with the key. They share the room for unmet entries."""
-    return sum(len(schedules) for job, schedules in state.schedules.by_job.items() if has_key(state, job))
+    schedules = state.schedules
+    version = state.next_version, len(state.current), schedules.additions_and_removals
+    if schedules.catching_up is None or schedules.catching_up[0] != version:  # `Default` may run 10,000 names
+        count = sum(len(ids) for job, ids in schedules.by_job.items() if has_key(state, job))
+        schedules.catching_up = version, count
+    return schedules.catching_up[1]
 
 
 def room_for(state: State, schedule: ScheduleId) -> int:
@@ -64,9 +69,18 @@ def room_for(state: State, schedule: ScheduleId) -> int:
     return state.owed.room_for(schedule, count_schedules(state))
 
 
+def keeps_list(state: State, schedule: ScheduleId) -> bool:
+    """Whether the schedule's missing times are listed. A wrong deployment that drops the key must not erase any."""
+    return counts_every_time(state, schedule) or state.owed.by_id.get(schedule, Owed()).lists_all
+
+
 def list_unmet(state: State, schedule: ScheduleId, new: list[Unmet]) -> list[Unmet]:
-    """See `OwedTable.list_unmet`."""
-    return state.owed.list_unmet(schedule, new, room_for(state, schedule))
+    """See `OwedTable.list_unmet`. Without the key, the list grows no further, since it has no memory reserved."""
+    entry_count = state.owed.by_id.get(schedule, Owed()).entry_count
+    room = max(entry_count, SURE_ENTRIES)
+    if entry_count + len(new) > room and counts_every_time(state, schedule):
+        room = room_for(state, schedule)
+    return state.owed.list_unmet(schedule, new, room)
 
 
 def settle(state: State, schedule: ScheduleId, instant: int) -> None:

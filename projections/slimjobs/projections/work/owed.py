@@ -122,7 +122,7 @@ class Lag(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(WORK_LEVEL)
 @added(USUAL_TIME_LEVEL, "lag")
 @added(DEFERRED_SKIP_LEVEL, "skip_notification")
-@added(10, "waits_from", "unlisted_total")
+@added(10, "waits_from", "unlisted_total", "lists_all")
 class Owed(msgspec.Struct, array_like=True, gc=False):
     """The times that one schedule owes."""
 
@@ -142,6 +142,8 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     """The oldest listed time that the leader will make up. The later missed times without a run wait too."""
     unlisted_total: int = 0
     """How many times the entry with `Cause.UNLISTED` stands for."""
+    lists_all: bool = False
+    """Each unmet time is listed or counted. False if some are from before `CatchUpSeconds` applied."""
 
     def note_lag(self, lag_ms: int, at: int) -> None:
         """Notes the lag of a run that has succeeded at the time `at`."""
@@ -244,7 +246,7 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def missing_count(self) -> int:
-        """The number of unmet times that somebody wants a run for. It is exact only with `CatchUpSeconds`."""
+        """The number of unmet times that somebody wants a run for. It may be too low, unless the row `lists_all`."""
         causes = entries.causes(self.packed_unmet)
         return len(causes) - causes.count(Cause.OVERLAP) - causes.count(Cause.UNLISTED) + self.unlisted_total
 
@@ -365,6 +367,7 @@ class OwedTable:
         fail, 02:00 has no entry. 01:00 tells how late the schedule is, and a success for 03:00 settles all three.
         """
         owed = self.by_id.setdefault(schedule, Owed())
+        owed.lists_all = False
         self._store(schedule, entries.first_and_last_of_groups(entries.with_entries(owed.packed_unmet, [unmet])))
 
     def list_unmet(self, schedule: ScheduleId, new: list[Unmet], room: int) -> list[Unmet]:
@@ -372,7 +375,7 @@ class OwedTable:
 
         Returns the waiting times that have lost their entries, and so will not be made up.
         """
-        owed = self.by_id.setdefault(schedule, Owed())
+        owed = self._row_to_list_in(schedule)
         self._store(schedule, entries.with_entries(owed.packed_unmet, new))
         if owed.entry_count <= room:
             return []
@@ -385,7 +388,12 @@ class OwedTable:
 
     def add_unlisted(self, schedule: ScheduleId, times: Unlisted) -> None:
         """Counts unmet times that get no entries."""
-        self._store_with_unlisted(schedule, _without_unlisted(self.by_id.setdefault(schedule, Owed())), times)
+        self._store_with_unlisted(schedule, _without_unlisted(self._row_to_list_in(schedule)), times)
+
+    def _row_to_list_in(self, schedule: ScheduleId) -> Owed:
+        owed = self.by_id.setdefault(schedule, Owed())
+        owed.lists_all = owed.lists_all or not owed.missing_count
+        return owed
 
     def _store_with_unlisted(self, schedule: ScheduleId, listed: bytes, further: Unlisted) -> None:
         owed = self.by_id[schedule]
@@ -510,6 +518,8 @@ class OwedTable:
         self._count_entries(owed, 1)
         if owed.unlisted_total and not owed.has(Cause.UNLISTED):
             owed.unlisted_total = 0
+        if not packed_unmet:
+            owed.lists_all = False
         _find_first_waiting(owed)
         self._drop_if_empty(schedule)
 

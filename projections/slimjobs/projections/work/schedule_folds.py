@@ -48,11 +48,13 @@ def mark_unmet(state: State, schedule_id: ScheduleId, unmet: Unmet) -> None:
 
     Such a caller could otherwise raise alerts at will, by making its own schedule fail or skip.
     """
-    if catch_up.counts_every_time(state, schedule_id):
-        notify_of_listed_times(state, schedule_id, catch_up.list_unmet(state, schedule_id, [unmet]))
-    elif state.schedules.by_id[schedule_id].author is not Author.EXTERNAL:
-        # If the key has just stopped applying, times may still wait. `put_unmet` would drop them without a word.
+    if state.schedules.by_id[schedule_id].author is Author.EXTERNAL:
+        return
+    if not catch_up.counts_every_time(state, schedule_id):  # if the key has just stopped applying, times may still wait
         notify_of_listed_times(state, schedule_id, state.owed.stop_waiting(schedule_id, through=END_OF_TIME))
+    if unmet.cause in MISSING and catch_up.keeps_list(state, schedule_id):
+        notify_of_listed_times(state, schedule_id, catch_up.list_unmet(state, schedule_id, [unmet]))
+    else:
         state.owed.put_unmet(schedule_id, unmet)
 
 
@@ -77,6 +79,8 @@ def note_skip(state: State, event: schedules.ScheduleSkipped) -> list[Unmet]:
         if catch_up.counts_every_time(state, event.schedule):
             state.owed.add_unlisted(event.schedule, Unlisted(event.first, event.last, event.count))
         return []
+    if event.count > 2 and catch_up.keeps_list(state, event.schedule):
+        state.owed.add_unlisted(event.schedule, Unlisted(event.first, event.last, event.count - 2))
     for instant in sorted({event.first, event.last}):  # `put_unmet` would not keep the times between them
         mark_unmet(state, event.schedule, Unmet(instant, Cause[event.reason.name]))
     if event.reason is not schedules.SkipReason.OVERLAP:

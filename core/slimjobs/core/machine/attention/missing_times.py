@@ -70,6 +70,7 @@ class MissingTimes(NamedTuple):
             oldest=min(self.oldest, other.oldest),
             unlisted=self.unlisted + other.unlisted,
             schedule=None,
+            is_complete=self.is_complete and other.is_complete,
         )
 
     @property
@@ -170,6 +171,7 @@ def of_schedule(state: State, schedule: Schedule) -> MissingTimes | None:
         last_day=max(days),
         oldest=first.first_time,
         unlisted=owed.unlisted_total,
+        is_complete=owed.lists_all,
         schedule=schedule,
     )
 
@@ -189,8 +191,8 @@ def of_skip(state: State, schedule: Schedule) -> MissingTimes | None:
 
 
 def without_run(state: State, schedule: Schedule) -> MissingTimes | None:
-    """The skipped times without a run, settled or not. None if there are none, or if `CatchUpSeconds` applies."""
-    if window_ms(state, schedule):
+    """The skipped times without a run, settled or not. With `CatchUpSeconds`, only those from before the key."""
+    if window_ms(state, schedule) and schedule.schedule not in state.skipped_times:
         return None
     times = _within_plan(skipped_times.of(state, schedule.schedule), schedule)
     if not times.total:

@@ -105,6 +105,9 @@ class FaultMessage:
         if first.failing_schedules > 1:
             what += f" in {first.failing_schedules} schedules"
         more = f", and {self._others(faults)}" if faults.count > 1 else ""
+        names_outage = first.kind == AttentionKind.OUTAGE
+        if not names_outage and any(each.kind == AttentionKind.OUTAGE for each in queued.notices.listed):
+            more += "; the service was down"
         return f"{prefix}{what[:MAX_SUBJECT_LENGTH]}{more}"
 
     def _others(self, faults: FaultList) -> str:

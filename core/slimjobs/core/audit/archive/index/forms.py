@@ -106,7 +106,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "aliases",
     "Outage": "since until last_fired last_skipped skipped of_other_jobs zones awaits_message",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
-    "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification waits_from unlisted_total",
+    "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification waits_from unlisted_total lists_all",
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "

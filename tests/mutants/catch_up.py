@@ -34,7 +34,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (f"{TEST}[1360066]",),
     ),
     Mutant(
-        "make-up-has-the-date-of-the-present-zone",
+        "catch-up-has-the-date-of-the-present-zone",
         "core/machine/leader/scheduler.py",
         "schedule.plan_of(time.instant) if time.is_listed else schedule.plan",
         "schedule.plan",

@@ -255,9 +255,9 @@ def test_time_does_not_wait_below_level_9():
 def test_full_restore_ends_the_waiting_and_keeps_the_time_owed():
     scene = refused_by_deployment()
     state, now = restore(snapshot_frames(scene.state)), scene.world.now.wall_ms
-    assert waiting_time(state, state.schedules.by_id[ACME], now) is not None
+    assert waiting_time(state, state.schedules.by_id[ACME], TimetableCache(), now) is not None
     apply_events(state, tuple(hold_back(state, TimetableCache(), now)))
-    assert waiting_time(state, state.schedules.by_id[ACME], now) is None
+    assert waiting_time(state, state.schedules.by_id[ACME], TimetableCache(), now) is None
     assert state.owed.latest_unmet(ACME).instant == NINE
 
 
@@ -485,7 +485,7 @@ def test_time_that_was_refused_below_level_9_never_waits():
     scene = refused_by_deployment(event_level=8)
     state = restore(snapshot_frames(scene.state))
     apply_events(state, (LevelRaised(9),))
-    assert waiting_time(state, state.schedules.by_id[ACME], scene.world.now.wall_ms) is None
+    assert waiting_time(state, state.schedules.by_id[ACME], TimetableCache(), scene.world.now.wall_ms) is None
 
 
 def test_make_up_by_hand_gets_the_run_of_the_leader_after_an_edit_of_a_declared_schedule():

@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from slimjobs.testing import Simulation
-from tests.http.routes.test_job_overview import (
+from tests.http.support.overviews import (
     DAY,
     HOUR,
     MINUTE,

@@ -21,7 +21,15 @@ def change(action, at=LATER, name="own", index=5, partial=False, successor=None,
     side = "From" if action == "Removed" else "To"
     values = SETTINGS | settings if action in ("Added", "Removed") else {}
     fields = [{"Field": field, "From": None, "To": None, side: value} for field, value in values.items()]
-    row = {"Index": index, "At": at, "Name": name, "Job": "report", "Action": action, "Caller": None}
+    row = {
+        "Kind": "Schedule",
+        "Index": index,
+        "At": at,
+        "Name": name,
+        "Job": "report",
+        "Action": action,
+        "Caller": None,
+    }
     if action == "Removed":
         row["Successor"] = successor
     return row | {"Fields": fields, "Partial": partial}

@@ -10,11 +10,10 @@ from slimjobs.core.node.history.queries.conditions import ALL_ROWS, Scope
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.utc import DAY_MS, HOUR_MS
 from slimjobs.projections.history.marks import Axis, Mark, MarkKind
+from tests.core.node.history.support.lanes import NOW, TODAY, instructions, lane
 from tests.core.node.history.support.stored_runs import PastRun, id_at, store_of
 
 MINUTE_MS = 60_000
-NOW = 20_000 * DAY_MS
-TODAY = Axis(NOW - DAY_MS, NOW + 6 * HOUR_MS, NOW)
 MONTH = Axis(NOW - 30 * DAY_MS, NOW + 7 * DAY_MS, NOW)
 
 
@@ -31,10 +30,6 @@ VIEWERS = {
     "some jobs": (role("read", "d*"), lambda run: run.job.startswith("d")),
     "trigger": (role("trigger"), lambda run: run.owner == "ci"),
 }
-
-
-def lane(history, name, axis=TODAY):
-    return history.job_pasts({name: None}, axis).value[name].marks
 
 
 def random_runs(seed):
@@ -157,14 +152,6 @@ def test_lane_with_too_many_marks_merges_over_a_longer_distance(tmp_path):
     runs = evenly(3 * 40, axis, lambda number: outcomes[number % 3])
     with store_of(tmp_path, runs) as reader:
         assert [(mark.kind, mark.count) for mark in lane(reader(), "sync", axis)] == [(each, 40) for each in outcomes]
-
-
-def instructions(history, query):
-    """SQLite's work for a query, in hundreds of instructions."""
-    steps = []
-    history.tables.connection.set_progress_handler(lambda: steps.append(1), 100)
-    query(history)
-    return len(steps)
 
 
 @pytest.mark.slow

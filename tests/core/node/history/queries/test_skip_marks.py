@@ -6,7 +6,7 @@ from slimjobs.eventlog.utc import DAY_MS, HOUR_MS
 from slimjobs.projections.history.mapping import NewRows
 from slimjobs.projections.history.marks import Mark, MarkKind
 from slimjobs.projections.history.rows import StoredSkip
-from tests.core.node.history.queries.test_lanes import NOW, TODAY, instructions, lane
+from tests.core.node.history.support.lanes import NOW, TODAY, instructions, lane
 from tests.core.node.history.support.stored_runs import store_of
 
 

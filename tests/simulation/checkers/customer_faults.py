@@ -7,7 +7,9 @@ import re
 
 from tests.simulation.checkers.invariants import Invariant
 
-COUNT = re.compile(r"; (\d+) times? since (\S+) (?:is|are) missing(?:, and slimjobs is making (?:up (\d+)|(\w+) up))?")
+COUNT = re.compile(
+    r"; (?:at least )?(\d+) times? since (\S+) (?:is|are) missing(?:, and slimjobs is making (?:up (\d+)|(\w+) up))?"
+)
 KINDS_ABOUT_WORK = ("RunFailed", "ScheduleSkipped", "WorkLate")
 
 

@@ -133,12 +133,22 @@ class _Runner:
         async with trio.open_nursery() as users:
             self._application.is_open = True
             users.start_soon(self._application.serve, returning, self._scenario.calls)
+            if self._backup:  # only the restored node has the history so far
+                await self._wait_for_copies(cluster)
             with trio.move_on_after(seconds):
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(injector.inject_forever, nursery)
                     await trio.sleep_forever()
             self._application.is_open = False
             await faults.end_faults(cluster)
+
+    async def _wait_for_copies(self, cluster: RestCluster) -> None:
+        """As the manual says: until the history is copied, the loss of a node leaves the others with a gap."""
+        while True:
+            members = (await self._application.request("GET", "/cluster", 200)).json["Members"]
+            if sum(each.get("History") in ("Complete", "Gaps") for each in members) == len(cluster.hosts):
+                return
+            await trio.sleep(0.2)
 
     async def _back_up(self) -> None:
         await trio.sleep(self._random.uniform(0.5, 1) * self._scenario.seconds)

@@ -138,7 +138,9 @@ def test_last_day_stays_owed_after_two_moves(start):
     app.outage(3 * DAY)
     for expression in ("0 9 * * *", "0 8 * * *"):
         app.subscribe("acme", expression, NotAfter="2030-01-02")
-    assert "--for 2030-01-02T18:00" in app.command("status", code=1).out
+    printed = app.command("status", code=1).out
+    assert "its run for 2030-01-02 18:00:00 UTC was skipped" in printed
+    assert "2 times since 2030-01-01 have no run; slimjobs schedule run --from 2030-01-01 --to 2030-01-02" in printed
 
 
 @both_forms

@@ -69,7 +69,7 @@ def messages_by_time(simulation):
 
 
 def test_commands_print_what_the_page_shows(morning, tmp_path):
-    first_status, repairs, last_status = blocks(ATTENTION, "console")
+    first_status, repairs, last_status, _ = blocks(ATTENTION, "console")
     type_commands(morning, first_status, tmp_path, failing=["slimjobs status"])
     type_commands(morning, repairs, tmp_path)
     morning.advance(20 * MINUTE)
@@ -78,8 +78,19 @@ def test_commands_print_what_the_page_shows(morning, tmp_path):
 
 
 def test_webhook_gets_the_messages_that_the_page_shows(morning):
-    failed_dump, closed_invoice, _ = blocks(NOTIFICATIONS, "text")
+    failed_dump, _, closed_invoice, _, _ = blocks(NOTIFICATIONS, "text")
     messages = messages_by_time(morning)
     assert matches(failed_dump, messages["02:30"]), messages
     assert matches(f"{closed_invoice}...\n", messages["05:30"]), messages
     assert messages["06:00"].startswith("Fault: sync: "), messages
+
+
+def test_webhook_gets_the_notice_of_an_outage_that_the_page_shows(tmp_path):
+    _, notice, *_ = blocks(NOTIFICATIONS, "text")
+    jobs = tmp_path / "jobs.yaml"
+    with_poll = next(blocks(ATTENTION, "yaml")).replace("sync", "poll").replace("0 * * * *", "*/5 * * * *")
+    jobs.write_text(next(blocks(NOTIFICATIONS, "yaml")) + with_poll)
+    with Simulation(jobs, start="2027-03-02T02:12:00Z") as simulation:
+        simulation.outage(timedelta(hours=1, minutes=49, seconds=12))
+        simulation.advance(2 * MINUTE)
+        assert simulation.notifications[0].body["text"].startswith(notice)

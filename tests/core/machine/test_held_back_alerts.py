@@ -158,7 +158,7 @@ def test_message_names_first_what_no_coming_run_will_mend(frequent):
     scene = AlertScene(schedules, TWO_JOBS)
     scene.outage(3 * HOUR + 10 * MINUTE)
     [began] = scene.wait(5 * MINUTE)
-    assert began.message.subject == f"other missed a scheduled time, and {frequent} more faults"
+    assert began.message.subject == f"other missed a scheduled time, and {frequent} more faults; the service was down"
 
 
 UNTIL = MIDNIGHT_MS + 60 * HOUR * 1000

@@ -6,7 +6,8 @@ Like `customer_model`, this imports nothing from slimjobs. Take a daily report w
     Thu 12:01  Wednesday succeeds, and Thursday fails              three are missing, and none waits
 
 Where the key does not apply, the service keeps only some unmet times. Those of such a period are *doubtful*: once the
-key applies, a fault may count them, but none may start.
+key applies, a fault may count them, but none may start. If times were missing when the key was removed, the service may
+only count the later ones, so that their own successes do not end them.
 """
 
 from math import inf
@@ -32,6 +33,9 @@ class Backlog:
         self.waiting = set()
         self.counted = set()
         """The missing times that the list had no room for. Only a dismissal ends them."""
+        self.perhaps_counted = set()
+        """The same for doubtful times."""
+        self._has_kept_list = False
         self.given_up = 0
         """How many skipped times have never waited, or have stopped waiting, since the checker last took this."""
 
@@ -41,6 +45,8 @@ class Backlog:
         if key_seconds and subscription is not None and subscription.report.policy == "Allow":
             self.window_ms = 1000 * max(key_seconds, subscription.report.deadline_seconds)
             return
+        if self.window_ms:
+            self._has_kept_list = bool(self.missing or self.doubtful or self.perhaps_counted)
         self.window_ms = 0
         self._doubt(list(self.missing))
         for run in self._customer.unfinished.values():
@@ -58,6 +64,7 @@ class Backlog:
         if not self.window_ms:
             self.give_up(set(self.waiting), "without the key")
             self.doubtful.update(instants)
+            self._fit_kept_list()
             return
         for instant in instants:
             self.take_over(instant)
@@ -114,12 +121,20 @@ class Backlog:
             self.counted |= oldest
             self.give_up(oldest & self.waiting, "for lack of room in the list")
 
+    def _fit_kept_list(self):
+        if self._has_kept_list and not self.window_ms:
+            self.perhaps_counted |= self.doubtful
+
     # Runs -------------------------------------------------------------------------------------------------------------
 
     def succeed(self, run):
         instant = run.time.instant
         if not self.window_ms:
             self._drop_between(-inf, instant)
+            if instant >= max(self.perhaps_counted, default=-inf):
+                self.perhaps_counted.clear()
+            if not self.doubtful and not self.perhaps_counted:
+                self._has_kept_list = False
         elif instant not in self.counted:
             if instant in self.missing:
                 self._count_case(f"successes of missing times that had {self.missing[instant]}")
@@ -134,6 +149,7 @@ class Backlog:
             return
         if run.need == "Doubtful" and instant not in self.missing:
             self.doubtful.add(instant)
+            self._fit_kept_list()
         elif why == "Failed" or instant not in self.missing:
             self.doubtful.discard(instant)
             self.missing[instant] = why
@@ -161,6 +177,7 @@ class Backlog:
         if customer.subscription is None:
             self._count_each(self.missing, "missing times dropped by a removal")
             self._drop_between(-inf, inf)
+            self.perhaps_counted.clear()
             return
         unwanted = {each for each in self._known() if not self._is_wanted(each)}
         self._count_each(unwanted & self.missing.keys(), "missing times dropped by new bounds")
@@ -173,7 +190,7 @@ class Backlog:
     def dismiss(self):
         """An unfinished run that fails later is missing again."""
         self._count_each(self.missing, "missing times dropped by a dismissal")
-        for times in (self.missing, self.doubtful, self.waiting, self.counted):
+        for times in (self.missing, self.doubtful, self.waiting, self.counted, self.perhaps_counted):
             times.clear()
 
     def reset_clock(self, at):

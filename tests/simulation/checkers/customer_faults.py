@@ -36,7 +36,7 @@ class FaultChecker:
         self._checked.count(Invariant.MISSING_TIMES)
         backlogs = {str(each): self._catch_up.of(each) for each in customers}
         least = sum(len(each.missing) for each in backlogs.values())
-        most = sum(len(each.missing.keys() | each.doubtful) for each in backlogs.values())
+        most = sum(len(each.missing.keys() | each.doubtful | each.perhaps_counted) for each in backlogs.values())
         missing = {name: each.missing for name, each in backlogs.items() if each.missing}
         assert least <= count <= most, f"{where} counts {count} missing times, not {least} to {most}: {missing}"
         return least == most

@@ -62,7 +62,7 @@ def test_failure_behind_a_success_stays_until_it_is_dismissed_with_a_reason(page
 
 @pytest.mark.usefixtures("failing_requests")
 def test_failure_of_a_name_without_a_definition_can_be_dismissed(page, served):
-    [failed] = run_for(served, "forgotten", "birch")
+    failed, _ = run_for(served, "forgotten", "birch", "acme")
     run_for(served, "other", "acme")
     header, lines = open_overview(page, served)
     press(lines, f"Dismiss {failed}")

@@ -22,9 +22,9 @@ from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import JobDismissed, OpenFailure, RunDismissed, ScheduleDismissed
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import counts_every_time
-from slimjobs.projections.work.dismissal_folds import definition_of, unmet_times_of
+from slimjobs.projections.work.dismissal_folds import definitions_of, is_known_to_default, last_dismissal, unmet_times_of
 from slimjobs.projections.work.folds import schedules_of_dismissed
 from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.unmet import Cause
@@ -56,7 +56,7 @@ def decide_dismissal(state: State, command: DismissJob, find_notices: FindNotice
     if queue is None and (forbidden := access.forbid_new_runs(state, caller, Right.OPERATE, job)) is not None:
         return forbidden
     # An earlier delivery may have been applied, and a run may have failed since. Nobody has seen that failure yet.
-    dismissed_at = state.work.of(DEFAULT_DEFINITION if queue is None else job).dismissed_at
+    dismissed_at = last_dismissal(state, job)
     if command.repeated and dismissed_at is not None and dismissed_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
     kinds = tuple(sorted({str(each.kind) for each in notices}))
@@ -74,7 +74,7 @@ def decide_for_schedule(state: State, command: DismissSchedule) -> Decision | Re
     if command.repeated:  # an earlier delivery may have been applied, and a second would cover the failures since
         return OutcomeUnknown()
     owed = state.owed.by_id.get(command.schedule, Owed())
-    outcomes = state.work.of(definition_of(state, command.job)).outcomes
+    outcomes = (each for name in definitions_of(state, command.job) for each in state.work.of(name).outcomes)
     runs = sorted({each.run for each in outcomes if each.run in command.runs or owed.unmet_of(each.run)})
     last_failure = _failure_to_report(state, command, runs)
     event = ScheduleDismissed(command.schedule, command.job, tuple(map(run_id_text, runs)), last_failure, command.note)
@@ -114,13 +114,13 @@ def _count_waiting(state: State, schedules: Iterable[Schedule]) -> int:
 def _failure_to_report(
     state: State, command: DismissSchedule | DismissRun, dismissed: Collection[RunId]
 ) -> OpenFailure | None:
-    """If the job is reported with a dismissed run: the failure that this run has hidden, unless a success followed."""
-    definition = definition_of(state, command.job)
-    reported = state.work.of(definition).failure
+    """If the job is failing with a dismissed run: the failure that this run has hidden, unless a success followed."""
     other = command.last_failure
-    if reported is None or reported.run not in dismissed or other is None:
-        return None
-    return other if other.ended_at >= state.health.of(definition).last_success else None
+    for definition in definitions_of(state, command.job):
+        is_failing = any(each.run in dismissed for each in state.work.of(definition).open_failures())
+        if is_failing and other is not None and other.ended_at >= state.health.of(definition).last_success:
+            return other
+    return None
 
 
 def _neighbour_to_list(state: State, command: DismissRun, dismissed: Collection[RunId]) -> OpenFailure | None:
@@ -136,9 +136,7 @@ def _neighbour_to_list(state: State, command: DismissRun, dismissed: Collection[
 
 
 def _is_known(state: State, job: str) -> bool:
-    """Whether the name has schedules, a queue in use, or one of the latest runs of Default."""
-    if state.schedules.by_job.get(job):
-        return True
-    if (queue := state.queues.get(job)) is not None:
-        return state.is_in_use(queue)
-    return any(each.job == job for each in state.work.of(DEFAULT_DEFINITION).outcomes)
+    """Whether the name has schedules, a queue in use, a failure under Default, or one of its latest runs."""
+    queue = state.queues.get(job)
+    has_queue = queue is not None and state.is_in_use(queue)
+    return has_queue or bool(state.schedules.by_job.get(job)) or is_known_to_default(state, job)

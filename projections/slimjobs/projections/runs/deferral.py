@@ -118,7 +118,7 @@ def _has_room(state: State, failure: RunFailure) -> bool:
 
 
 def _is_dismissed(state: State, run: Run, failure: RunFailure) -> bool:
-    dismissed_at = state.work.of(state.versions[run.definition].name).dismissed_at
+    dismissed_at = state.work.of(state.versions[run.definition].name).last_dismissal_of(run.job)
     return dismissed_at is not None and dismissed_at >= failure.run.ended_at
 
 

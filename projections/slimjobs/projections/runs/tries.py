@@ -57,7 +57,7 @@ def note_stop(state: State, event: RunStopping | RunFailed | RunDeleted) -> None
     else:
         return
     for outcomes in filter(None, map(state.work.get, version.definition.group_of or (version.name,))):
-        for each in outcomes.recent:
+        for each in (*outcomes.recent, *outcomes.failures_by_name):
             if each.requeued_as is not None and _is_stopped_with(state, each.requeued_as, event.run):
                 outcomes.withdraw(each)
 

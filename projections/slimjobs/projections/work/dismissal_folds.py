@@ -14,11 +14,12 @@ from msgspec.structs import replace
 
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import OpenFailure, RunDismissed, ScheduleDismissed, ScheduleId
-from slimjobs.projections.notifications.undone import GivenUp
+from slimjobs.projections.notifications.undone import GivenUp, Undone
 from slimjobs.projections.notifications.undone_folds import is_unfinished
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import catch_up
+from slimjobs.projections.work.outcomes import JobOutcomes
 from slimjobs.projections.work.queries import has_failed_schedule, owing_schedules
 from slimjobs.projections.work.run_folds import give_up_time
 from slimjobs.projections.work.schedule_folds import mark_unmet
@@ -28,9 +29,37 @@ _HasTime = Callable[[ScheduleId | None, int | None], bool]
 """Whether a dismissal covers this schedule's time."""
 
 
-def definition_of(state: State, job: str) -> str:
-    """The name under which the job's outcomes are kept."""
-    return job if job in state.queues else DEFAULT_DEFINITION
+def definitions_of(state: State, job: str) -> list[str]:
+    """The names under which the job's outcomes are kept. A job that was just removed or declared can have two."""
+    own = [job] if job in state.queues else []
+    if job == DEFAULT_DEFINITION or DEFAULT_DEFINITION not in state.queues:
+        return own
+    if job not in state.current or is_known_to_default(state, job):
+        return [*own, DEFAULT_DEFINITION]
+    return own
+
+
+def is_known_to_default(state: State, job: str) -> bool:
+    """Whether `Default` has run this name lately, or remembers that it is failing."""
+    if job in state.health.of(DEFAULT_DEFINITION).failing:
+        return True
+    return any(each.job == job for each in state.work.of(DEFAULT_DEFINITION).outcomes)
+
+
+def last_dismissal(state: State, job: str) -> int | None:
+    """When the job was last dismissed as a whole. For a name without a definition, that of `Default` counts too."""
+    own = state.work.of(job).dismissed_at
+    under_default = None if job in state.current else state.work.of(DEFAULT_DEFINITION).last_dismissal_of(job)
+    return max(filter(None, (own, under_default)), default=None)
+
+
+def drop_undone(state: State, job: str, is_dismissed: Callable[[Undone], bool]) -> None:
+    """Removes dismissed work from the faults of this job, so that no message advises it."""
+    for fault in state.undone.get(job, {}).values():
+        kept = tuple(each for each in fault.undone if not is_dismissed(each))
+        if len(kept) < len(fault.undone):
+            fault.undone = kept
+            fault.given_up = GivenUp.DISMISSED
 
 
 def drop_owed_times(state: State, schedule: Schedule) -> None:
@@ -72,31 +101,28 @@ def _parsed(run_ids: Collection[str]) -> list[RunId]:
 def _drop_failures(
     state: State, event: ScheduleDismissed | RunDismissed, runs: list[RunId], has_time: _HasTime
 ) -> None:
-    definition = definition_of(state, event.job)
+    def is_dismissed(work: Undone) -> bool:
+        is_covered = work.run in runs or has_time(work.schedule, work.scheduled_at)
+        return is_covered and not is_unfinished(state, work.run)
+
+    definitions = definitions_of(state, event.job)
     state.deferred_failures.drop(lambda each: each.run.run in runs or has_time(each.schedule, each.scheduled_at))
-    for name in {event.job, definition}:
-        for fault in state.undone.get(name, {}).values():
-            kept = tuple(
-                each
-                for each in fault.undone
-                if is_unfinished(state, each.run)
-                or not (each.run in runs or has_time(each.schedule, each.scheduled_at))
-            )
-            if len(kept) < len(fault.undone):
-                fault.undone = kept
-                fault.given_up = GivenUp.DISMISSED
-    _settle_outcomes(state, definition, runs, event.last_failure)
-    is_failing = any(each.has_failed and each.job == event.job for each in state.work.of(definition).outcomes)
-    if not is_failing and not has_failed_schedule(state, event.job):
-        health = state.health.of(definition)
-        state.health.put(definition, replace(health, failing=tuple(job for job in health.failing if job != event.job)))
+    for name in {event.job, *definitions}:
+        drop_undone(state, name, is_dismissed)
+    for definition in definitions:
+        outcomes = state.work.of(definition)
+        _settle_outcomes(outcomes, runs, event.last_failure)
+        is_failing = any(each.has_failed and each.job == event.job for each in outcomes.outcomes)
+        if not is_failing and not has_failed_schedule(state, event.job):
+            health = state.health.of(definition)
+            still_failing = tuple(job for job in health.failing if job != event.job)
+            state.health.put(definition, replace(health, failing=still_failing))
 
 
-def _settle_outcomes(state: State, definition: str, runs: list[RunId], other: OpenFailure | None) -> None:
-    outcomes = state.work.of(definition)
-    reported = outcomes.failure
+def _settle_outcomes(outcomes: JobOutcomes, runs: list[RunId], other: OpenFailure | None) -> None:
+    dismissed = next((each for each in outcomes.open_failures() if each.run in runs), None)
     other_run = None if other is None else parse_run_id(other.run_id)
-    if reported is not None and other is not None and other_run is not None:
-        outcomes.exchange(reported.run, other_run, other.ended_at)
+    if dismissed is not None and other is not None and other_run is not None:
+        outcomes.exchange(dismissed.run, other_run, other.ended_at)
     for run in runs:
         outcomes.settle(run)

@@ -21,7 +21,7 @@ from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.topic import SnapshotTable, Topic, in_batches, mapping_table, one_per_block
 from slimjobs.projections.work import dismissal_folds, intended, last_outcomes, outage_folds, skipped_times, usual_time
-from slimjobs.projections.work.outcomes import JobOutcomes
+from slimjobs.projections.work.outcomes import NAMES_LEVEL, JobOutcomes
 from slimjobs.projections.work.owed import Owed
 
 MAX_BLOCK_BYTES: Final = 65_536
@@ -34,7 +34,11 @@ def _apply_dismissal(state: State, event: JobDismissed) -> None:
     intended.mark(state, event)  # silences the job's notices that the event names, such as a long pause
     for schedule in schedules_of_dismissed(state, event.job):
         dismissal_folds.drop_owed_times(state, schedule)
-    _dismiss_failures(state, event.job)
+    definitions = dismissal_folds.definitions_of(state, event.job)
+    if state.level < NAMES_LEVEL:
+        definitions = definitions[:1]
+    for definition in definitions:
+        _dismiss_failures(state, definition, event.job)
 
 
 def schedules_of_dismissed(state: State, dismissed: str) -> Iterator[Schedule]:
@@ -46,18 +50,19 @@ def schedules_of_dismissed(state: State, dismissed: str) -> Iterator[Schedule]:
         yield from state.schedules.of(job)
 
 
-def _dismiss_failures(state: State, dismissed: str) -> None:
-    """`dismissed` is the name of a definition, or one of the job names that share the definition `Default`."""
-    definition = dismissal_folds.definition_of(state, dismissed)
-    if definition not in state.queues:
-        return
+def _dismiss_failures(state: State, definition: str, dismissed: str) -> None:
+    """`dismissed` is the name of the definition, or one of the job names that share the definition `Default`."""
+    is_whole_definition = dismissed == definition
 
     def is_dismissed(job: str) -> bool:
-        is_whole_definition = dismissed == definition
         return is_whole_definition or job == dismissed
 
     outcomes = state.work.row(definition)
-    outcomes.dismissed_at = state.at
+    if is_whole_definition or state.level < NAMES_LEVEL:
+        outcomes.dismissed_at = state.at
+    else:
+        outcomes.note_dismissed_name(dismissed, state.at)
+        dismissal_folds.drop_undone(state, definition, lambda work: work.job == dismissed)
     outcomes.pause_lost_at = None
     for outcome in outcomes.outcomes:
         if is_dismissed(outcome.job):

@@ -15,12 +15,13 @@ from typing import Final
 
 from slimjobs.eventlog.events import runs
 from slimjobs.projections.runs.listing import attempt_warnings
-from slimjobs.projections.state import Queue, Run, State
+from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, Run, State
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work import usual_time
 from slimjobs.projections.work.outcomes import (
     DURATIONS_KEPT,
     EARLIER_PAUSES_KEPT,
+    NAMES_LEVEL,
     OLD_DURATIONS_KEPT_MS,
     STOPPED_TRY_LEVEL,
     WORK_LEVEL,
@@ -45,7 +46,10 @@ def add_outcome(state: State, run: Run) -> None:
     if state.level >= STOPPED_TRY_LEVEL:
         # If someone cancels the next try of a failed run, that failure is withdrawn. Keep the outcomes to fall back on.
         outcomes.recent = outcomes.recent_after(outcome, lambda each: each in state.queued or each in state.active)
-    outcomes.add(outcome)
+    if version.name == DEFAULT_DEFINITION and state.level >= NAMES_LEVEL:
+        outcomes.add_by_name(outcome)
+    else:
+        outcomes.add(outcome)
     if not outcome.has_failed:
         _record_duration(state, outcomes, run)
     if version.is_private:

@@ -7,12 +7,14 @@ Runs overlap, so "the last run" can mean three runs, and all three are kept. Tak
     10:05  B fails        B has ended last, started last and was due last
     10:30  A succeeds     A has ended last. The job still counts as failing, since old work must not hide B's failure
 
+`Default` runs many names, and an operator may dismiss just one. So it also keeps the last failure of each name.
+
 A cancellation is not an outcome. `outcome_folds` changes this table.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 import msgspec
@@ -31,6 +33,12 @@ STOPPED_TRY_LEVEL: Final = 8
 
 INCIDENTS_LEVEL: Final = 10
 """The event level that added `JobOutcomes.incidents`."""
+
+NAMES_LEVEL: Final = 10
+"""From this event level on, the dismissal of one name under `Default` leaves the failures of the other names."""
+
+NAMES_KEPT: Final = 100
+"""The most `failures_by_name`, and the most `dismissed_names`. Callers choose these names freely."""
 
 DURATIONS_KEPT: Final = 5
 EARLIER_PAUSES_KEPT: Final = 3
@@ -81,6 +89,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(usual_time.USUAL_TIME_LEVEL, "successes", "measured_since", "earlier_pauses")
 @added(STOPPED_TRY_LEVEL, "recent")
 @added(INCIDENTS_LEVEL, "incidents")
+@added(NAMES_LEVEL, "failures_by_name", "dismissed_names")
 class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     """What is kept of one definition, for as long as its queue exists. Times are Unix ms."""
 
@@ -115,6 +124,10 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
     """
     incidents: dict[str, tuple[Interval, ...]] | None = None
     """For each time zone, the first and last scheduled time of the latest `incidents`."""
+    failures_by_name: tuple[Outcome, ...] = ()
+    """Only for `Default`: each name's last final failure and last failed try since the last success, oldest first."""
+    dismissed_names: dict[str, int] | None = None
+    """Only for `Default`: when single names were dismissed, oldest first. `dismissed_at` is for all of them."""
 
     @property
     def is_measured(self) -> bool:
@@ -135,11 +148,21 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def outcomes(self) -> list[Outcome]:
-        """`ended_last`, `started_last`, `due_last` and then the `recent` ones. A run can be listed several times."""
-        return [each for each in (self.ended_last, self.started_last, self.due_last, *self.recent) if each is not None]
+        """All that are kept. A run can be listed several times."""
+        kept = self.ended_last, self.started_last, self.due_last, *self.recent, *self.failures_by_name
+        return [each for each in kept if each is not None]
 
     @property
     def failure(self) -> Outcome | None:
+        """The failure that the job is reported with."""
+        return self._last_failure() or next(self.open_failures(), None)
+
+    def open_failures(self) -> Iterator[Outcome]:
+        """The failure that the job is reported with, and then those that take its place if it is dismissed."""
+        candidates = self._last_failure(), *reversed(self.failures_by_name)
+        return (each for each in candidates if each is not None and each.has_failed)
+
+    def _last_failure(self) -> Outcome | None:
         """The first failure among `ended_last`, `started_last` and `due_last`.
 
         `due_last` counts only if both it and `ended_last` were scheduled runs.
@@ -150,6 +173,15 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         if self.ended_last.is_scheduled and self.due_last.is_scheduled:
             candidates.append(self.due_last)
         return next((each for each in candidates if each is not None and each.has_failed), None)
+
+    def last_dismissal_of(self, job: str) -> int | None:
+        """When this name was last dismissed, alone or with the whole definition."""
+        of_name = (self.dismissed_names or {}).get(job)
+        return max(filter(None, (self.dismissed_at, of_name)), default=None)
+
+    def note_dismissed_name(self, job: str, at: int) -> None:
+        others = [(name, when) for name, when in (self.dismissed_names or {}).items() if name != job]
+        self.dismissed_names = dict([*others, (job, at)][-NAMES_KEPT:])
 
     def recent_after(self, outcome: Outcome, is_unfinished: Callable[[RunId], bool]) -> tuple[Outcome, ...]:
         """What `recent` must be once `outcome` is added."""
@@ -170,7 +202,10 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         return tuple(each for each in candidates if each.run in kept)
 
     def withdraw(self, outcome: Outcome) -> None:
-        """Forget one of the `recent` outcomes, and compute the three last ones from the rest."""
+        """Forget a failed try. If it is among the `recent` ones, compute the three last outcomes from the rest."""
+        self.failures_by_name = tuple(each for each in self.failures_by_name if each.run != outcome.run)
+        if all(each.run != outcome.run for each in self.recent):
+            return
         self.recent = tuple(each for each in self.recent if each.run != outcome.run)
         rest = _build_row(self.recent)
         self.ended_last = rest.ended_last
@@ -191,6 +226,18 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         due = self.due_last
         if due is None or (due.due_at, not due.has_failed) <= (outcome.due_at, not outcome.has_failed):
             self.due_last = outcome
+
+    def add_by_name(self, outcome: Outcome) -> None:
+        """Like `add`, for a definition that runs many names."""
+        earlier = self.failures_by_name or tuple(self.open_failures())  # one may be from before `NAMES_LEVEL`
+        self.add(outcome)
+        if outcome.has_failed:
+            others = (each for each in earlier if not _stands_for(outcome, each))
+            self.failures_by_name = (*others, replace(outcome, warning=""))[-NAMES_KEPT:]
+        elif self._last_failure() is None:
+            self.failures_by_name = ()
+        else:  # old work has succeeded, which must not hide the failures of newer runs
+            self.failures_by_name = tuple(each for each in earlier if each.admission > outcome.admission)
 
     def add_warning(self, run: RunId, warning: str) -> None:
         """Add a warning to the outcome of an ended run, unless it has a warning already."""
@@ -222,16 +269,24 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         self.private_until = self.private_until and min(self.private_until, at)
         self.dismissed_at = self.dismissed_at and min(self.dismissed_at, at)
         self.pause_lost_at = self.pause_lost_at and min(self.pause_lost_at, at)
+        if self.dismissed_names:
+            self.dismissed_names = {name: min(when, at) for name, when in self.dismissed_names.items()}
         by_zone = self.incidents or {}
         for zone, incidents in by_zone.items():
             by_zone[zone] = tuple((began, min(ended, at)) for began, ended in incidents if began <= at)
 
     def _change(self, change: Callable[[Outcome], Outcome]) -> None:
         """Replace every kept outcome with what the function makes of it."""
-        outcomes = self.outcomes
-        if outcomes:
-            self.ended_last, self.started_last, self.due_last, *recent = map(change, outcomes)
-            self.recent = tuple(recent)
+        self.ended_last = self.ended_last and change(self.ended_last)
+        self.started_last = self.started_last and change(self.started_last)
+        self.due_last = self.due_last and change(self.due_last)
+        self.recent = tuple(map(change, self.recent))
+        self.failures_by_name = tuple(map(change, self.failures_by_name))
+
+
+def _stands_for(new: Outcome, old: Outcome) -> bool:
+    """Whether a failure replaces an earlier one of its name. A try may be withdrawn, so it replaces no final one."""
+    return new.job == old.job and (new.requeued_as is None or old.requeued_as is not None)
 
 
 def _build_row(outcomes: Iterable[Outcome]) -> JobOutcomes:

@@ -28,8 +28,9 @@ from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.notifications.undone import GivenUp, Undone, UndoneList
 from slimjobs.projections.notifications.undone_folds import ComparableRun, comparable_run, is_unfinished
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import DEFAULT_DEFINITION, State
+from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import counts_every_time, has_key
+from slimjobs.projections.work.dismissal_folds import last_dismissal
 
 MAX_EXAMINED: Final = 200
 """The most unfinished runs of a job that are searched for one that repeats its undone work.
@@ -232,8 +233,7 @@ class Outcomes:
 
     def _was_dismissed(self, job: str, work: UndoneList) -> bool:
         """Whether someone has dismissed the job since the last of this work was recorded."""
-        definition = job if job in self._state.queues else DEFAULT_DEFINITION
-        at = self._state.work.of(definition).dismissed_at
+        at = last_dismissal(self._state, job)
         return at is not None and at >= work.last_at
 
 

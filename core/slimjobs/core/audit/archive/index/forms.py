@@ -99,7 +99,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "JobFailures": "last unreported parameters unreported_since schedule triggered",
     "JobHealth": "last_success failing expected_seconds expected_since overdue_since recovering_from",
     "JobOutcomes": "ended_last started_last due_last durations private_until last_pause dismissed_at pause_lost_at "
-    "failures_in_a_row successes measured_since earlier_pauses recent incidents",
+    "failures_in_a_row successes measured_since earlier_pauses recent incidents failures_by_name dismissed_names",
     "Lag": "longest_ms shortest_ms shrank_at",
     "LoggedEvent": "index at event",
     "Notification": "job outcome reason at details index pending_since output_lines requeues first_try parameters "

@@ -65,7 +65,7 @@ function openForm(title, job, part, forName) {
       if (!(error instanceof ApiError)) throw error;
       if (target !== whole) throw lacksRoute(error) ? new ApiError(error.status, OLDER_NODE) : error;
       if (error.status !== 404 || job === DEFAULT_JOB) throw error;
-      // The node knows a name without a definition only while it has one of the latest runs.
+      // The node knows a name without a definition only while it is failing, or has one of the latest runs.
       form.closest("dialog")?.close();
       openForm(`Dismiss the failures of ${DEFAULT_JOB}`, DEFAULT_JOB, null, job).Reason.value = reason;
       return null;

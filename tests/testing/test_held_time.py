@@ -347,6 +347,31 @@ def test_more_requests_than_connections(simulation, waiting):
         simulation.step(waiting)
 
 
+REQUEUED = {"Configurations": {"charge": {"Image": "charge", "NumberParallelJob": 5, "Requeue": {"Times": 2}}}}
+
+
+def seconds_of_tries(order, **options):
+    """When the tries of the failing run start, if the callers come in this order. An outage comes in between."""
+    with Simulation(REQUEUED, settings={"SlimFaas__Orchestrator": "Kubernetes"}, **options) as simulation:
+        simulation.job("charge", behaviour=lambda attempt: AttemptOutcome(7, exit_code=int("flaky" in attempt.args)))
+        began = simulation.now
+        for caller in order:
+            simulation.client.trigger("charge", [caller])
+        simulation.advance(10)
+        simulation.outage(1)
+        simulation.advance(120)
+        return [(each.started_at - began).total_seconds() for each in simulation.attempts if "flaky" in each.args]
+
+
+@pytest.mark.parametrize("order", [("flaky", "good"), ("good", "flaky")])
+def test_times_of_tries_do_not_depend_on_the_order_of_the_callers(order):
+    assert seconds_of_tries(order, hold_time=True) == [0, 7 + 10, 17 + 7 + 20]
+
+
+def test_tries_keep_their_jitter_without_hold_time():
+    assert seconds_of_tries(("flaky", "good")) != seconds_of_tries(("good", "flaky"))
+
+
 def test_step_needs_hold_time():
     with pytest.raises(SimulationError, match="hold_time must be True or False"):
         Simulation({}, hold_time=1)

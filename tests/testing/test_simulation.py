@@ -285,3 +285,18 @@ def test_seed_decides_everything_whoever_polls():
 def test_unknown_setting_is_named_in_a_plain_line():
     with pytest.raises(SimulationError, match=r"(?m)^SlimFaas__BackofSeconds"):
         Simulation({}, settings={"SlimFaas__BackofSeconds": "1"})
+
+
+@pytest.mark.slow
+def test_behaviour_of_default_applies_to_the_undeclared_names_without_their_own():
+    job = {"Command": ["true"], "BackoffLimit": 0}
+    with Simulation({"Configurations": {"Default": job, "declared": job}}) as simulation:
+        simulation.job("special", exit_codes=[9])
+        simulation.job("Default", exit_codes=[1, 2, 3])
+        for name in "thumbs", "declared", "special", "index":
+            simulation.client.wait(simulation.client.trigger(name))
+        simulation.reload({"Configurations": {"Default": job, "thumbs": job}})
+        for name in "thumbs", "declared":
+            simulation.client.wait(simulation.client.trigger(name))
+        ends = [(each.job, each.exit_code) for each in simulation.attempts]
+    assert ends == [("thumbs", 1), ("declared", 0), ("special", 9), ("index", 2), ("thumbs", 0), ("declared", 3)]

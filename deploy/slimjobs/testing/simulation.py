@@ -149,7 +149,8 @@ class Simulation:
         another thread, and must not call the simulation. If it raises an exception, the attempt fails, and the current
         or next call of the simulation or its `client` raises that exception.
 
-        For a group, this applies to those of its jobs that have no call of their own.
+        For a group, this applies to those of its jobs that have no call of their own. For `Default`, it applies to the
+        undeclared names that have none.
         """
         given = arguments.behaviour(takes, exit_codes, output, result)
         if behaviour is not None:

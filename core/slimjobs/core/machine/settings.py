@@ -51,6 +51,8 @@ class MachineSettings(msgspec.Struct, frozen=True):
     grace_seconds: float = 30
     gate_pods: bool = False
     """New Jobs get a scheduling gate on their pods. Gates that exist are lifted in any case."""
+    has_requeue_jitter: bool = True
+    """Tries get a jitter from their ids. In a simulation with concurrent callers, the ids differ from test to test."""
 
     def kept_since(self, now_ms: int) -> int:
         """The retention keeps the runs that ended since this time (Unix ms)."""

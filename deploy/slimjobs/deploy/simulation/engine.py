@@ -29,7 +29,14 @@ class SimulationEngine:
     """Keeps its files in `directory`. Call `configure` first, and `close` last. All methods raise `SimulationError`."""
 
     def __init__(
-        self, directory: Path, settings: Settings, orchestrator: OrchestratorKind | None, start_ms: int, seed: int
+        self,
+        directory: Path,
+        settings: Settings,
+        orchestrator: OrchestratorKind | None,
+        start_ms: int,
+        seed: int,
+        *,
+        holds_time: bool = False,
     ) -> None:
         check_time(start_ms)
         self._timeline = timeline = Timeline(start_ms * MILLISECOND)
@@ -40,6 +47,7 @@ class SimulationEngine:
             files=VirtualDirectory(directory, timeline),
             runner=VirtualRunner(timeline, settings, orchestrator, seed),
             receiver=NotificationReceiver(NotificationLinks(settings.public_url, settings.logs_url)),
+            holds_time=holds_time,
         )
         self.node = VirtualNode(self.world)
         self._configuration = Configuration({})
@@ -103,6 +111,13 @@ def check_time(at_ms: int) -> None:
 def group_members(configuration: Configuration, job: str) -> tuple[str, ...]:
     """The jobs of a group; none for any other job."""
     return configuration.definitions.get(job, configuration.definitions[DEFAULT_DEFINITION]).group_of
+
+
+def inheriting_jobs(configuration: Configuration, job: str) -> tuple[str, ...]:
+    """The jobs of a group, or for `Default` the names that have schedules but no definition."""
+    if job == DEFAULT_DEFINITION:
+        return tuple(name for name in configuration.schedules if name not in configuration.definitions)
+    return group_members(configuration, job)
 
 
 def known_job(configuration: Configuration, given: str) -> str:

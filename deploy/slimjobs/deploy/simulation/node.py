@@ -91,7 +91,9 @@ class VirtualNode(MachineService):
     def __init__(self, world: Surroundings) -> None:
         random, options, clock = world.random, storage_options(world.settings), VirtualClock(world.timeline)
         self._storage = storage = Storage.open(world.files, random.randbytes(16).hex(), options)
-        self.settings = msgspec.structs.replace(machine_settings(world.settings), wakes_when_idle=False)
+        self.settings = msgspec.structs.replace(
+            machine_settings(world.settings), wakes_when_idle=False, has_requeue_jitter=not world.holds_time
+        )
         machine = machine_from_log(storage, self.settings, random.getrandbits(64), random.randbytes(8).hex())
         super().__init__(machine, clock, random.randbytes)
         opened = OpenedNode(storage, machine)
@@ -111,6 +113,7 @@ class VirtualNode(MachineService):
         self._ready_services: set[str] = set()
         self._waited_ms = Counter[tuple[RunId, RunStatus | None]]()
         world.runner.on_change, world.runner.find_run = self._observe, self._find_run
+        world.runner.definition_name = lambda run: self.state.versions[run.definition].name
 
     @property
     def state(self) -> State:

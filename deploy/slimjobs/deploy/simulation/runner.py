@@ -46,6 +46,7 @@ class _Execution(NamedTuple):
 class _Object:
     job: ports.Job
     run: Run
+    definition_name: str
     state: states.RunObject
     execution: _Execution | None = None
     """The attempt that runs."""
@@ -64,6 +65,7 @@ class VirtualRunner:
         self.outputs = VirtualOutputs(timeline)
         self.on_change: Callable[[ports.Observation], None] = lambda _: None
         self.find_run: Callable[[RunId], Run | None] = lambda _: None
+        self.definition_name: Callable[[Run], str] = lambda run: run.job
         self.call_function: Callable[[FunctionCall], Behaviour] = lambda _: Behaviour()
         self._problems = None if orchestrator is None else _PROBLEMS.get(orchestrator)
         self._timeline, self._settings, self._seed = timeline, settings, seed
@@ -74,7 +76,10 @@ class VirtualRunner:
         self._is_down = False
 
     def set_behaviour(self, job: str, behaviour: Behaviour) -> None:
-        """Set what the job's attempts do from now on. Those that run are not affected."""
+        """Set what the job's attempts do from now on. Those that run are not affected.
+
+        The behaviour of `Default` applies to the names that it runs, unless they have their own.
+        """
         self._behaviours[job], self._started[job] = behaviour, 0
 
     def listing(self) -> ports.Listed:
@@ -136,7 +141,7 @@ class VirtualRunner:
         state = states.RunObject(
             name=job.name, uid=uid, cluster=job.cluster, run=job.run, path=job.path, program=programs.program(job)
         )
-        self._objects[job.name] = _Object(job, run, state)
+        self._objects[job.name] = _Object(job, run, self.definition_name(run), state)
         self.on_change(ports.Changed(states.observed(state)))
         return ports.Created(states.observed(state))
 
@@ -172,8 +177,10 @@ class VirtualRunner:
 
     def _start_attempt(self, found: _Object) -> None:
         job, now_ms, number = found.job, self._timeline.now_ms, found.state.last_attempt + 1
-        behaviour, earlier = self._behaviours.get(job.job, Behaviour()), self._started[job.job]
-        self._started[job.job] += 1
+        name = job.job if job.job in self._behaviours else found.definition_name
+        behaviour = self._behaviours.get(name, Behaviour())
+        earlier = self._started[name]
+        self._started[name] += 1
         attempt = Attempt(
             job=job.job,
             run_id=run_id_text(job.run),

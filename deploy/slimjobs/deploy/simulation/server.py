@@ -125,9 +125,10 @@ async def _open(directory: Path, given: messages.Open) -> _Service:
     api = api_settings(settings, access_tokens=_access_tokens(directory / "tokens", given.token_lines))
     # Unless an orchestrator is named, every job can run. Triggers must then get no warning that theirs cannot.
     orchestrator = named_orchestrator(given.settings, settings)
-    engine = SimulationEngine(directory / "data", settings, orchestrator, given.start_ms, given.seed)
+    engine = SimulationEngine(
+        directory / "data", settings, orchestrator, given.start_ms, given.seed, holds_time=given.hold_time
+    )
     engine.world.horizon_seconds, engine.world.has_timeouts = given.horizon_seconds, given.timeouts
-    engine.world.holds_time = given.hold_time
     engine.world.receiver.secrets = given.secrets
     await engine.configure(configuration)
     simulation = SimulationSettings(given.timeouts, given.secrets)

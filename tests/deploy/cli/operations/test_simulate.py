@@ -148,6 +148,14 @@ def test_options_of_a_group_apply_to_its_jobs():
     assert "different durations" in run(GROUP, "--takes both=10m --takes one=1m")[1]
 
 
+def test_options_of_default_apply_to_undeclared_names():
+    job = {"Command": ["true"], "BackoffLimit": 0, "NumberParallelJob": 2}
+    given = {"Configurations": {"Default": job, "own": job}, "Schedules": {name: [HOURLY] for name in ("own", "loose")}}
+    found = report(given, "--takes Default=10m --fail Default --for 110m")
+    assert {each["Job"]: each["Failed"] for each in found["Jobs"]} == {"loose": 1, "own": 0}
+    assert found["Durations"]["loose"]["MaxMilliseconds"] == 10 * MINUTE
+
+
 def test_named_orchestrator_rejects_what_it_cannot_run(capfd):
     given = {"Configurations": {"a": {"Image": "example/a:1"}}, "Schedules": {"a": [HOURLY]}}
     assert report(given, "--for 90m")["Jobs"][0]["Succeeded"] == 1

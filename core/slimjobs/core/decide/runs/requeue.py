@@ -34,16 +34,21 @@ Limiter = Callable[[Callable[[Limits], Decision | Refusal]], Decision | Refusal]
 """Makes a decision about new work with the limits that apply now."""
 
 
-def with_requeues(state: State, events: Sequence[Event], limiter: Limiter, wall_ms: int) -> tuple[Event, ...]:
+def with_requeues(
+    state: State, events: Sequence[Event], limiter: Limiter, wall_ms: int, *, has_jitter: bool = True
+) -> tuple[Event, ...]:
     """The events about one active run, with its next try if they fail it. They are not applied yet."""
     decided: list[Event] = []
     for event in events:
-        decided += _failure(state, event, events, limiter, wall_ms) if type(event) is runs.RunFailed else (event,)
+        if type(event) is runs.RunFailed:
+            decided += _failure(state, event, events, limiter, wall_ms, has_jitter=has_jitter)
+        else:
+            decided.append(event)
     return tuple(decided)
 
 
 def _failure(
-    state: State, failed: runs.RunFailed, events: Sequence[Event], limiter: Limiter, wall_ms: int
+    state: State, failed: runs.RunFailed, events: Sequence[Event], limiter: Limiter, wall_ms: int, *, has_jitter: bool
 ) -> tuple[Event, ...]:
     run = state.active.get(failed.run)
     if failed.reason == runs.CANCELLED or run is None:
@@ -57,7 +62,7 @@ def _failure(
         return (failed,)
     if run.newer_run is not None:
         return (replace(failed, replaced_by=run.newer_run),)
-    next_try = _next_try(state, run, policy, wall_ms)
+    next_try = _next_try(state, run, policy, wall_ms, has_jitter=has_jitter)
     if error := _refusal(state, next_try, limiter, wall_ms):
         return failed, runs.RequeueDropped(run.run, error)
     return replace(failed, requeued_as=next_try.run), next_try
@@ -73,11 +78,12 @@ def _describe_try(detail: str, policy: Requeue, requeues: int, *, is_excepted: b
     return f"{text}: {cause}" if cause else text
 
 
-def _next_try(state: State, run: Run, policy: Requeue, wall_ms: int) -> runs.RunEnqueued:
+def _next_try(state: State, run: Run, policy: Requeue, wall_ms: int, *, has_jitter: bool) -> runs.RunEnqueued:
     enqueued = state.with_input(run).events[0].event
     assert type(enqueued) is runs.RunEnqueued
     new = next_try_id(state.cluster, run.run)
-    not_before = wall_ms + delay_ms(policy, enqueued.requeues, new)
+    shortest_ms, _ = delay_range(policy, enqueued.requeues)
+    not_before = wall_ms + (delay_ms(policy, enqueued.requeues, new) if has_jitter else shortest_ms)
     return replace(
         enqueued,
         run=new,

@@ -32,12 +32,13 @@ class FollowUpRecorder:
         self._journal = journal
         self._memory = memory
         self._image_required = settings.image_required
+        self._has_jitter = settings.has_requeue_jitter
         self._waiting_since_ns: dict[RunId, int] = {}
 
     def record(self, events: tuple[Event, ...], cause: str, now: Now) -> bool:
         """Record the events with the follow-ups of the runs that they end. False: try again after the next write."""
         journal, state = self._journal, self._journal.state
-        decided = with_requeues(state, events, self._memory.decide_new_work, now.wall_ms)
+        decided = with_requeues(state, events, self._memory.decide_new_work, now.wall_ms, has_jitter=self._has_jitter)
         if len(decided) == len(events) and not due_follow_ups(state, events):
             return journal.record(decided, cause, now.wall_ms)
         if journal.has_backlog(cause):

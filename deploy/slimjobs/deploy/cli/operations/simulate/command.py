@@ -30,7 +30,7 @@ from slimjobs.deploy.cli.operations.simulate.report import (
     timeline_steps,
 )
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.simulation.engine import group_members, known_job
+from slimjobs.deploy.simulation.engine import inheriting_jobs, known_job
 from slimjobs.deploy.simulation.forecast import Forecast, Scenario, forecast
 from slimjobs.deploy.simulation.inputs import named_orchestrator, simulated_settings
 from slimjobs.deploy.simulation.messages import Behaviour, SimulationError
@@ -108,7 +108,9 @@ def simulate(
     try:
         given = _given_durations(configuration, takes)
         named = {"--takes": {job_of(job) for job, _, _ in takes}, "--fail": set(map(job_of, failing))}
-        failing = tuple(sorted({each for job in named["--fail"] for each in (job, *group_members(configuration, job))}))
+        failing = tuple(
+            sorted({each for job in named["--fail"] for each in (job, *inheriting_jobs(configuration, job))})
+        )
         variables = {key: value for key, value in os.environ.items() if key.casefold() in BY_KEY}
         variables |= {key: value for key, value in files.settings.items() if key not in map(str.casefold, variables)}
         settings = simulated_settings(variables)
@@ -142,13 +144,13 @@ def simulate(
 
 
 def _given_durations(configuration: Configuration, takes: Sequence[Takes]) -> dict[str, UsedDuration]:
-    """A group's duration applies to those of its jobs that have none of their own."""
+    """The duration of a group or of `Default` applies to those of its jobs that have none of their own."""
     own = {known_job(configuration, job): UsedDuration(low, high, DurationSource.GIVEN) for job, low, high in takes}
     if len(own) < len(takes):
         raise click.UsageError("--takes names a job twice.")
     inherited: dict[str, UsedDuration] = {}
     for group, duration in own.items():
-        for job in group_members(configuration, group):
+        for job in inheriting_jobs(configuration, group):
             if job not in own and inherited.setdefault(job, duration) != duration:
                 raise click.UsageError(
                     f"--takes gives '{job}' different durations through two groups; give it its own."
@@ -163,7 +165,7 @@ def _notes_on_unused_options(
     jobs_with_runs = {each.job for each in result.jobs if each.runs}
     for option, named in jobs_by_option.items():
         for job in sorted(named):
-            inheriting = set(group_members(configuration, job)) - named
+            inheriting = set(inheriting_jobs(configuration, job)) - named
             if jobs_with_runs.isdisjoint({job, *inheriting}):
                 yield f"{option} has no effect on {job}: that job has no run in this period"
 

@@ -26,6 +26,7 @@ from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import CANCELLED, PodChosen, RunDue, RunEnqueued, RunFailed, RunId, RunStopping
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft.types import Index, NodeId
+from slimjobs.projections.definitions.removed_jobs import RemovedJob
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.deferred_failures import DeferredFailures
 from slimjobs.projections.notifications.faults import ReportedFaults
@@ -610,6 +611,7 @@ class State:
     - `pool_use`: the number of slots in use of each pool that has any, without its `pool_holds`
     - `retired_pools`: those that the configuration has dropped, but that still limit the jobs in them
     - `removed_while_restricted`: when the last few jobs were removed for which `is_restricted` held
+    - `removed_jobs`: those whose runtime schedules may start another program (see `definitions.removed_jobs`)
     - `intended`: for each job, when each kind of its notices was last marked as intended (see `work.intended`)
     - `skipped_times`: those that have no run, by schedule (see `work.skipped_times`); `outages`: the latest is last
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
@@ -654,6 +656,7 @@ class State:
         self.pool_holds: dict[str, PoolHolds] = {}
         self.retired_pools: set[str] = set()
         self.removed_while_restricted: dict[str, int] = {}
+        self.removed_jobs: dict[str, RemovedJob] = {}
         self.dropped_follow_ups: dict[str, DroppedFollowUps] = {}
         self.queued = PackedTable()
         self.offers = Offers(self.queued.compare)

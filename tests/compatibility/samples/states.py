@@ -512,6 +512,21 @@ SMALL_LOGS = {
         [QueuePaused("fib"), RunEnqueued(run(1), "fib", 3)],
         [PoolRetired("db"), DefinitionRemoved("fib")],
     ],
+    "undeclared-job": [
+        *FOUNDING,
+        [LevelRaised(10), DefinitionDeclared(3, "fib", Source.CONFIGURATION, Definition(command=("other",)))],
+        [ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],
+        [DefinitionRemoved("fib")],
+    ],
+    "names-under-default": [
+        *FOUNDING,
+        [LevelRaised(10)],
+        *(
+            [RunEnqueued(run(n), job, 1), RunAdmitted(run(n)), RunFailed(run(n), "Error")]
+            for n, job in enumerate(("thumbs", "index"))
+        ),
+        [JobDismissed("index")],
+    ],
     "recovered": [*FOUNDING, [LevelRaised(4)], [ClusterFounded("successor")]],
     "administrator": [
         *FOUNDING,

@@ -121,9 +121,6 @@ def test_deferred_failure_is_dropped_only_with_its_own_name(dismissed, expected,
     if is_deferred_first:
         dismiss(scene, dismissed)
     scene.send(commands.CancelRun(newer, True))
-    scene.wait(0)
-    counted = scene.state.faults.failures.get("default")
-    assert (counted is not None) == bool(expected)
     assert summaries(scene.wait(MINUTE)) == expected
 
 

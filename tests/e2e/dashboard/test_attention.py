@@ -150,6 +150,22 @@ def test_unreadable_list_is_not_shown_as_empty(page, served):
     expect(card(page, "Needs attention")).to_contain_text("This list cannot be read: It is busy.")
 
 
+def test_removed_job_whose_schedule_starts_default_can_be_dismissed(page):
+    default = {"Default": {"Command": ["generic"]}}
+    with Simulation({"Configurations": default | {"payroll": {"Command": ["payroll"]}}}) as simulation:
+        simulation.client.set_schedule("payroll", "nightly", "0 2 * * *")
+        simulation.reload({"Configurations": default})
+        visit(page, simulation.url)
+        lines = card(page, "Needs attention").get_by_role("listitem")
+        expect(lines).to_have_text([re.compile("payroll: it was removed at .+ start the program of Default")])
+        expect(lines.get_by_role("link", name="Open schedules of payroll")).to_be_visible()
+        press(lines, "Dismiss faults of payroll")
+        page.get_by_role("dialog").get_by_role("button", name="Dismiss").click()
+        expect(page.get_by_text("The failures and missing times of payroll are dismissed")).to_be_visible()
+        assert simulation.client.attention() == []
+        page.close()
+
+
 def test_failure_counts_the_failing_schedules_and_names_the_newest(page):
     with Simulation({"Configurations": {"report": {"Command": ["report"], "BackoffLimit": 0}}}) as simulation:
         simulation.job("report", exit_codes=[3, 3])

@@ -73,6 +73,19 @@ def test_failure_of_a_name_without_a_definition_can_be_dismissed(page, served):
     expect(header).to_contain_text(ALL_CLEAR)
 
 
+def test_dismissal_of_one_undeclared_name_leaves_the_fault_of_another(page, served):
+    [thumbs] = run_for(served, "thumbs", "birch")
+    run_for(served, "index", "birch")
+    header, lines = open_overview(page, served)
+    press(lines, "Dismiss faults of default")
+    confirm(page, "Dismiss")
+    expect(lines).to_have_count(1)
+    expect(lines.get_by_role("link", name="Open failure of default")).to_have_attribute("href", re.compile(thumbs))
+    press(lines, "Dismiss faults of default")
+    confirm(page, "Dismiss")
+    expect(header).to_contain_text(ALL_CLEAR)
+
+
 def test_retry_that_fails_takes_the_place_of_the_failure(page, served):
     failed, _ = run_for(served, "invoice", "birch", "acme")
     header, lines = open_overview(page, served)

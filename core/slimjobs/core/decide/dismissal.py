@@ -24,7 +24,12 @@ from slimjobs.eventlog.events.schedules import JobDismissed, OpenFailure, RunDis
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import counts_every_time
-from slimjobs.projections.work.dismissal_folds import definitions_of, is_known_to_default, last_dismissal, unmet_times_of
+from slimjobs.projections.work.dismissal_folds import (
+    definitions_of,
+    is_known_to_default,
+    last_dismissal,
+    unmet_times_of,
+)
 from slimjobs.projections.work.folds import schedules_of_dismissed
 from slimjobs.projections.work.owed import Owed
 from slimjobs.projections.work.unmet import Cause

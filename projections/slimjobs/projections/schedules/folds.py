@@ -6,6 +6,7 @@ from typing import Final
 
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
+from slimjobs.projections.definitions.removal_folds import note_removed_schedule
 from slimjobs.projections.notifications.skip_folds import notify_of_skip
 from slimjobs.projections.notifications.undone_folds import note_requested
 from slimjobs.projections.schedules.ledger import LedgerOutcome
@@ -46,14 +47,17 @@ def _replaced(state: State, event: schedules.ScheduleAdded) -> None:
 
 
 def _removed(state: State, event: schedules.ScheduleRemoved) -> None:
+    job = state.schedules.by_id[event.schedule].job
     work.note_removal(state, event)
     if event.successor is not None:
         state.faults.follow_edit(event.schedule, event.successor)
-        state.undone.follow_edit(state.schedules.by_id[event.schedule].job, event.schedule, event.successor)
+        state.undone.follow_edit(job, event.schedule, event.successor)
     else:
         state.skipped_times.pop(event.schedule, None)
     state.schedules.leave(event.schedule)
     state.schedules.removed_at = state.at
+    if event.successor is None:
+        note_removed_schedule(state, job)
 
 
 def _paused(state: State, event: schedules.SchedulePaused) -> None:

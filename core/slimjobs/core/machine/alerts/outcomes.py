@@ -22,6 +22,7 @@ from slimjobs.core.machine.alerts.advice import failures_command, for_dropped_fo
 from slimjobs.core.machine.alerts.problems import alert_subject
 from slimjobs.core.machine.alerts.sightings import Sighting, fault_key
 from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.faults import OUTCOMES_LEVEL, ReportedFault
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
@@ -153,6 +154,8 @@ class Outcomes:
         job = fault.job
         if fault.key == fault_key(AttentionKind.PROBLEM, job, alert_subject(ProblemKind.FOLLOW_UP_DROPPED, "")):
             return Closure("a dropped follow-up does not start by itself", for_dropped_follow_up(self._state, job))
+        if fault.kind == AttentionKind.JOB_UNDECLARED:
+            return self._closure_of_undeclared(job)
         if self._state.level < OUTCOMES_LEVEL or not is_about_work(fault):
             return None
         if any(self._with_missing_times(fault)):
@@ -169,6 +172,19 @@ class Outcomes:
             return Closure(_WHY_GIVEN_UP[GivenUp.OUT_OF_BOUNDS], "")
         remedy = self.remedy(fault) or f"wait for its run: slimjobs list {job}"
         return Closure(self._why_closed(fault, work), remedy)
+
+    def _closure_of_undeclared(self, job: str) -> Closure:
+        """The runs that `Default` has made count as successes, so the state does not know their work as undone."""
+        state = self._state
+        has_runtime_schedule = any(each.source is Source.API for each in state.schedules.of(job))
+        if job in state.current:
+            cause = "the job is declared again"
+        elif has_runtime_schedule and job not in state.removed_jobs:
+            cause = "it was dismissed"
+        else:
+            cause = "its schedules no longer start Default"
+        remedy = f"repeat the runs since the removal: slimjobs history {job}"
+        return Closure(f"{cause}, and its work may not have been done meanwhile", remedy)
 
     def _why_closed(self, fault: AnyFault, work: UndoneList) -> str:
         undone = work.undone[-1]

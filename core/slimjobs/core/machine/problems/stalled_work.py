@@ -8,10 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from slimjobs.core.decide import access
-from slimjobs.core.decide.commands import RunRequest
-from slimjobs.core.decide.runs.group_items import GroupItems
-from slimjobs.core.decide.runs.trigger import validate_runs
+from slimjobs.core.decide.schedules.validity import why_invalid
 from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import LISTED_PER_KIND, Problem, capped
 from slimjobs.core.machine.problems.renames import deadlocked_groups, lost_restrictions, void_pauses
@@ -19,8 +16,7 @@ from slimjobs.core.machine.problems.strangers import StrangersSchedules
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.state_cache import StateCache
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Right
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleId, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
 from slimjobs.projections.queues.restrictions import is_halted, needed_now
@@ -179,21 +175,7 @@ class StallFinder:
         return self._invalid
 
     def _validate_schedule(self, state: State, schedule: Schedule) -> str:
-        version = state.definition_for(schedule.job)
-        if version is None:
-            return ""
-        requested = RunRequest(RunId(schedule.schedule), schedule.job, schedule.plan.overrides, owner=schedule.owner)
-        author = EXTERNAL if schedule.author is Author.EXTERNAL else ADMINISTRATOR
-        items = GroupItems(state, [(requested, version)], (), is_trusted=author.is_admin)
-        refusal = access.forbid_job(state, author, Right.TRIGGER, schedule.job) or validate_runs(
-            [(requested, version), *items],
-            items.problems,
-            self._settings.image_required,
-            (),
-            is_trusted=author.is_admin,
-            is_stored=True,
-        )
-        return "" if refusal is None else refusal.detail
+        return why_invalid(state, schedule, image_required=self._settings.image_required)
 
 
 def _unready_dependencies(state: State) -> list[str]:

@@ -31,7 +31,7 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
 
     With JOB alone, alerts also stop sending its notices that are a day old: a run that may be a permanent worker, a
     paused schedule, and a pause or limit with an end. Each is printed. That lasts until the worker's job succeeds, or
-    the pause ends.
+    the pause ends. It also ends the fault of a removed job whose schedules now start Default.
 
     No run is stopped or changed. A run that hangs stays listed until it ends, and an overdue job until it succeeds.
     """

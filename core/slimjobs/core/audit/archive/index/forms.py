@@ -44,6 +44,7 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     10: "cron_job problems",
     11: "resource condition",
     12: "job counters",
+    13: "job removed",
     20: "schedule",
     21: "schedule last_outcome",
     50: "band",
@@ -111,6 +112,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
     "place_index place_due_at scheduled_date first_try tried_ms previous_failure is_requested",
+    "RemovedJob": "at had_other_command had_other_image had_other_args",
     "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at noticed",
     "Restriction": "slots since until note",
     "Restrictions": "pauses limits changed_at",

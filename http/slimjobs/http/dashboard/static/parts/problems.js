@@ -30,7 +30,7 @@ const MAX_SIMILAR = 3;
 const item = (key, tone, text, control) =>
   h("li", { key }, h("span", { class: tone }, icon(tone === "bad" ? "bad" : "warning")), h("p", null, text), control);
 
-const DISMISSIBLE = ["RunFailed", "ScheduleSkipped", "WorkLate"];
+const DISMISSIBLE = ["RunFailed", "ScheduleSkipped", "WorkLate", "JobUndeclared"];
 
 function openDismissal(entry) {
   const { Kind, Job, Subject, Alias, error } = entry;

@@ -1,0 +1,27 @@
+"""Checks a stored runtime schedule against the present definitions. A reload may have changed or removed its job."""
+
+from __future__ import annotations
+
+from slimjobs.core.decide import access
+from slimjobs.core.decide.commands import RunRequest
+from slimjobs.core.decide.runs.group_items import GroupItems
+from slimjobs.core.decide.runs.trigger import validate_runs
+from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Right
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import Author
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import State
+
+
+def why_invalid(state: State, schedule: Schedule, *, image_required: bool) -> str:
+    """Why the definition that would run the schedule does not allow its input; empty if it does."""
+    version = state.definition_for(schedule.job)
+    if version is None:
+        return ""
+    requested = RunRequest(RunId(schedule.schedule), schedule.job, schedule.plan.overrides, owner=schedule.owner)
+    author = EXTERNAL if schedule.author is Author.EXTERNAL else ADMINISTRATOR
+    items = GroupItems(state, [(requested, version)], (), is_trusted=author.is_admin)
+    refusal = access.forbid_job(state, author, Right.TRIGGER, schedule.job) or validate_runs(
+        [(requested, version), *items], items.problems, image_required, (), is_trusted=author.is_admin, is_stored=True
+    )
+    return "" if refusal is None else refusal.detail

@@ -1,0 +1,41 @@
+"""Remembers the removed jobs whose runtime schedules may now start another program: that of `Default`.
+
+Take a job `payroll`, to which an application has added a nightly schedule:
+
+    Mon  a reload renames the job            `payroll` gets a row, since `Default` has another command
+    Tue  the schedule's run succeeds         the row stays: that run has not made the payroll
+    Wed  someone removes the schedule        the row is dropped. A dismissal or the job's return drops it too
+
+The fault `JobUndeclared` follows from the row. `removal_folds` changes this table.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.levels import added
+from slimjobs.projections.schedules.tables import Schedule
+
+REMOVED_JOBS_LEVEL: Final = 10
+
+
+@added(REMOVED_JOBS_LEVEL)
+class RemovedJob(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """How the job's program differed from that of `Default` at the removal. Later edits of `Default` are intended."""
+
+    at: int
+    """When the job was removed (Unix ms)."""
+    had_other_command: bool
+    """A schedule cannot override the command, but it can override the image and the arguments."""
+    had_other_image: bool
+    had_other_args: bool
+
+    def affects(self, schedule: Schedule) -> bool:
+        """Whether this is a runtime schedule for which the two definitions have different programs."""
+        overrides = schedule.plan.overrides
+        has_other_image = self.had_other_image and not overrides.image
+        has_other_args = self.had_other_args and overrides.args is None
+        return schedule.source is Source.API and (self.had_other_command or has_other_image or has_other_args)

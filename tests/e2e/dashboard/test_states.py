@@ -19,6 +19,7 @@ JOBS = {
     "waits": WAITS,
     "backs-off": {**FAILS, "BackoffLimit": 1},
     "pasted": SUCCEEDS,
+    "recent": SUCCEEDS,
     "stubborn": {"Command": held_command('trap "" TERM; hold')},
     "imaged": {**SUCCEEDS, "Image": "app:1"},
     "bulk": {**FAILS, "NumberParallelJob": 8},
@@ -248,6 +249,7 @@ def test_edit_at_the_end_of_a_long_value_is_shown(page, served):
 
 
 def test_gap_in_the_history_is_named_where_a_view_reaches_into_it(page, served):
+    served.until_status("recent", served.trigger("recent"), "Succeeded")  # a job without runs has no chart
     start = (int(datetime.now(UTC).timestamp()) * 1000 // HOUR - 5) * HOUR
     end = start + HOUR
     headers = {"x-slimfaas-history-from": str(end), "x-slimfaas-history-gaps": f"0-{HOUR},{start}-{end}"}
@@ -258,7 +260,7 @@ def test_gap_in_the_history_is_named_where_a_view_reaches_into_it(page, served):
 
     page.route(re.compile(r"/(runs|stats|changes|jobs/at|jobs/overview)\?"), add_gaps)
     notice = page.locator(".notice", has_text="missing from the history")
-    for view in ("/", "/pasted", "runs", "changes", f"at?time={start - 1}"):
+    for view in ("/", "/recent", "runs", "changes", f"at?time={start - 1}"):
         visit(page, f"{served.url}/#{view}")
         expect(notice).to_have_text(re.compile(r"^[\w ]+ between [^,]*:30:00 UTC\+5:30 and [^,]*$"))
     visit(page, f"{served.url}/#runs?from=1&to={start}")

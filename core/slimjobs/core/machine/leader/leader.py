@@ -354,7 +354,7 @@ class Leader:
         """Record the condition of the watches and members, and choose a successor if another node should lead."""
         self._record_conditions(now)
         self._transfer.check_watch(self._reconciler.is_synced, now)
-        self._transfer.check_disks()
+        self._transfer.check_disks(now)
         self._reconcile_members(now)
         self._retention.record_drops(now)
 

@@ -2,7 +2,7 @@
 
 It does so when an operator asks, before it stops, and when its clock is skewed, its disk is full, or its Job watch has
 been down for 15 s. That timeout doubles each time, up to 10 min, so that leadership does not cycle for ever while no
-node can reach the orchestrator.
+node can reach the orchestrator. `FullDiskTimer` prevents the same while no node has room.
 """
 
 from __future__ import annotations
@@ -26,6 +26,11 @@ from slimjobs.eventlog.raft.membership import majority
 INITIAL_TIMEOUT_SECONDS: Final = 15
 MAX_TIMEOUT_SECONDS: Final = 600
 _SECOND_NS: Final = 1_000_000_000
+
+FULL_BEFORE_TRANSFER_NS: Final = _SECOND_NS
+"""Equal disks fill together. A full leader waits this long, so that the other voters can report theirs."""
+
+FULL_DISK_BACKOFF_RESET_NS: Final = 3600 * _SECOND_NS
 
 
 class WatchFailureTimer:
@@ -53,6 +58,54 @@ class WatchFailureTimer:
         return True
 
 
+class FullDiskTimer:
+    """Tells when a full disk is worth a transfer, and which voters have room.
+
+    A nearly full disk is full only on and off: the history store gives up a little space, and takes it again. So a
+    voter has room only if it has not reported a full disk for 15 s. Each transfer doubles that back-off, up to 10 min,
+    and this node also waits that long before its next one. After an hour without a transfer, it is 15 s again.
+    """
+
+    def __init__(self) -> None:
+        self._backoff_seconds = INITIAL_TIMEOUT_SECONDS
+        self._transferred_ns: int | None = None
+        self._full_since_ns: int | None = None
+        self._last_full_ns: dict[NodeId, int] = {}
+
+    def on_elected(self) -> None:
+        """Wait for the voters' reports again. The back-off outlasts terms, or a cycle would reset it."""
+        self._full_since_ns = None
+
+    def observe(self, is_full: bool, full_voters: list[NodeId], now: Now) -> None:
+        """Note whether this node's disk is full, and those of which other voters are."""
+        if not is_full:
+            self._full_since_ns = None
+        elif self._full_since_ns is None:
+            self._full_since_ns = now.monotonic_ns
+        for voter in full_voters:
+            self._last_full_ns[voter] = now.monotonic_ns
+        if self._transferred_ns is not None and now.monotonic_ns - self._transferred_ns >= FULL_DISK_BACKOFF_RESET_NS:
+            self._backoff_seconds = INITIAL_TIMEOUT_SECONDS
+
+    def is_due(self, now: Now) -> bool:
+        """Whether this node's disk has been full for long enough, and its last transfer is long enough ago."""
+        if self._full_since_ns is None or now.monotonic_ns - self._full_since_ns < FULL_BEFORE_TRANSFER_NS:
+            return False
+        return not self._is_recent(self._transferred_ns, now)
+
+    def has_room(self, voter: NodeId, now: Now) -> bool:
+        """Whether that voter has not reported a full disk lately."""
+        return not self._is_recent(self._last_full_ns.get(voter), now)
+
+    def on_transfer(self, now: Now) -> None:
+        """Back off."""
+        self._transferred_ns = now.monotonic_ns
+        self._backoff_seconds = min(2 * self._backoff_seconds, MAX_TIMEOUT_SECONDS)
+
+    def _is_recent(self, at_ns: int | None, now: Now) -> bool:
+        return at_ns is not None and now.monotonic_ns - at_ns < self._backoff_seconds * _SECOND_NS
+
+
 class LeadershipTransfer:
     """The methods choose a successor, and `start` passes it to Raft at the end of the call."""
 
@@ -69,6 +122,7 @@ class LeadershipTransfer:
         self._outbox = outbox
         self._name = settings.name
         self._watch_failure = WatchFailureTimer()
+        self._full_disk = FullDiskTimer()
         self._successor = NO_NODE
         self._is_stopping = False
 
@@ -76,6 +130,7 @@ class LeadershipTransfer:
         """Forget the successor that was chosen in an earlier term."""
         self._successor = NO_NODE
         self._watch_failure.on_elected(now)
+        self._full_disk.on_elected()
 
     def on_stopping(self) -> None:
         """The node is about to stop."""
@@ -113,19 +168,25 @@ class LeadershipTransfer:
         if self._watch_failure.should_step_down(is_synced, now):
             self._choose(self.best_successor(), "this node cannot reach the orchestrator; transferring leadership")
 
-    def check_disks(self) -> None:
-        """New work needs space on a majority of the disks. If this one is full but a majority is not, transfer."""
+    def check_disks(self, now: Now) -> None:
+        """New work needs space on a majority of the disks. If this one is full but a majority has room, transfer."""
         voters, disk = self._raft.membership.voters, self._journal.disk
-        is_any_full = any(map(self._reports.is_full, voters))
-        if not is_any_full and not disk.is_full:
+        full_voters = list(filter(self._reports.is_full, voters))
+        self._full_disk.observe(disk.is_full, full_voters, now)
+        if not full_voters and not disk.is_full:
             self._journal.quorum_lacks_space = False
             return
         progress, timeout = self._raft.progress, self._raft.options.election_ticks
         responsive = (each for each in self._connected_voters() if progress[each].silent_ticks < timeout)
         with_space = [each for each in responsive if not self._reports.is_full(each)]
-        self._journal.quorum_lacks_space = is_any_full and 1 + len(with_space) < majority(len(voters))
-        if disk.is_full and not disk.is_behind and not self._successor and len(with_space) >= majority(len(voters)):
-            successor = max(with_space, key=lambda each: progress[each].match)
+        self._journal.quorum_lacks_space = bool(full_voters) and 1 + len(with_space) < majority(len(voters))
+        if not self._full_disk.is_due(now) or disk.is_behind or self._successor:
+            return
+        reported = filter(self._reports.has_reported, with_space)
+        with_room = [each for each in reported if self._full_disk.has_room(each, now)]
+        if len(with_room) >= majority(len(voters)):
+            self._full_disk.on_transfer(now)
+            successor = max(with_room, key=lambda each: progress[each].match)
             self._choose(successor, "this node's disk is full; transferring leadership to a node with free space")
 
     def start(self) -> None:

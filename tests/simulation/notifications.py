@@ -90,7 +90,8 @@ class Receivers:
             self._received.add(started.id)
             if started.notification.outcome is NotifyOutcome.FAULTS:
                 self._world.timeline.after(0, partial(self.on_fault_message, started))
-        self._world.timeline.after(delay_ns, partial(respond, DeliveryEnded(started.webhook, started.id, fault or "")))
+        ended = DeliveryEnded(started.webhook, started.id, fault or "", is_timeout=delay_ns == TIMEOUT_NS)
+        self._world.timeline.after(delay_ns, partial(respond, ended))
 
     def _check_request(self, started):
         self._world.consistency.checked.count(Invariant.NOTIFIED)

@@ -101,6 +101,8 @@ class DeliveryEnded(msgspec.Struct, frozen=True):
     """For a webhook with `Job`, nothing was sent. The leader has yet to enqueue a run with these variables."""
     delays_others: bool = True
     """False if the failure is no reason to hold back the notifications that were not tried yet."""
+    is_timeout: bool = False
+    """The receiver is down, or only slow for this message. Its other requests decide that, and not `delays_others`."""
 
 
 class WebhooksLoaded(msgspec.Struct, frozen=True):

@@ -234,6 +234,18 @@ async def test_silent_receiver_times_out(sender, server, monkeypatch):
     assert await sender.error() == "no response within 0.1 s"
 
 
+@pytest.mark.parametrize(
+    ("response", "is_timeout"),
+    [(None, True), (status(504), True), (status(504, "Retry-After: 5"), False), (status(503), False), (b"", False)],
+)
+async def test_timeouts_are_told_from_other_failures(sender, server, monkeypatch, response, is_timeout):
+    if response is None:
+        monkeypatch.setattr(sender_module, "TIMEOUT_SECONDS", 0.1)
+    server.response = response
+    await sender.configure(Url=server.url)
+    assert (await sender.send(StartDelivery("ops", bytes(10), FAILED))).is_timeout == is_timeout
+
+
 async def test_refused_connection_names_no_address(sender):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))

@@ -6,7 +6,7 @@ sends again whatever is not recorded as delivered.
 Webhooks are independent. Each may always have one request in flight. While it is available it may have more, from
 a pool that all share. Otherwise it gets one request at a time, so a dead receiver costs one connection however
 many notifications wait for it. A notification that failed comes after those that were not tried yet, and
-`webhook_pace` has the pauses, so one that the receiver always rejects holds back no others.
+`webhook_pace` has the pauses, so one that is always rejected or times out holds back no others.
 
 Messages about faults go one by one in the order of the log, or an end could arrive before its beginning. Only one that
 the receiver has rejected for its content lets the later ones pass.
@@ -130,7 +130,8 @@ class Notifier:
             receiver.delivered[ended.notification] = None
             receiver.succeed()
         else:
-            receiver.fail(ended.notification, ended.error, now.monotonic_ns, delays_others=ended.delays_others)
+            is_down = receiver.pace.judge_timeout(ended.notification) if ended.is_timeout else ended.delays_others
+            receiver.fail(ended.notification, ended.error, now.monotonic_ns, delays_others=is_down)
             if ended.is_rejected:
                 receiver.rejected.add(ended.notification)
         receiver.pace.pause(ended.retry_after_seconds, now.monotonic_ns)
@@ -285,7 +286,8 @@ class Notifier:
         if receiver.is_share_full or now.monotonic_ns < pace.paused_until_ns:
             return
         shared = sum(len(each.in_flight) - 1 for each in self._receivers.values() if each.in_flight)
-        is_concurrent = pace.is_available and not self._is_rate_limited(queue.name) and queue.name not in self._jobs
+        is_serial = self._is_rate_limited(queue.name) or queue.name in self._jobs
+        is_concurrent = pace.is_available(now.monotonic_ns) and not is_serial
         free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if is_concurrent else 0)
         free = min(free, REQUESTS_PER_WEBHOOK - len(receiver.in_flight))
         if not free:
@@ -303,6 +305,7 @@ class Notifier:
             if notification.index <= self._journal.applied_index:  # another leader may overwrite a later record
                 free -= 1
                 receiver.in_flight.add(key)
+                pace.start(key, now.monotonic_ns)
                 self._outbox.outputs.append(StartDelivery(queue.name, key, notification))
 
     def _messages_behind(self, queue: WebhookQueue, receiver: _Receiver) -> set[NotificationId]:
@@ -346,7 +349,7 @@ class Notifier:
         for receiver in self._receivers.values():
             if receiver.pace.paused_until_ns > now.monotonic_ns:
                 due.append(receiver.pace.paused_until_ns)
-            elif not receiver.in_flight:
+            elif len(receiver.in_flight) < REQUESTS_PER_WEBHOOK:
                 due += receiver.pace.ends_of_waits_ns(now.monotonic_ns)
         return min(due, default=None)
 

@@ -7,6 +7,10 @@ Each failure delays its notification, with a back-off. What else waits depends o
   receiver that rejects everything thus gets one request for each new notification, as it would if it worked, and about
   one repeat a minute.
 
+A timeout can mean either. The handler may be slow for one customer, so it counts as a rejection. The receiver is down
+only when two notifications have timed out, and no request has succeeded since their first tries. Those that have timed
+out are always repeated one at a time, or a few of them would take all connections.
+
 A new leader cannot know which of the notifications that it *inherits* were rejected before. It tries each of them once.
 After a rejection, it pauses briefly and tries the newest, which most likely was never sent. Thousands of them are then
 no flood, and newer notifications pass them.
@@ -29,6 +33,9 @@ MAX_NOTIFICATION_BACKOFF_SECONDS: Final = 300
 _SECOND_NS: Final = 1_000_000_000
 
 INHERITED_PAUSE_NS: Final = _SECOND_NS // 10
+
+FIRST_RESPONSE_WAIT_NS: Final = 2 * _SECOND_NS
+"""The first request goes alone, in case the receiver is down. It may just be slow, so others wait only this long."""
 
 
 class _Backoff(NamedTuple):
@@ -57,6 +64,11 @@ class WebhookPace:
         self._of_repeats = _Backoff()
         self._of_notification: dict[NotificationId, _Backoff] = {}
         self._rejected: set[NotificationId] = set()
+        self._timed_out: set[NotificationId] = set()
+        self._successes = 0
+        self._successes_at_first_try: dict[NotificationId, int] = {}
+        self._unanswered: NotificationId | None = None  # it has timed out, with no success since its first try
+        self._first_wait_until_ns: int | None = None
         self._inherited = set(inherited)
         self._inherited_wait_until_ns = 0
 
@@ -65,21 +77,41 @@ class WebhookPace:
         """The webhook's failures in a row. Those during the pause of its repeats do not count."""
         return self._of_repeats.failures
 
-    @property
-    def is_available(self) -> bool:
-        """Whether the last request has succeeded or was only rejected, so that several may be in flight."""
-        return bool(self.is_working) or self._is_rejecting
+    def is_available(self, now_ns: int) -> bool:
+        """Whether several requests may be in flight: the last succeeded or was only rejected, or the first is slow."""
+        if self.is_working is None:
+            return self._first_wait_until_ns is not None and now_ns >= self._first_wait_until_ns
+        return self.is_working or self._is_rejecting
 
     @property
     def paused_until_ns(self) -> int:
         """No request may start before this time."""
         return self._of_all.until_ns
 
+    def start(self, key: NotificationId, now_ns: int) -> None:
+        """Note that a request begins."""
+        self._successes_at_first_try.setdefault(key, self._successes)
+        if self._first_wait_until_ns is None:
+            self._first_wait_until_ns = now_ns + FIRST_RESPONSE_WAIT_NS
+
     def succeed(self) -> None:
         """Note a success. The pauses that have begun still last, but the next ones start at a second again."""
         self.is_working, self._is_rejecting = True, False
+        self._successes += 1
+        self._unanswered = None
         self._of_all = _Backoff(0, self._of_all.until_ns)
         self._of_repeats = _Backoff(0, self._of_repeats.until_ns)
+
+    def judge_timeout(self, key: NotificationId) -> bool:
+        """Note a timeout, and return whether the receiver counts as down. Call `fail` next."""
+        self._timed_out.add(key)
+        if self.is_working is False and not self._is_rejecting:  # only a response ends an outage
+            return True
+        if self._successes_at_first_try.get(key, self._successes) < self._successes:
+            return False
+        if self._unanswered is None:
+            self._unanswered = key
+        return self._unanswered != key
 
     def fail(self, key: NotificationId, now_ns: int, *, delays_others: bool) -> None:
         """Delay the notification and the rejected ones. With `delays_others`, delay all."""
@@ -111,6 +143,8 @@ class WebhookPace:
         """Note that a notification is no longer pending."""
         self._of_notification.pop(key, None)
         self._rejected.discard(key)
+        self._timed_out.discard(key)
+        self._successes_at_first_try.pop(key, None)
         self._inherited.discard(key)
         if not self._inherited:
             self._inherited = set()  # a set does not shrink
@@ -139,13 +173,22 @@ class WebhookPace:
 
         In the order of their age, a few that are always rejected would take every turn from one that has failed once.
         """
-        due = ((self._of_notification[key], key) for key in self._unpaused(now_ns) if key in pending)
+
+        def awaits_slow_repeat(key: NotificationId) -> bool:
+            return key in self._timed_out and not self._timed_out.isdisjoint(in_flight)
+
+        candidates = filterfalse(awaits_slow_repeat, self._unpaused(now_ns))
+        due = ((self._of_notification[key], key) for key in candidates if key in pending)
         for _, key in heapq.nsmallest(limit, (each for each in due if each[0].until_ns <= now_ns)):
+            if awaits_slow_repeat(key):  # one has started meanwhile
+                continue
             if self.is_working or key not in self._rejected or self._rejected.isdisjoint(in_flight):
                 yield key
 
     def ends_of_waits_ns(self, now_ns: int) -> Iterator[int]:
-        """The later times at which `untried` or `due_repeats` may have more."""
+        """The later times at which more requests may start."""
+        if self.is_working is None and self._first_wait_until_ns is not None and now_ns < self._first_wait_until_ns:
+            yield self._first_wait_until_ns
         if self._inherited and now_ns < self._inherited_wait_until_ns:
             yield self._inherited_wait_until_ns
         if now_ns < self._of_repeats.until_ns:

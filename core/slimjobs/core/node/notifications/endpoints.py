@@ -37,6 +37,8 @@ class DeliveryResult(NamedTuple):
     """See `DeliveryEnded`."""
     delays_others: bool = True
     """See `DeliveryEnded`."""
+    is_timeout: bool = False
+    """See `DeliveryEnded`."""
 
 
 class Endpoint(msgspec.Struct, frozen=True):

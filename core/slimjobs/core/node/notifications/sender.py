@@ -48,6 +48,7 @@ MAX_IDLE_CONNECTIONS: Final = 16
 
 _BAD_CONTENT_STATUSES: Final = (400, 413, 415, 422)
 _UNAVAILABLE_STATUSES: Final = (429, 502, 503, 504)
+_GATEWAY_TIMEOUT_STATUS: Final = 504
 _GONE_STATUS: Final = 410
 _GONE: Final = "it responded with status 410 (Gone), so nothing is sent until its URL changes or the leader restarts"
 
@@ -140,6 +141,7 @@ class WebhookSender:
             retry_after_seconds=result.retry_after_seconds,
             is_rejected=result.is_rejected,
             delays_others=result.delays_others,
+            is_timeout=result.is_timeout,
         )
 
     async def deliver(
@@ -156,7 +158,7 @@ class WebhookSender:
         try:
             response, body = await self._post(name, endpoint, key, (await make_message()).body(endpoint.format))
         except trio.TooSlowError:
-            return DeliveryResult(f"no response within {TIMEOUT_SECONDS:g} s")
+            return DeliveryResult(f"no response within {TIMEOUT_SECONDS:g} s", is_timeout=True)
         except CONNECTION_ERRORS as error:
             return DeliveryResult(describe_failure(error))
         answers = (_answer(endpoint, response, body),)
@@ -173,6 +175,7 @@ class WebhookSender:
             answers=answers,
             is_rejected=response.status_code in _BAD_CONTENT_STATUSES,
             delays_others=response.status_code in _UNAVAILABLE_STATUSES or bool(retry_after),
+            is_timeout=response.status_code == _GATEWAY_TIMEOUT_STATUS and not retry_after,
         )
 
     async def render(self, started: StartDelivery) -> DeliveryEnded:

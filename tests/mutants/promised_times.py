@@ -201,6 +201,20 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (f"{SHUTDOWN}::test_no_process_outlives_a_killed_node",),
     ),
     Mutant(
+        "full-leader-trusts-a-moment-of-room",
+        "core/machine/leader/transfer.py",
+        "return not self._is_recent(self._last_full_ns.get(voter), now)",
+        "return True",
+        ("core/machine/test_full_leader.py::test_leader_transfers_once_the_others_have_had_room_for_15_seconds",),
+    ),
+    Mutant(
+        "transfers-of-a-full-leader-do-not-back-off",
+        "core/machine/leader/transfer.py",
+        "min(2 * self._backoff_seconds, MAX_TIMEOUT_SECONDS)",
+        "INITIAL_TIMEOUT_SECONDS",
+        ("core/machine/test_full_leader.py::test_back_off_grows_to_ten_minutes",),
+    ),
+    Mutant(
         "leader-hands-over-late",
         "deploy/server/assembly.py",
         "await node.hand_over(",

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import UnknownRun, WrongState
+from slimjobs.core.decide.runs.finishing import MAY_HAVE_FINISHED
 from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.settings import MachineSettings
@@ -93,6 +94,10 @@ def ends(world, run=RUN):
     outcomes = ["Succeeded" for each in logged(world, runs.RunSucceeded) if each.run == run]
     outcomes += [each.reason for each in logged(world, runs.RunFailed) if each.run == run]
     return [*outcomes, *(each.target for each in logged(world, runs.FollowUpEnqueued) if each.run == run)]
+
+
+def warnings_of(world):
+    return [each.warning for each in logged(world, runs.AttemptEnded) if each.warning]
 
 
 @pytest.mark.parametrize(("level", "status"), [(7, RunStatus.PENDING), (8, RunStatus.RUNNING)])
@@ -228,11 +233,15 @@ def test_run_that_gets_another_attempt_is_cancelled(reason, exit_code, seemed_fi
 
 
 @pytest.mark.parametrize(
-    ("exit_delay_ms", "has_finished", "expected"),
-    [(-500, True, ["Succeeded", "next"]), (-500, None, ["Cancelled"]), (500, True, ["Cancelled"])],
+    ("exit_delay_ms", "has_finished", "expected", "warnings"),
+    [
+        (-500, True, ["Succeeded", "next"], []),
+        (-500, None, ["Cancelled"], []),
+        (500, True, ["Cancelled"], [MAY_HAVE_FINISHED]),
+    ],
     ids=["earlier exit", "exit on the signal, by a slow clock", "later exit"],
 )
-def test_exit_that_is_seen_after_the_cancellation(exit_delay_ms, has_finished, expected):
+def test_exit_that_is_seen_after_the_cancellation(exit_delay_ms, has_finished, expected, warnings):
     world = running()
     attempt = ObservedAttempt(1, 1, world.now.wall_ms + exit_delay_ms, 0, "Completed")
     world.call(CANCEL)
@@ -240,6 +249,33 @@ def test_exit_that_is_seen_after_the_cancellation(exit_delay_ms, has_finished, e
     change(world, attempts=(attempt,), has_finished=has_finished)
     change(world, phase=Phase.SUCCEEDED)
     assert ends(world) == expected
+    assert warnings_of(world) == warnings
+
+
+@pytest.mark.parametrize("level", [8, EVENT_LEVEL])
+def test_late_exit_that_is_seen_with_the_end_has_a_warning(level):
+    """A runner of release 0.9.0 reports this after a stall, whenever the job has exited."""
+    world = running(level)
+    attempt = ObservedAttempt(1, 1, world.now.wall_ms + 2000, 0, "Completed")
+    world.call(CANCEL)
+    world.settle_node()
+    change(world, phase=Phase.SUCCEEDED, attempts=(attempt,), has_finished=True)
+    assert ends(world) == ["Cancelled"]
+    assert warnings_of(world) == [MAY_HAVE_FINISHED]
+
+
+@pytest.mark.parametrize("has_background_processes", [False, True])
+def test_earlier_exit_that_is_seen_with_the_end_succeeds_without_a_warning(has_background_processes):
+    world = running()
+    world.orchestrator.finished.add(RUN)  # the runner stalls, and reports the exit only after the stop
+    attempt = ObservedAttempt(1, 1, world.now.wall_ms - 500, 0, "Completed")
+    world.call(CANCEL)
+    world.settle_node()
+    if has_background_processes:
+        change(world, has_finished=True)
+    change(world, phase=Phase.SUCCEEDED, attempts=(attempt,), has_finished=True)
+    assert ends(world) == ["Succeeded", "next"]
+    assert warnings_of(world) == []
 
 
 def test_background_processes_get_their_time():

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 import trio
+import trio.testing
 from msgspec.structs import replace
 
 from slimjobs.core import ports
@@ -13,6 +14,7 @@ from slimjobs.core.orchestrators.containers import attempts, engine, interruptio
 from slimjobs.core.orchestrators.containers.runner import open_container_runner, runner_id
 from slimjobs.core.orchestrators.errors import EngineAddressInvalid
 from slimjobs.core.orchestrators.process import runner as process_runner
+from slimjobs.core.orchestrators.process import states
 from slimjobs.core.orchestrators.shared import listening
 from slimjobs.eventlog.events.definitions import Resources
 from tests.core.orchestrators.process.support.world import QUICK, open_world, watched
@@ -34,6 +36,7 @@ class MockEngine:
         self.image = 200, {"RepoDigests": None}
         self.log_path, self.refusals, self.oom_response = "/id-json.log", {}, (200, b"")
         self.is_podman, self.podman_state, self.events = False, {}, []
+        self.kill_is_answered = None  # an event for which the response to a signal waits
 
     def count(self, action):
         return sum(path.endswith(action) for path in self.requests)
@@ -86,6 +89,8 @@ class MockEngine:
             method, target = head.decode().split()[:2]
             path, _, query = target.partition("?")
             status, value = self.respond(method, path, query, body)
+            if path.endswith("/kill") and self.kill_is_answered is not None:
+                await self.kill_is_answered.wait()
             if (action := path.rpartition("/")[2]) in self.lose and status == 200:
                 self.lose.remove(action)
             else:
@@ -366,3 +371,54 @@ async def test_own_stop_on_podman_is_no_interruption(mock, tmp_path, cause, reas
             await world.runner.carry_out(ports.Stop(job.run, job.name, job.uid))
         job = await world.ended(job)
     assert (endings(job), job.attempts[0].warning) == ([(0, reason)], "")
+
+
+NOT_RUNNING = {"/containers/id/kill": "the container is not running"}
+
+
+@pytest.mark.parametrize(("refusals", "has_finished"), [(NOT_RUNNING, True), ({}, None)], ids=["too late", "in time"])
+async def test_response_to_a_signal_tells_whether_the_exit_came_first(mock, tmp_path, refusals, has_finished):
+    mock.started, mock.refusals, mock.kill_is_answered = {"Status": "running"}, refusals, trio.Event()
+    async with mock.world(tmp_path) as world:
+        job = await world.start(shell("true"))
+        await until(lambda: mock.count("/wait"))
+        await world.runner.carry_out(ports.Stop(job.run, job.name, job.uid))
+        await until(lambda: mock.count("/kill"))
+        inspections = mock.count("/id/json")
+        mock.container["State"] |= {"Status": "exited", "FinishedAt": LONG_AGO}
+        if refusals:
+            await until(lambda: mock.count("/id/json") > inspections)
+        await trio.testing.wait_all_tasks_blocked()
+        mock.kill_is_answered.set()
+        assert (await world.ended(job)).has_finished is has_finished
+
+
+async def test_refused_sigkill_does_not_hide_the_sigterm_before_it(mock, tmp_path):
+    mock.started = {"Status": "running"}
+    async with mock.world(tmp_path, replace(QUICK, grace_seconds=0)) as world:
+        job = await world.start(shell("true"))
+        await until(lambda: mock.count("/wait"))
+        respond = mock.respond
+
+        def ignore_sigterm_and_refuse_sigkill(method, path, query, body):
+            mock.refusals = NOT_RUNNING
+            return (200, b"") if query == "signal=SIGTERM" else respond(method, path, query, body)
+
+        mock.respond = ignore_sigterm_and_refuse_sigkill
+        await world.runner.carry_out(ports.Stop(job.run, job.name, job.uid))
+        await until(lambda: mock.count("/kill"))
+        mock.container["State"] |= {"Status": "exited", "FinishedAt": LONG_AGO}
+        assert (await world.ended(job)).has_finished is None
+
+
+async def test_exit_during_a_stop_that_a_former_runner_began_has_a_warning(mock, tmp_path):
+    mock.started, mock.refusals, mock.events = {"Status": "running"}, NOT_RUNNING, ["start", "die"]
+    async with mock.world(tmp_path) as world:
+        job = await world.start(shell("true", finishes_on_stop=True))
+        await until(lambda: mock.count("/wait"))
+        await world.runner.carry_out(ports.Stop(job.run, job.name, job.uid))
+    mock.container["State"] |= {"Status": "exited", "FinishedAt": LONG_AGO}
+    async with mock.world(tmp_path) as world:
+        job = await world.ended(job)
+    assert job.has_finished is None
+    assert job.attempts[0].warning == states.ORDER_UNKNOWN

@@ -17,6 +17,8 @@ from slimjobs.projections.state import Run
 IsSpared = Callable[[runs.RunId], bool]
 """Whether a cancellation must leave this active run alone, because it is finishing."""
 
+MAY_HAVE_FINISHED: Final = "the job exited with 0 before the stop reached it, so a retry may repeat its work"
+
 _STOPS: Final = (runs.RunStopping, runs.ImageGivenUp)
 _SIGNS_OF_NEXT_ATTEMPT: Final = (runs.AttemptStarted, runs.PodChosen, runs.ImageNotPulled)
 
@@ -34,6 +36,14 @@ def is_finishing(run: Run, job: ObservedJob | None) -> bool:
     if job is None or job.has_finished is None:
         return logged_finish(run) is not None
     return job.has_finished and (logged_finish(run) is not None or _has_exited_before_stop(run, job))
+
+
+def has_finished_despite_stop(run: Run, job: ObservedJob) -> bool:
+    """Whether this run counts as stopped, although its job has exited with 0 before any signal.
+
+    By the times, the stop came first. But the clocks may differ, and a host that stalls notices an exit late.
+    """
+    return run.stop is not None and bool(job.has_finished) and not is_finishing(run, job)
 
 
 def begins_finishing(run: Run, job: ObservedJob, ended: runs.AttemptEnded) -> bool:

@@ -11,7 +11,14 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.runs.finishing import begins_finishing, is_finishing, logged_finish, would_pass_for_finish
+from slimjobs.core.decide.runs.finishing import (
+    MAY_HAVE_FINISHED,
+    begins_finishing,
+    has_finished_despite_stop,
+    is_finishing,
+    logged_finish,
+    would_pass_for_finish,
+)
 from slimjobs.core.decide.runs.gates import GATES_LEVEL, choose_pod
 from slimjobs.core.decide.runs.results import with_result
 from slimjobs.core.ports import END_NOT_OBSERVED, ObservedAttempt, ObservedJob, Phase
@@ -135,13 +142,16 @@ def _progress_events(run: Run, job: ObservedJob, *, has_ended: bool) -> tuple[Ev
 
 def _attempt_end(run: Run, job: ObservedJob, attempt: ObservedAttempt, *, has_ended: bool) -> Iterator[Event]:
     assert attempt.ended_at_ms is not None
+    warning = attempt.warning
+    if attempt is job.attempts[-1] and has_finished_despite_stop(run, job):
+        warning = f"{MAY_HAVE_FINISHED}\n{warning}".rstrip()
     ended = runs.AttemptEnded(
         run.run,
         attempt.number,
         attempt.ended_at_ms,
         attempt.exit_code,
         attempt.reason,
-        attempt.warning,
+        warning,
         attempt.cpu_ms,
         attempt.peak_memory_bytes,
     )

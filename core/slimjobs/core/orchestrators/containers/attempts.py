@@ -28,6 +28,9 @@ _log = structlog.get_logger("slimjobs.runner")
 LATE_START_SECONDS: Final = 5.0
 """How long to wait for a container to show as started, in case the response to the start request was lost."""
 
+SIGNAL_RESPONSE_SECONDS: Final = 5.0
+"""How long an exit waits for the response to a signal. If the engine refuses the signal, the exit came first."""
+
 INSPECTION_SECONDS: Final = 30.0
 _FOLLOW_AFTER_SECONDS: Final = 0.25
 
@@ -55,6 +58,7 @@ class ContainerAttempt:
         self._is_watched = False  # the engine has answered ever since this runner last saw the container run
         self._terminate = trio.Event()
         self._kill = trio.Event()
+        self._signalling = trio.Lock()
         self._new_output = trio.Event()
 
     def terminate(self) -> None:
@@ -141,6 +145,8 @@ class ContainerAttempt:
                     if not spec.finishes_on_stop:
                         nursery.start_soon(self._follow_events, stops)
                 exit = await self._wait(found)
+                with trio.move_on_after(SIGNAL_RESPONSE_SECONDS):
+                    await self._signalling.acquire()  # for good: no further signal is needed
                 nursery.cancel_scope.cancel()
             if exit.succeeded and not (spec.finishes_on_stop or self.interrupted):
                 exit = await stops.judge(exit, was_watched=self._is_watched)
@@ -211,12 +217,14 @@ class ContainerAttempt:
                 await engine.until_answered(partial(deliver, target))
 
         async def deliver(target: str) -> None:
-            self.interrupted = True  # before the response, which the exit may overtake
-            try:
-                await self._engine.call("POST", target)
-            except engine.EngineError:
-                self.interrupted = False
-                raise
+            async with self._signalling:
+                was_interrupted = self.interrupted
+                self.interrupted = True  # before the response, which may never come
+                try:
+                    await self._engine.call("POST", target)
+                except engine.EngineError:
+                    self.interrupted = was_interrupted
+                    raise
 
         await self._terminate.wait()
         await send(container.config.stop_signal or "SIGTERM")

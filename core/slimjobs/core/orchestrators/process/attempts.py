@@ -200,6 +200,7 @@ class Attempt:
         self._memory_kill = ""
         self._unkillable = ""
         self._usage: dict[str, int] = {}
+        self._reported_ns: int | None = None
         self.refusal = ""  # what the system has refused, so that no keeper could take the attempt
         self.ended = False
         self.interrupted = False
@@ -318,8 +319,11 @@ class Attempt:
                 return Exit(int(code), "StartError")
             case ["interrupted"]:
                 self.interrupted = True
+            case ["at", nanoseconds]:
+                self._reported_ns = int(nanoseconds)
             case ["lingering", code, *names]:
-                on_lingering(Exit.of(int(code)).with_warnings(_LOST_WARNING.format(", ".join(names))))
+                early = Exit.of(int(code)).with_warnings(_LOST_WARNING.format(", ".join(names)))
+                on_lingering(msgspec.structs.replace(early, reported_ns=self._reported_ns))
             case ["unkillable", *words]:
                 self._unkillable = " ".join(words)
                 _log.warning("an attempt cannot be ended", reason=self._unkillable)
@@ -342,7 +346,7 @@ class Attempt:
             exit = exit.with_warnings(_MEMORY_WARNINGS[self._memory_kill])
         if killed_names:
             exit = exit.with_warnings(_KILLED_WARNING.format(", ".join(killed_names)))
-        return msgspec.structs.replace(exit, **self._usage)
+        return msgspec.structs.replace(exit, reported_ns=self._reported_ns, **self._usage)
 
     def _refused(self) -> Exit:
         _log.error("cannot start a process", error=self.refusal)

@@ -12,6 +12,7 @@ also after a crash.
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
@@ -195,8 +196,13 @@ class RunDriver:
             self._overdue &= exit.at_ms >= (run.deadline_ms or 0)
         # If `run` was stopping when this runner adopted it, the former one may have sent the signal.
         has_finished = exit.succeeded and not (attempt.interrupted or run.stopping or lost)
+        if exit.succeeded and run.stopping and not attempt.interrupted:
+            exit = exit.with_warnings(states.ORDER_UNKNOWN)
         if has_finished and exit.at_ms is None:  # the exit of a process, which no signal at its deadline preceded
             self._overdue = False
+            # The leader compares this time with that of its stop, for which only the program's own exit counts.
+            dated = (self._program_exit or exit) if self._interrupted.is_set() else exit
+            exit = msgspec.structs.replace(exit, at_ms=self._reported_at_ms(dated))
         if self._overdue or self._executor.outlives_runner or not lost:
             await self._record_exit(attempt.number, exit, has_finished=has_finished)
             await self._executor.clean_up(run)
@@ -206,11 +212,17 @@ class RunDriver:
 
     async def _linger(self, exit: states.Exit) -> None:
         """See `Linger`. The program's exit is written before the wait, so that it counts even if the runner dies."""
-        self._program_exit, now_ms = exit, self._context.now_ms()
+        self._program_exit = exit
+        at_ms = self._reported_at_ms(exit)
         with trio.move_on_after(self._context.settings.linger_seconds):
             kept = await self._sync_output(self.attempt.number, exit)
-            await self._persist(lambda run: states.program_exited(run, kept, now_ms))
+            await self._persist(lambda run: states.program_exited(run, kept, at_ms))
             await trio.sleep_forever()
+
+    def _reported_at_ms(self, exit: states.Exit) -> int:
+        """When the keeper saw this exit (Unix ms). If the runner has stalled, that is long ago."""
+        age_ns = 0 if exit.reported_ns is None else time.monotonic_ns() - exit.reported_ns
+        return self._context.now_ms() - age_ns // 1_000_000
 
     async def _stop_when_due(self, attempt: LiveAttempt, run: states.RunObject) -> None:
         """Stop the attempt when the object is to be stopped or removed, its deadline has passed, or the node closes."""

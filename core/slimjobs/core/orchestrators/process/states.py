@@ -187,6 +187,7 @@ class Exit(msgspec.Struct, frozen=True):
     warnings: tuple[str, ...] = ()  # for example about its secrets and mounts
     cpu_ms: int | None = None  # as in `AttemptEnded`
     peak_memory_bytes: int | None = None
+    reported_ns: int | None = None  # when a keeper has reported it, by `time.monotonic_ns`
 
     @classmethod
     def of(cls, code: int) -> Exit:
@@ -213,6 +214,8 @@ DETACHED: Final = Exit(None, "")
 
 MAX_WARNING_CHARACTERS: Final = 256
 """The limit for the warnings of one attempt. Every node holds them in memory until the run expires."""
+
+ORDER_UNKNOWN: Final = "it is not known whether the job had finished its work before it was stopped"
 
 IMAGE_PULL_BACK_OFF: Final = "ImagePullBackOff"
 

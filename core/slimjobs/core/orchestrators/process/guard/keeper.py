@@ -2,6 +2,7 @@
 """A keeper: runs one attempt after another. It sends these reports, of which the last three end an attempt:
 
 output                    there is new output
+at NANOSECONDS            when the next `lingering` or `ended` happened, on the monotonic clock
 lingering CODE NAME...    the program has exited, and left these processes
 unkillable TEXT           SIGKILL has not reached all processes: which, and why
 interrupted               it was signalled before it exited
@@ -146,7 +147,12 @@ def _run_attempt(
         reports.append(b"memory unknown")
     usage = [round(1000 * (_cpu_seconds_of_children() - cpu_before))] if cgroup is None else cgroup.usage()
     reports.append(b" ".join([b"used", *(b"%d" % each for each in usage)]))
-    return b"\n".join([*reports, b"ended %d %s" % (code, keeper.killed_names)])
+    return b"\n".join([*reports, _dated(b"ended %d %s" % (code, keeper.killed_names))])
+
+
+def _dated(line: bytes) -> bytes:
+    """A report with the present time before it. A node that stalls reads it much later."""
+    return b"at %d\n%s" % (time.monotonic_ns(), line)
 
 
 def _cpu_seconds_of_children() -> float:
@@ -269,7 +275,7 @@ class Keeper:
             if not (self.interrupted or self.is_out_of_memory) and has_children():
                 self._lingering_names = names_of(descendants())
                 self._drain()  # the node syncs the output at this report
-                report(self._channel, b"lingering %d %s" % (_exit_code(self._status), self._lingering_names))
+                report(self._channel, _dated(b"lingering %d %s" % (_exit_code(self._status), self._lingering_names)))
         if reaped and self._status is not None and self._in_grace_period and has_children():
             for child in children():
                 self._terminate_group(os.getpgid(child))

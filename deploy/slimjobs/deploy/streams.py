@@ -1,13 +1,14 @@
 """The standard streams: makes sure that all three exist, and writes to them even if nobody reads.
 
 Data goes to stdout; if its reader leaves, the command ends early. Messages go to stderr, and never end
-anything. They block only within `waiting_for_stderr`.
+anything. A command waits for a slow reader of its messages. Only a node or a runner drops them.
 """
 
 from __future__ import annotations
 
 import contextlib
 import json
+import math
 import os
 import select
 import sys
@@ -21,7 +22,7 @@ PROGRESS_SECONDS: Final = 0.5
 """The delay before progress is first shown, and between updates."""
 
 _progress_shown = False
-_wait_until = 0.0
+_wait_until = math.inf
 
 
 # The next file that is opened would get the number of a missing stream. If that is a socket or a segment of the log,
@@ -42,7 +43,7 @@ def open_missing_streams() -> None:
 # Does not use sys.stderr: what remains in its buffer is written again when the interpreter exits, and if that fails,
 # the exit code becomes 120.
 def print_stderr(message: str) -> None:
-    """Write a line to stderr. It is dropped or cut off if nobody reads it or the disk is full."""
+    """Write a line to stderr. It is dropped or cut off if the reader has left or the disk is full."""
     clear_progress()
     _write(f"{message}\n")
 
@@ -50,29 +51,41 @@ def print_stderr(message: str) -> None:
 def _write(text: str) -> None:
     data = text.encode(errors="backslashreplace")
     with contextlib.suppress(OSError):
-        for at in range(0, len(data), select.PIPE_BUF):
-            if not _is_writable():
-                return
-            os.write(STDERR, data[at : at + select.PIPE_BUF])
+        while data and _is_writable():
+            try:
+                data = data[os.write(STDERR, data[: select.PIPE_BUF]) :]
+            except BlockingIOError:  # stderr is non-blocking, and another writer has taken the room
+                if time.monotonic() >= _wait_until:
+                    return
 
 
-# Without this check, a stuck reader of stderr would block the node at its next message, which callers can provoke. A
-# pipe that polls as writable takes PIPE_BUF bytes without blocking (pipe(7)).
+# A pipe that polls as writable takes PIPE_BUF bytes without blocking (pipe(7)).
 def _is_writable() -> bool:
     poll = select.poll()
     poll.register(STDERR, select.POLLOUT)
-    return bool(poll.poll(max(0.0, _wait_until - time.monotonic()) * 1000))
+    seconds = max(0.0, _wait_until - time.monotonic())
+    return bool(poll.poll(None if seconds == math.inf else seconds * 1000))
+
+
+def drop_unread_messages() -> None:
+    """From now on, drop what the reader of stderr does not take at once.
+
+    Otherwise a stuck reader would block a node at its next message, which callers can provoke.
+    """
+    global _wait_until
+    _wait_until = 0.0
 
 
 @contextlib.contextmanager
 def waiting_for_stderr(seconds: float) -> Iterator[None]:
-    """In this block, wait for a slow reader instead of dropping messages, but at most so long in total."""
+    """In this block, wait for a slow reader so long in total, and then drop messages."""
     global _wait_until
+    previous = _wait_until
     _wait_until = time.monotonic() + seconds
     try:
         yield
     finally:
-        _wait_until = 0.0
+        _wait_until = previous
 
 
 @contextlib.contextmanager

@@ -36,7 +36,12 @@ def test_log_messages_escape_control_characters(form: str) -> None:
 
 
 def test_unread_stderr_does_not_block() -> None:
-    script = "from slimjobs.deploy.streams import print_stderr\nfor _ in range(1000): print_stderr('x' * 5000)"
+    script = """
+from slimjobs.deploy.streams import drop_unread_messages, print_stderr, waiting_for_stderr
+drop_unread_messages()
+with waiting_for_stderr(3600): pass
+for _ in range(1000): print_stderr('x' * 5000)
+"""
     with subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE) as process:
         try:
             assert process.wait(HANG_SECONDS) == 0

@@ -25,6 +25,7 @@ from slimjobs.deploy.server.log_messages import configure_logging
 from slimjobs.deploy.simulation import messages
 from slimjobs.deploy.simulation.engine import SimulationEngine
 from slimjobs.deploy.simulation.inputs import named_orchestrator, simulated_configuration, simulated_settings
+from slimjobs.deploy.streams import drop_unread_messages
 from slimjobs.http.application import create_app
 from slimjobs.http.context import ApiSettings, SimulationSettings, api_settings
 from slimjobs.http.metrics.process import ProcessMetrics
@@ -38,6 +39,7 @@ _CALLS: Final[msgspec.json.Decoder[messages.Call]] = msgspec.json.Decoder(messag
 
 def serve_parent(directory: Path, functions: socket.socket, steps: socket.socket) -> None:
     """Serve until stdin is closed."""
+    drop_unread_messages()
     configure_logging(LogLevel.ERROR, LogFormat.CONSOLE)
     trio.run(_read_calls, directory, functions, steps)
 

@@ -42,13 +42,10 @@ from slimjobs.deploy.cli.sources.candidates import ANY_SCHEDULE, GROUP
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource, Listing
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import print_stderr, progress, waiting_for_stderr
+from slimjobs.deploy.streams import print_stderr, progress
 
 DEFAULT_ROWS: Final = 50
 """The limit for text output without --since."""
-
-STDERR_WAIT_SECONDS: Final = 600
-"""How long the notes after a list wait for their reader. With `2>&1`, the list itself may have filled the pipe."""
 
 DEFAULT_TAIL_LINES: Final = 10
 CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Pool", "Member", "Cluster")
@@ -248,23 +245,22 @@ def _print_listing(
         coverage = coverage_of(source, request, count, is_capped=has_more)
         if not count and (note := unknown_schedule_note(source, where)):
             coverage.notes.append(note)
-    with waiting_for_stderr(STDERR_WAIT_SECONDS):
-        errors = [*source.check_search(where), *coverage.errors]
-        if hidden_drops:
-            drops = "1 routine drop" if hidden_drops == 1 else f"{hidden_drops:,} routine drops"
-            print_warning(f"left out {drops} of old history; --kind cluster shows all")
-        if has_more:
-            print_warning(f"these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
-        for line in (*coverage.notes, *(f"incomplete: {error}" for error in errors)):
-            print_warning(line)
-        if request.is_export:
-            noun = listing.removesuffix("s") if count == 1 else listing
-            in_rows = f" in {csv_rows} rows" if csv_rows > count else ""
-            exported = f"exported {count} {noun}{in_rows}"
-            if errors:
-                print_warning(f"{exported} (incomplete); {coverage.summary}")
-            else:
-                print_summary(f"{exported}; {coverage.summary}", quiet=quiet)
+    errors = [*source.check_search(where), *coverage.errors]
+    if hidden_drops:
+        drops = "1 routine drop" if hidden_drops == 1 else f"{hidden_drops:,} routine drops"
+        print_warning(f"left out {drops} of old history; --kind cluster shows all")
+    if has_more:
+        print_warning(f"these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
+    for line in (*coverage.notes, *(f"incomplete: {error}" for error in errors)):
+        print_warning(line)
+    if request.is_export:
+        noun = listing.removesuffix("s") if count == 1 else listing
+        in_rows = f" in {csv_rows} rows" if csv_rows > count else ""
+        exported = f"exported {count} {noun}{in_rows}"
+        if errors:
+            print_warning(f"{exported} (incomplete); {coverage.summary}")
+        else:
+            print_summary(f"{exported}; {coverage.summary}", quiet=quiet)
     if errors:
         raise CommandError(ExitCode.FAILED)
 

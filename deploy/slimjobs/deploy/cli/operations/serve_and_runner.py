@@ -10,7 +10,7 @@ import click
 
 from slimjobs.core.configuration.settings.settings import SETTINGS
 from slimjobs.deploy.cli.arguments.options import FileName, load_settings
-from slimjobs.deploy.streams import print_stderr
+from slimjobs.deploy.streams import drop_unread_messages, print_stderr
 from slimjobs.http.lean_imports import import_structlog, import_web_framework
 
 _SECTIONS: Final = {
@@ -80,6 +80,7 @@ def serve(file: str | None, **flags: str | None) -> None:
     FILE is the jobs configuration, as with --jobs-configuration-file. Every flag can also be set by the environment
     variable shown beside it.
     """
+    drop_unread_messages()
     if file is not None:
         if flags["jobs_configuration_file"] is not None:
             raise click.UsageError("FILE and --jobs-configuration-file are the same setting: give only one.")
@@ -117,6 +118,7 @@ def runner(socket_group: int | None, **flags: str | None) -> None:
     Runs until SIGTERM or ctrl-C. The nodes connect to it at SlimFaas__Runner. Anyone who can connect can execute
     programs as the runner's user: prefer unix:PATH, which only that user can open.
     """
+    drop_unread_messages()
     import_structlog()
     from slimjobs.deploy.server.runner import run_until_stopped
 

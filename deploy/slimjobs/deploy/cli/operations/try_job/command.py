@@ -21,7 +21,7 @@ from slimjobs.deploy.cli.operations.try_job.temporary_node import temporary_node
 from slimjobs.deploy.cli.operations.try_job.trial import plan_trial, trial_notes
 from slimjobs.deploy.cli.reports.waiting import report_new_run
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import print_stderr, printable
+from slimjobs.deploy.streams import print_stderr, printable, waiting_for_stderr
 
 
 class _TryCommand(click.Command):
@@ -86,6 +86,7 @@ def try_job(file: Path, job: str, arguments: Sequence[str], parameters: dict[str
 
 
 def _cancel(client: Client, run: RunRef) -> None:
-    print_stderr(f"slimjobs: stopping {run}; another ctrl-C kills it")
+    with waiting_for_stderr(1):  # a stuck reader must not keep the job running
+        print_stderr(f"slimjobs: stopping {run}; another ctrl-C kills it")
     with suppress(ClientError):  # it has just ended
         client.cancel(run)

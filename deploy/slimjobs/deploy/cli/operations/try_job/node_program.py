@@ -22,10 +22,12 @@ from slimjobs.deploy.cli.operations.try_job.stop_signals import STOP_SIGNALS
 from slimjobs.deploy.cli.operations.try_job.temporary_node import NodeFailed, NodeReady
 from slimjobs.deploy.cli.operations.try_job.trial import Trial
 from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import drop_unread_messages
 from slimjobs.http.lean_imports import import_web_framework
 
 
 def main() -> None:
+    drop_unread_messages()
     # An init system signals all processes of a unit. The command gets the signal too, and cancels the run.
     for number in STOP_SIGNALS:
         signal.signal(number, lambda *_: None)

@@ -28,6 +28,7 @@ JSON_COMMANDS = [
     "audit verify archive --key key.pub --json",
 ]
 INCOMPLETE = "history --csv --until 2024-07-04 --archive archive"
+FROM_ARCHIVE = "--since 2024-07-01T01:00 --until 2024-07-02 --archive archive --public-key key.pub"
 
 
 @pytest.fixture(scope="module")
@@ -96,3 +97,21 @@ def test_incomplete_list_keeps_its_summary(sim):
     done = merged(sim, f"{INCOMPLETE} --quiet")
     assert done.returncode == 1
     assert split_summary(done.stdout)[1]["incomplete"]
+
+
+@pytest.mark.parametrize("listing", ["history --csv", "history --json", "changes --csv"])
+def test_quiet_export_from_a_verified_archive_is_silent(sim, listing):
+    usual = separate(sim, f"{listing} {FROM_ARCHIVE}")
+    quiet = separate(sim, f"{listing} {FROM_ARCHIVE} --quiet")
+    assert "verifying against the checkpoint" in usual.stderr
+    assert quiet.stderr == ""
+    assert quiet.stdout == usual.stdout
+
+
+def test_export_from_a_verified_archive_parses_if_both_streams_are_one_pipe(sim):
+    assert len(json.loads(merged(sim, f"history --json {FROM_ARCHIVE}").stdout)) == 1
+
+
+def test_warnings_about_a_verified_archive_stay(sim):
+    done = separate(sim, f"history --csv {FROM_ARCHIVE} --index missing --quiet")
+    assert done.stderr == "slimjobs: missing has no usable index of this archive, so all parts were read\n"

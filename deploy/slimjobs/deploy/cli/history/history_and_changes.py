@@ -30,7 +30,7 @@ from slimjobs.deploy.cli.printing.run_text import (
     run_notes,
     status_text,
 )
-from slimjobs.deploy.cli.printing.summary import print_summary, quiet_option
+from slimjobs.deploy.cli.printing.summary import are_streams_merged, print_summary, quiet_option
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.cli.reports.after_failure import print_failures
 from slimjobs.deploy.cli.reports.changes import change_lines, is_drop_by_age
@@ -231,7 +231,7 @@ def _print_listing(
                 report(count, None)
             yield row
 
-    with open_source(url, directory) as source:
+    with open_source(url, directory, quiet=quiet or (request.is_export and are_streams_merged())) as source:
         with progress("bytes" if as_csv else listing) as report:
             if as_csv:
                 printed = print_csv(source.csv(listing, where, limit, all_columns=all_columns), report)

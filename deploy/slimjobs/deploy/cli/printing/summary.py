@@ -20,6 +20,10 @@ quiet_option: Final = click.option("--quiet", is_flag=True, help="Omit the summa
 
 def print_summary(text: str, *, quiet: bool) -> None:
     """Print the summary, unless it would end up in the same file or pipe as the result."""
-    is_merged = os.path.sameopenfile(_STDOUT, STDERR) and not os.isatty(STDERR)
-    if not (quiet or is_merged):
+    if not (quiet or are_streams_merged()):
         print_stderr(printable(f"slimjobs: {text}"))
+
+
+def are_streams_merged() -> bool:
+    """Whether stdout and stderr are the same file or pipe."""
+    return os.path.sameopenfile(_STDOUT, STDERR) and not os.isatty(STDERR)

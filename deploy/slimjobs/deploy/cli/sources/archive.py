@@ -34,10 +34,10 @@ from slimjobs.projections.state import State
 
 
 @contextmanager
-def open_archive(archive: ArchiveLocation) -> Iterator[ArchiveView]:
+def open_archive(archive: ArchiveLocation, *, quiet: bool = False) -> Iterator[ArchiveView]:
     """Open an archive, and convert the errors of reading it during the block into `CommandError`.
 
-    With a public key, it also prints how far the signed checkpoint reaches.
+    With a public key, it also prints how far the signed checkpoint reaches, unless it is `quiet`.
     """
     with archive_errors(), ExitStack() as stack:
         keys = None if archive.public_key is None else read_keys(archive.public_key)[0]
@@ -46,7 +46,7 @@ def open_archive(archive: ArchiveLocation) -> Iterator[ArchiveView]:
             view = stack.enter_context(open_view(store, index, keys, report, warn))
         if archive.index_location is not None and not view.indexed_parts:
             warn(f"{archive.index_location} has no usable index of this archive, so all parts were read")
-        if keys is not None:
+        if keys is not None and not quiet:
             when = "" if (last := view.last_line(view.last_index)) is None else f", {utc_offset_millis(last.at)}"
             warn(f"verifying against the checkpoint of {keys[0].label}, which reaches index {view.last_index}{when}")
         try:
@@ -130,9 +130,9 @@ class _ArchivedHistory(OfflineHistory):
 
 
 @contextmanager
-def open_archived_history(archive: ArchiveLocation) -> Iterator[OfflineHistory]:
+def open_archived_history(archive: ArchiveLocation, *, quiet: bool = False) -> Iterator[OfflineHistory]:
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that temporary stores are removed
-    with open_archive(archive) as view, closing(ArchiveQueries(view)) as queries:
+    with open_archive(archive, quiet=quiet) as view, closing(ArchiveQueries(view)) as queries:
         history = _ArchivedHistory(queries, archive)
         try:
             yield history

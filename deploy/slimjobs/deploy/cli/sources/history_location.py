@@ -16,8 +16,11 @@ from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 
 
 @contextmanager
-def open_source(url: str, directory: LogLocation | None) -> Iterator[HistorySource]:
-    """The history in the directory or archive if one is given, else that of the service."""
+def open_source(url: str, directory: LogLocation | None, *, quiet: bool = False) -> Iterator[HistorySource]:
+    """The history in the directory or archive if one is given, else that of the service.
+
+    With `quiet`, opening it prints only warnings.
+    """
     if directory is None:
         remote = RemoteHistory(connect(url))
         try:
@@ -29,7 +32,7 @@ def open_source(url: str, directory: LogLocation | None) -> Iterator[HistorySour
     if isinstance(directory, ArchiveLocation):
         from slimjobs.deploy.cli.sources.archive import open_archived_history
 
-        with open_archived_history(directory) as archived:
+        with open_archived_history(directory, quiet=quiet) as archived:
             yield archived
         return
     from slimjobs.deploy.cli.sources.offline_history import open_offline_history

@@ -139,11 +139,11 @@ def test_full_queue_is_not_taken_for_a_rate_limit(connect, served):
 
 
 @pytest.mark.parametrize("command", ["wait", "logs --follow"])
-def test_command_outlasts_a_rate_limit_but_not_an_outage(served, command):
+def test_command_outlasts_a_rate_limit_and_an_outage(served, command):
     run = served.client.trigger("greet")
     with relay(served, refuse_with(foreign(502)), *[THROTTLED, PASS] * 99) as proxy:
-        failed, repeated = (slimjobs(*command.split(), run, SLIMJOBS_URL=proxy.url) for _ in range(2))
-    assert (failed.returncode, repeated.returncode) == (1, 0)
+        repeated = slimjobs(*command.split(), run, SLIMJOBS_URL=proxy.url)
+    assert repeated.returncode == 0
     assert "limits the rate of requests (it answered 429); retrying" in repeated.stderr
 
 

@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from slimjobs.client import AsyncClient
+from slimjobs.deploy.cli.client import PROBE_SECONDS
 from tests.client.support.scripted import ENDED, RUN, SILENCE, from_node, stream_head
 
 LINES = stream_head("application/x-ndjson")
@@ -114,6 +115,16 @@ async def test_url_that_is_still_frozen_costs_only_the_time_for_connecting(serve
     await trio.sleep_until(34)
     await client.trigger("work")
     assert (frozen.targets[1:], trio.current_time() <= 39.1) == (["/health"], True)
+
+
+async def test_command_waits_five_seconds_for_a_silent_url_and_sends_it_nothing(serve, clock):
+    frozen, other = await serve(SILENCE), await serve(ENDED, [20, ENDED])
+    client = AsyncClient([frozen.url, other.url], connect_timeout=30, on_retry=pytest.fail)
+    client.transport.probe_seconds = PROBE_SECONDS
+    await client.trigger("work")
+    assert frozen.targets == ["/health"]
+    assert other.targets == ["/health", "/job/work"]
+    assert other.times == [5, 5]
 
 
 async def test_only_url_always_gets_its_whole_timeout(serve, clock, nursery):

@@ -14,6 +14,7 @@ from contextlib import redirect_stdout
 from pathlib import Path
 from unittest import mock
 
+from slimjobs.client import Client
 from slimjobs.deploy import entry
 from slimjobs.testing import Simulation
 
@@ -316,7 +317,28 @@ SECTIONS = (
 )
 
 
+def switch_keys_on():
+    """Let the commands of 0.9.0 generate idempotency keys, as later ones do.
+
+    Each key is an event of the log. Without them, the two builds would count other indexes, and draw other ids.
+    """
+    initialize, request = Client.__init__, Client.request
+
+    def with_keys(self, *arguments, **settings):
+        initialize(self, *arguments, **{**settings, "generate_keys": True})
+
+    def with_key_for_extra_run(self, method, path, body=None, headers=None):
+        if method == "POST" and path.startswith("/job-schedules/") and path.endswith("/run"):
+            headers = {"Idempotency-Key": f"slimjobs-retry-{os.urandom(16).hex()}"}
+        return request(self, method, path, body, headers)
+
+    Client.__init__ = with_keys
+    Client.request = with_key_for_extra_run
+
+
 def main():
+    if "--switch-keys-on" in sys.argv:
+        switch_keys_on()
     for name, text in (ITEMS | CONFIGURATIONS | CRONTABS).items():
         Path(name).write_text(text, "utf-8")
     shell, tokens = Shell(), {role: role for role in ("read", "trigger", "operate")}

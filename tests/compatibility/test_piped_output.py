@@ -66,8 +66,9 @@ def run_scenario(build, version, directory):
         release.unpack(release.expected["signed"]["signed.tgz"]["log"], directory / folder / "stored")
         release.unpack("signed.tgz", directory / folder / "signed")
     roots = os.pathsep.join(str(portion.parent) for portion in build.tree.glob("*/slimjobs"))
+    options = ["--switch-keys-on"] if version == "0.9.0" else []
     subprocess.run(
-        [sys.executable, "-P", Path(__file__).with_name("command_scenario.py")],
+        [sys.executable, "-P", Path(__file__).with_name("command_scenario.py"), *options],
         cwd=directory,
         env=environment({"TZ": "Europe/Paris", "PYTHONPATH": roots, "PYTHONDONTWRITEBYTECODE": None}),
         stdin=subprocess.DEVNULL,

@@ -40,6 +40,20 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("client/test_silence.py::test_url_is_tried_last_after_three_silent_seconds",),
     ),
     Mutant(
+        "command-probes-for-six-seconds",
+        "deploy/cli/client.py",
+        "PROBE_SECONDS: Final = 5.0",
+        "PROBE_SECONDS: Final = 6.0",
+        ("client/test_silence.py::test_command_waits_five_seconds_for_a_silent_url_and_sends_it_nothing",),
+    ),
+    Mutant(
+        "command-waits-again-for-each-request",
+        "deploy/cli/patience.py",
+        "self._waits_for_outages = False",
+        "pass",
+        ("deploy/cli/test_hiccups.py::test_command_gives_up_after_30_seconds_in_all",),
+    ),
+    Mutant(
         "client-polls-for-eleven-seconds",
         "client/asynchronous/transport.py",
         "POLL_SECONDS: Final = 10.0",

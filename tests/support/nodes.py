@@ -214,7 +214,7 @@ class Node(Process):
 
     @property
     def client(self):
-        return connect(self.url)
+        return connect(self.url, waits_for_outages=False)
 
     def request(self, method, target, body=None, *, headers=None, **options):
         """Send one request, without the product's client. See `http_requests`."""

@@ -27,6 +27,7 @@ class NodeOrder:
         self._silent_since: dict[NodeAddress, float] = {}
         self._suspects: set[NodeAddress] = set()
         self._responded_last = nodes[0]
+        self._responded: set[NodeAddress] = set()
 
     def current(self) -> list[NodeAddress]:
         """All nodes, in the order in which to try them now."""
@@ -36,6 +37,9 @@ class NodeOrder:
                 if since <= cutoff:
                     self._move_to_end(node)
             return list(self._nodes)
+
+    def has_responded(self, node: NodeAddress) -> bool:
+        return node in self._responded
 
     def may_be_frozen(self, node: NodeAddress) -> bool:
         """Whether it has not responded since it fell silent. All may merely be slow, so one is always trusted."""
@@ -61,6 +65,7 @@ class NodeOrder:
             if is_success:
                 self._nodes[:] = sorted(self._nodes, key=lambda each: each != node)
             self._responded_last = node
+            self._responded.add(node)
             self._suspects.discard(node)
             self._silent_since.pop(node, None)
             if self._open_requests[node]:

@@ -16,3 +16,12 @@ def local_midday():
         time.tzset()
         yield
     time.tzset()
+
+
+@pytest.fixture
+def pauses(monkeypatch):
+    """The pauses of commands in the test's process, in seconds. They take no time, and only they move the clock."""
+    taken = []
+    monkeypatch.setattr("slimjobs.client.blocking.runtime.sleep", taken.append)
+    monkeypatch.setattr("slimjobs.client.blocking.runtime.now", lambda: sum(taken))
+    return taken

@@ -444,7 +444,7 @@ class AsyncOperations(AsyncClientBase):
         timeout = max(self.transport.timeout, BULK_TIMEOUT_SECONDS)
         with self._route(f"{action} runs by filters"):
             if action == "retry" and not dry_run:
-                return await self._create(path, None, key, timeout)
+                return await self._create(path, None, key, timeout, may_be_empty=True)
             return await self.transport.request("POST", path, timeout=timeout, is_write=not dry_run)
 
     def _warn_of_gap(self, start: datetime, end: datetime) -> None:

@@ -18,7 +18,7 @@ from ..arguments import (
     URL_VARIABLE,
 )
 from ..connector import Connector
-from ..errors import ClientError, InvalidArgument, LimitReached, RequestRefused, ServerTooOld
+from ..errors import ClientError, InvalidArgument, RequestRefused, ServerTooOld
 from ..per_process import PerProcess
 from ..values import Seconds, Text
 from .transport import HttpTransport
@@ -94,20 +94,23 @@ class ClientBase:
         return self.transport.stream(transport.checked_path(path), headers, seconds, on_headers)
 
     def _create(
-        self, path: str, body: object, key: Text | None, timeout: float | None = None
+        self, path: str, body: object, key: Text | None, timeout: float | None = None, *, may_be_empty: bool = False
     ) -> transport.ClientResponse:
-        """A POST that creates runs, with the caller's key or a generated one."""
+        """A POST that creates runs, with the caller's key or a generated one.
+
+        If it `may_be_empty`, its key may be all that it has to write, so without one it may succeed on a full disk.
+        """
         if key is None and self._generates_keys:
             headers = {transport.KEY_HEADER: SHORT_LIVED_KEY_PREFIX + os.urandom(16).hex()}
             try:
                 return self.transport.request(
                     "POST", path, body, headers, timeout=timeout, key_seconds=MAX_KEYED_RETRY_SECONDS
                 )
-            except LimitReached as refused:
-                # The key was ours, so if the service has too many keys, send the request without one. That cannot
+            except RequestRefused as refused:
+                # The key was ours, so if the service has no room for it, send the request without one. That cannot
                 # create a duplicate: had an earlier try's outcome been unknown, the transport would have raised that
                 # error instead.
-                if refused.kind != "too-many-keys":
+                if not (refused.kind == "too-many-keys" or (may_be_empty and refused.kind == "no-room")):
                     raise
         return self.transport.request("POST", path, body, key_header(key), timeout=timeout)
 

@@ -17,6 +17,7 @@ from typing import Final
 
 from .. import errors
 from ..retry_after import RequestedPauses
+from ..retry_policy import RetryPolicy
 from ..transport import OutgoingRequest
 from . import runtime
 
@@ -43,18 +44,21 @@ class Backoff:
         requested: RequestedPauses,
         delay: float = FIRST_DELAY_SECONDS,
         *,
-        retries_outages: bool = True,
+        policy: RetryPolicy | None = None,
     ) -> None:
         self._deadline, self._on_retry, self._delay = runtime.now() + seconds, on_retry, delay
-        self._requested, self._retries_outages = requested, retries_outages
+        self._requested, self._policy = requested, policy or RetryPolicy()
 
     def pause(self, error: errors.ClientError) -> bool:
         """Report the error and sleep. Returns False at once if it is permanent or the time is up."""
         remaining = self._deadline - runtime.now()
-        is_retried = error.is_temporary if self._retries_outages else errors.is_throttled(error)
-        if not is_retried or remaining <= 0:
+        if not (error.is_temporary and self._policy.allows(error)):
             return False
-        self._on_retry(error)
+        if remaining <= 0:
+            self._policy.record_expiry()
+            return False
+        if self._policy.is_reported:
+            self._on_retry(error)
         seconds = max(self._delay * random.uniform(0.5, 1), self._requested.shortest())
         if seconds >= remaining:
             self._requested.clear()

@@ -24,6 +24,7 @@ from ..connector import Connector
 from ..node_order import NodeOrder
 from ..per_process import PerProcess
 from ..retry_after import RequestedPauses
+from ..retry_policy import RetryPolicy
 from ..transport import (
     HELD_TIME,
     INDEX_HEADER,
@@ -120,8 +121,12 @@ class HttpTransport:
         self.around_request: Callable[[], AbstractContextManager[None]] = nullcontext
         self._turns, self._idle = PerProcess(Turns), PerProcess(IdleConnections)
         self.keeps_connections = True
-        self.retries_outages = True
-        """If not, `retry_seconds` apply only after a gateway's 429, which shows that the URL is right."""
+        self.retry_policy = RetryPolicy()
+        self.probe_seconds: float | None = None
+        """If set, each of several URLs must answer `/health` within this time before it gets its first request.
+
+        That suits a short-lived client, which has no earlier requests from which to learn that a node is frozen.
+        """
         self.is_simulation: bool | None = None  # unknown before the first response
         self._held_simulation: NodeAddress | None = None  # the node of the last response, if that had `HELD_TIME`
 
@@ -135,7 +140,7 @@ class HttpTransport:
 
     def default_backoff(self, pauses: RequestedPauses, max_seconds: float = math.inf) -> Backoff:
         seconds = min(self.retry_seconds, max_seconds)
-        return Backoff(seconds, self.on_retry, pauses, retries_outages=self.retries_outages)
+        return Backoff(seconds, self.on_retry, pauses, policy=self.retry_policy)
 
     def close_idle_connections(self) -> None:
         self._idle.get().close_older(0)
@@ -294,12 +299,15 @@ class HttpTransport:
         order.record_response(node, is_success=True)
 
     def _probe_if_suspect(self, node: NodeAddress, request: OutgoingRequest) -> None:
-        """Raise if a node that fell silent still is. Its kernel accepts connections, so only a request can tell.
+        """Raise if a node that may be frozen is silent. Its kernel accepts connections, so only a request can tell.
 
         The caller's own request would wait for its whole timeout, and a write would then have an unknown outcome.
         """
-        if self._order.get().may_be_frozen(node):
-            probe = OutgoingRequest("GET", "/health", None, {}, self._connect_seconds(request), False)
+        order = self._order.get()
+        is_unknown = self.probe_seconds is not None and len(self._nodes) > 1 and not order.has_responded(node)
+        if is_unknown or order.may_be_frozen(node):
+            seconds = min(self._connect_seconds(request), self.probe_seconds or math.inf)
+            probe = OutgoingRequest("GET", "/health", None, {}, seconds, False)
             with suppress(errors.RequestRefused, errors.UnexpectedServer):
                 response = self._send(node, probe, None)
                 response.connection.close()
@@ -330,6 +338,7 @@ class HttpTransport:
                     if node == self._held_simulation and isinstance(error, ConnectionRefusedError):
                         raise simulation_ended_error(node) from error
                     raise unreachable_error(node, error) from error
+                self.retry_policy.record_connection()
             return self._exchange(connection, request)
         except BaseException:
             connection.close()

@@ -19,16 +19,37 @@ from slimjobs.client.transport import ClientResponse, JsonObject, OnHeaders
 from slimjobs.deploy.cli.connectors import CONNECT_SECONDS, InstalledConnector, LocalConnector
 from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR, read_endpoint
 from slimjobs.deploy.cli.installed.installation import InstalledService, find_installation
+from slimjobs.deploy.cli.patience import CommandPatience
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 
 Row = JsonObject
 
+PROBE_SECONDS: Final = 5.0
+"""How long one of several URLs may take to answer `/health`. A frozen node then gets no request to carry out later."""
+
 _SETTING_NAMES: Final = {"url": "--url", "token": TOKEN_VARIABLE, "ca_file": f"{CA_FILE_VARIABLE}:"}
 
 
-def connect(url: str, on_warning: Callable[[str], None] | None = None) -> client.Client:
-    """A client that tries each URL once, unless a gateway limits its rate. It sends only the keys that the user gives.
+class CommandClient(client.Client):
+    """The client of one command."""
+
+    def create(self, path: str, key: str | None) -> ClientResponse:
+        """The whole response to a POST that creates a run, with this key or a generated one."""
+        return self._create(path, None, key)
+
+
+def connect(
+    url: str,
+    on_warning: Callable[[str], None] | None = None,
+    *,
+    generate_keys: bool = False,
+    waits_for_outages: bool = True,
+) -> CommandClient:
+    """A client that repeats requests as `CommandPatience` allows.
+
+    A command with `generate_keys` must also use `advising_repetition`. A caller that has its own loop for outages
+    switches `waits_for_outages` off.
 
     The token comes from the environment: as an option, other users of the machine could read it. A user who gives
     neither a URL nor a token gets those of this machine's installation. Each warning goes to `on_warning` once,
@@ -41,10 +62,10 @@ def connect(url: str, on_warning: Callable[[str], None] | None = None) -> client
             url, connector = endpoint.url, InstalledConnector(endpoint)
         else:
             connector = LocalConnector(os.environ.get(TOKEN_VARIABLE), os.environ.get(CA_FILE_VARIABLE))
-        service = client.Client(
+        service = CommandClient(
             url,
             connect_timeout=CONNECT_SECONDS,
-            generate_keys=False,
+            generate_keys=generate_keys,
             on_retry=lambda error: print_stderr(printable(f"slimjobs: {command_error(error)}; retrying")),
             on_warning=cache(on_warning or print_warning),
             connector=connector,
@@ -53,7 +74,8 @@ def connect(url: str, on_warning: Callable[[str], None] | None = None) -> client
         if error.subject == "url" and url and url == os.environ.get(URL_VARIABLE):
             raise client.InvalidArgument(URL_VARIABLE, error.reason) from None
         raise
-    service.transport.retries_outages = False
+    service.transport.retry_policy = CommandPatience(waits_for_outages=waits_for_outages)
+    service.transport.probe_seconds = PROBE_SECONDS
     return service
 
 

@@ -24,7 +24,7 @@ Result = TypeVar("Result")
 async def request(url: str, method: str, path: str, body: object = None) -> ClientResponse:
     """The response of the first node at these URLs that responds. An idempotency key makes repetitions harmless."""
     headers = {} if method == "GET" else {"Idempotency-Key": uuid.uuid4().hex}
-    return await _with_retries(connect(url).request, method, path, body, headers)
+    return await _with_retries(connect(url, waits_for_outages=False).request, method, path, body, headers)
 
 
 async def leader_of(url: str) -> str:
@@ -37,7 +37,7 @@ async def read_output(url: str, path: str) -> str:
     """The complete body of a GET response, as text."""
 
     def read() -> bytes:
-        return b"".join(connect(url).stream(path))
+        return b"".join(connect(url, waits_for_outages=False).stream(path))
 
     return (await _with_retries(read)).decode(errors="replace").strip()
 

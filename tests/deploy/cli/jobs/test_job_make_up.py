@@ -294,12 +294,13 @@ def test_command_leaves_half_of_the_queue_but_always_goes_on(start, monkeypatch,
 
 
 @pytest.mark.parametrize("name", ["report", "report/acme"])
-def test_command_repeats_each_read_that_gets_503(app, name):
+def test_command_repeats_each_read_that_gets_503(app, name, pauses):
     app.subscribe("acme", ConcurrencyPolicy="Forbid")
     app.outage(2 * DAY)
     with busy_relay(app.simulation.url) as url:
         printed = app.command(f"schedule run {name} --from 2030-01-01 --to 2030-01-02 --yes --url {url}")
-    assert "retrying" in printed.err
+    assert pauses
+    assert "retrying" not in printed.err
     assert app.served() == [("acme", 1), ("acme", 2)]
 
 

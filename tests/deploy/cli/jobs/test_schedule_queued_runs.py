@@ -7,7 +7,8 @@ import pytest
 
 from slimjobs.deploy.cli.jobs.schedule.queued_runs import MAX_NAMED_RUNS
 from slimjobs.testing import Simulation
-from tests.client.support.relay import PASS, problem, refuse_with, relay
+from tests.client.support.proxy import recording_proxy
+from tests.client.support.relay import problem
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.nodes import node
 
@@ -123,13 +124,15 @@ def test_many_runs_get_one_command_and_a_retry_gets_its_own(simulation):
 
 
 @pytest.mark.parametrize("refusal", [problem(400, "invalid"), problem(403, "forbidden"), problem(503, "unavailable")])
+@pytest.mark.usefixtures("pauses")
 def test_pause_succeeds_if_the_schedule_and_its_runs_cannot_be_read(tmp_path, refusal):
     with node(tmp_path, JOBS) as served:
         served.ready()
         slimjobs_in_process("schedule", "set", "report/acme", "0 0 29 2 *", SLIMJOBS_URL=served.url)
-        with relay(served, refuse_with(refusal), PASS, refuse_with(refusal)) as refusing:
+        with recording_proxy(served) as refusing:
+            refusing.replace = lambda request: refusal if request.method == "GET" else None
             done = slimjobs_in_process("schedule", "pause", "report/acme", SLIMJOBS_URL=refusing.url)
-    assert len(refusing.requests) == 3
+    assert [each.method for each in refusing.requests][-3:] == ["GET", "POST", "GET"]
     assert done.returncode == 0
     assert done.stdout == "report/acme is paused\n"
     assert done.stderr == ""

@@ -18,6 +18,7 @@ from slimjobs.core.machine.requests.queries import MemberRole
 from slimjobs.deploy.cli.client import connect
 from slimjobs.http.context import ApiSettings
 from slimjobs.projections.history.views import HistoryCondition
+from tests.client.support.scripted import from_node
 from tests.http.support.client import LOOPBACK, running
 from tests.http.support.memory_service import CLUSTER, MemoryService, member
 from tests.support.nodes import slimjobs
@@ -226,6 +227,7 @@ async def test_empty_url_in_a_list_is_bad_usage(url: str) -> None:
 
 
 @pytest.mark.parametrize(("method", "path"), [("GET", "/jobs/status"), ("POST", "/job/echo")])
+@pytest.mark.usefixtures("pauses")
 async def test_client_fails_over_after_503(service: MemoryService, url: str, method: str, path: str) -> None:
     leaderless = MemoryService()
     leaderless.refusal = Unavailable()
@@ -252,9 +254,10 @@ async def test_client_does_not_fail_over_after_504(service: MemoryService, url: 
 
 
 async def _hang_up(stream: trio.SocketStream) -> None:
-    """Read a request and close the connection without a response, as a dying node does."""
+    """Pass the probe, but close the connection of any other request without a response, as a dying node does."""
     async with stream:
-        await stream.receive_some()
+        if (await stream.receive_some()).startswith(b"GET /health "):
+            await stream.send_all(from_node(200, {}))
 
 
 @pytest.fixture
@@ -266,6 +269,7 @@ async def closing_server() -> AsyncIterator[str]:
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.usefixtures("pauses")
 async def test_client_retries_only_idempotent_requests(service: MemoryService, url: str, closing_server: str) -> None:
     assert await request(connect(f"{closing_server},{url}"), "GET", "/jobs/status") == 200
     assert await request(connect(f"{closing_server},{url}"), "POST", "/job/echo", Idempotency_Key="k") == 202

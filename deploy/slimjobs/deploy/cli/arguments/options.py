@@ -7,7 +7,7 @@ import re
 import sys
 import time
 from collections.abc import Callable, Mapping
-from datetime import UTC, date, datetime
+from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
@@ -70,7 +70,8 @@ class TimeParameter(click.ParamType[int]):
             ago_example = "12h (ago), " if self.accepts_durations else ""
             examples = f"{ago_example}2026-03-01, 2026-03-01T12:00:00Z or 1772366400000"
             self.fail(f"'{value}' is not a valid {self.name} such as {examples}", param, ctx)
-        at_ms = int((at if at.tzinfo is not None else at.replace(tzinfo=UTC)).timestamp() * 1000)
+        since_epoch = (at if at.tzinfo is not None else at.replace(tzinfo=UTC)) - datetime.fromtimestamp(0, UTC)
+        at_ms = since_epoch // timedelta(milliseconds=1)  # a float could be a millisecond short
         is_for_person = ctx is not None and not ctx.resilient_parsing and sys.stderr.isatty()
         if at.tzinfo is None and is_for_person and at.year in DayParameter.years:
             from slimjobs.deploy.cli.arguments.typed_times import utc_note  # a node imports this module too

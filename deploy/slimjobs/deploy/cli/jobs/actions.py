@@ -27,6 +27,7 @@ from slimjobs.deploy.cli.arguments.filters import (
 from slimjobs.deploy.cli.arguments.options import RUN_ID, client_options, combine_options, run_argument
 from slimjobs.deploy.cli.client import connect, print_warning
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
+from slimjobs.deploy.cli.reports.unknown_outcome import advising_repetition
 from slimjobs.deploy.cli.reports.unknown_schedule import unknown_schedule_note
 from slimjobs.deploy.cli.reports.waiting import report_new_run
 from slimjobs.deploy.cli.sources.candidates import (
@@ -99,21 +100,30 @@ def retry(
     """
     with _suggesting_ids(run=RUN_TO_RETRY):
         target = _target(run, options, dry_run)
-    client = connect(url)
+    client = connect(url, generate_keys=True)
     if skip_retried and include_retried:
         raise click.UsageError("Give either --skip-retried or --include-retried.")
     if isinstance(target, HistoryFilter):
         if wait or logs:
             raise click.UsageError("--wait and --logs need one run, not filters.")
-        retry_runs = partial(client.retry_runs, key=key, include_retried=include_retried)
+        retry_runs = partial(_retry_runs, client, key=key, include_retried=include_retried)
         _act_on_all(client, "retry", retry_runs, target, dry_run, yes, as_json)
     elif logs and as_json:
         raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
     else:
         _wait_until_stopped(client, target)
-        with suggesting_ids(run=RUN_TO_RETRY):
+        with advising_repetition(client), suggesting_ids(run=RUN_TO_RETRY):
             new = client.retry(target, key=key, skip_retried=skip_retried)
         report_new_run(client, new, wait=wait, logs=logs, as_json=as_json)
+
+
+def _retry_runs(
+    client: Client, *, key: str | None, include_retried: bool, dry_run: bool = False, **filters: Unpack[RunFilters]
+) -> int:
+    """A repetition must not ask again: its question would move the end of the period, which the key refuses."""
+    times = {name: filters.get(name) for name in ("since", "until", "active_at")}
+    with advising_repetition(client, yes=True, **times):
+        return client.retry_runs(key=key, include_retried=include_retried, dry_run=dry_run, **filters)
 
 
 def _wait_until_stopped(client: Client, run: str) -> None:

@@ -14,6 +14,7 @@ from slimjobs.client.blocking.watch import RunWatch, history_output_path, run_pa
 from slimjobs.client.errors import UNAVAILABLE
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, run_argument
 from slimjobs.deploy.cli.client import Row, connect
+from slimjobs.deploy.cli.patience import optional_reads
 from slimjobs.deploy.cli.printing.job_output import write_output
 from slimjobs.deploy.cli.printing.run_text import report_status
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
@@ -21,6 +22,7 @@ from slimjobs.deploy.cli.sources.candidates import EXPIRED_RUN
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource, OutputNotFound
 from slimjobs.deploy.cli.sources.latest_run import run_or_latest
+from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
@@ -67,20 +69,23 @@ def show_output(
             _delete_stored(connect(url), run_argument(run))
         _notify(f"no output of {run} is stored any more; an end that the history keeps stays")
     else:
-        client = connect(url)
-        output = AttemptOutput(
-            client.transport, _notify, attempt=attempt, tail=tail, timestamps=timestamps, follow=follow
-        )
         with open_source(url, None) as source:
+            assert isinstance(source, RemoteHistory)
+            client = source.client
+            output = AttemptOutput(
+                client.transport, _notify, attempt=attempt, tail=tail, timestamps=timestamps, follow=follow
+            )
             run = run_or_latest(source, run, for_output=not follow)
             try:
                 ref = _reference(client, run)
-                write_output(_followed(client, ref, output) if follow else output.read(f"{run_path(ref)}/logs"))
+                with optional_reads(client):  # the history may have what the runner cannot send
+                    write_output(_followed(client, ref, output) if follow else output.read(f"{run_path(ref)}/logs"))
             except RequestRefused as refused:
                 if refused.status not in (404, 410, *UNAVAILABLE):
                     raise
                 output.attempt = output.attempt if output.responses else attempt
-                _show_past(source, run, output, refused)
+                with optional_reads(client):
+                    _show_past(source, run, output, refused)
 
 
 def _delete_stored(client: Client, name: str) -> None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import click
 
 from slimjobs.client import Client, ClientError, JobRun
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, json_option
-from slimjobs.deploy.cli.client import Row, connect, print_warning
+from slimjobs.deploy.cli.client import Row, print_warning
+from slimjobs.deploy.cli.patience import optional_reads
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal, status_text
 from slimjobs.deploy.cli.printing.tables import print_line
 from slimjobs.deploy.cli.reports.after_failure import doubts_about, followed_lines, what_followed
@@ -18,6 +19,7 @@ from slimjobs.deploy.cli.reports.run_detail import print_run
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.latest_run import run_or_latest
+from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.exits import CommandError
 
 
@@ -33,14 +35,14 @@ def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -
     lines of output, and the commands to retry or dismiss it.
     """
     is_for_people = is_for_terminal() and not as_json
-    with open_source(url, directory) as source:
+    with open_source(url, directory) as source, ExitStack() as stack:
         run = run_or_latest(source, run)
-        if directory is not None:
-            found, progress = JobRun(source.find_run(run)), ""
+        if isinstance(source, RemoteHistory):
+            found = source.client.get(run)
+            stack.enter_context(optional_reads(source.client))
+            progress = _progress(source.client, found) if is_for_people else ""
         else:
-            service = connect(url)
-            found = service.get(run)
-            progress = _progress(service, found) if is_for_people else ""
+            found, progress = JobRun(source.find_run(run)), ""
         recorded = {} if as_json and found.status != "Failed" else _from_history(source, found)
         _print(source, found, recorded, as_json, progress)
         source.warn_if_unfinished(found.raw)

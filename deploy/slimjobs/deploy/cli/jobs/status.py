@@ -15,6 +15,7 @@ from slimjobs.client import AttentionItem, Client, ClientError, RequestInvalid, 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import Row, connect, default_installation, read_json, sign_in_advice
+from slimjobs.deploy.cli.patience import optional_reads
 from slimjobs.deploy.cli.printing.attention_text import failing_text, fold, make_up_text, size_notes, with_size
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, with_local_times
@@ -67,8 +68,12 @@ def status(url: str, as_json: bool) -> None:
     entries = _read_entries(client, with_outages=is_for_people)
     faults = [each for each in entries if each.is_fault]
     notices = [each for each in entries if not each.is_fault]
-    lines = list(_terminal_lines(client, faults)) if is_for_people else [_line(each, _text(each)) for each in faults]
-    further = _further_lines(client, faults) if is_for_people else []
+    lines = [_line(each, _text(each)) for each in faults]
+    further = []
+    if is_for_people:
+        with optional_reads(client):
+            lines = list(_terminal_lines(client, faults))
+            further = _further_lines(client, faults)
     running, queued, waiting, unstarted = _count_runs(client, with_unstarted=is_for_people)
     external = _external_caller(client)
     needs_sudo = external is not None and default_installation(url) is not None

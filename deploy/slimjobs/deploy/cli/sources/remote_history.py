@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from email.message import Message
 from functools import cached_property
 
-from slimjobs.client import Client, ClientError, NotFound, RequestRefused, ServiceUnreachable
+from slimjobs.client import Client, ClientError, NotFound, RequestRefused
 from slimjobs.client.schedule_arguments import schedule_path, schedules_path
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.arguments.filters import HistoryFilter
@@ -116,10 +116,6 @@ class RemoteHistory(HistorySource):
         if not self._has_checked_caller:  # a command may look for one run in several places
             self._has_checked_caller = True
             warn_if_restricted(self.client)
-
-    def retry_outages(self) -> None:
-        """Let the client repeat what a busy node refuses, unless nothing responds at the URL: it may be wrong."""
-        self.client.transport.retries_outages = not isinstance(self._whoami, ServiceUnreachable)
 
     def viewer(self) -> Row | None:
         return None if isinstance(self._whoami, ClientError) else self._whoami

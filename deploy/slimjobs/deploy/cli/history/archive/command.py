@@ -50,8 +50,9 @@ class ServiceSource:
 
     is_current = True
 
-    def __init__(self, url: str, *, reports: bool) -> None:
-        self._client, self._reports = connect(url), reports
+    def __init__(self, url: str, *, reports: bool, follows: bool = False) -> None:
+        self._client = connect(url, waits_for_outages=not follows)
+        self._reports = reports
         self._warning = ""
         self.location = self._client.transport.url
 
@@ -135,7 +136,9 @@ def archive(
     options = ArchiverOptions(keep_values, rotate_key, accept_gap)
     with archive_errors():
         key, store = read_signing_key(key_file), open_store(destination)
-        source: RecordSource = DirectorySource(directory) if directory else ServiceSource(url, reports=not no_report)
+        source: RecordSource = (
+            DirectorySource(directory) if directory else ServiceSource(url, reports=not no_report, follows=follow)
+        )
         index_store = open_index_store(destination, index)
         indexing = Indexing(index_store, warn, rotate_key=rotate_key)
         archiver: Archiver | None = None

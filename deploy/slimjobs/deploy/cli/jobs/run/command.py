@@ -20,6 +20,7 @@ from slimjobs.deploy.cli.printing.run_text import (
     command_text,
 )
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, truncate
+from slimjobs.deploy.cli.reports.unknown_outcome import advising_repetition
 from slimjobs.deploy.cli.reports.waiting import report_new_run
 from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.eventlog.utc import utc_offset_millis
@@ -131,7 +132,7 @@ def run_job(
         print_warning(warning)
         warnings.append(warning)
 
-    client = connect(url, print_and_keep)
+    client = connect(url, print_and_keep, generate_keys=True)
     given = read_items(items, cache(lambda: _item_parameters(client, name))) if items else None
     options = TriggerOptions(
         parameters=parameters,
@@ -145,7 +146,8 @@ def run_job(
             result = client.dry_run(name, arguments or None, key=key, **options)
             _print_dry_run(result, given.items if given else [], as_json)
             return
-        run = client.trigger(name, arguments or None, key=key, **options)
+        with advising_repetition(client, at=due, delay=None):
+            run = client.trigger(name, arguments or None, key=key, **options)
     except RequestRefused as refused:
         if given and any(each.pointer.startswith("/Items/") for each in refused.errors):
             raise given.explain(refused) from None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import date
 from itertools import islice
@@ -14,7 +15,7 @@ from slimjobs.client.schedule_arguments import check_alias, schedule_path
 from slimjobs.client.transport import with_query
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.arguments.filters import parameter_filter_option
-from slimjobs.deploy.cli.client import Row, connect, is_replayed, print_warnings, read_json
+from slimjobs.deploy.cli.client import CommandClient, Row, connect, is_replayed, print_warnings, read_json
 from slimjobs.deploy.cli.jobs.schedule.add_and_set import add_schedule, set_schedule
 from slimjobs.deploy.cli.jobs.schedule.listing import list_schedules
 from slimjobs.deploy.cli.jobs.schedule.queued_runs import warn_of_queued_runs
@@ -22,6 +23,7 @@ from slimjobs.deploy.cli.jobs.schedule.repetitions import is_paused, should_warn
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
+from slimjobs.deploy.cli.reports.unknown_outcome import advising_repetition
 from slimjobs.deploy.cli.sources.candidates import (
     ANY_SCHEDULE,
     SCHEDULE_TO_PAUSE,
@@ -68,13 +70,13 @@ def _only_schedule(url: str, text: str, as_json: bool) -> str:
     return text
 
 
-def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_json: bool) -> None:
+def _change(url: str, schedule: str, change: Callable[[Client, str, str], None], outcome: str, as_json: bool) -> None:
     name, id_or_alias = _name_and_id(schedule)
     client = connect(url)
     warns = outcome != "resumed" and not as_json
     if warns and outcome == "paused":
         warns = should_warn(has_changed=not is_paused(client, name, id_or_alias))
-    client.request(method, schedule_path(name, id_or_alias) + suffix)
+    change(client, name, id_or_alias)
     schedule_id = _id_of(name, id_or_alias)
     click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} is {outcome}")
     if warns:
@@ -96,6 +98,7 @@ def _id_of(name: str, id_or_alias: str) -> str:
 )
 @click.option("--from", "first", type=options.DayParameter(), help="Make up for a period that begins with this day.")
 @click.option("--to", "last", type=options.DayParameter(), help="The last day of the period.")
+@click.option("--key", help="For a run now: repeating the command with the same key starts no second run.")
 @parameter_filter_option
 @click.option("--dry-run", is_flag=True, help="Only list what the period needs.")
 @click.option("--yes", "-y", is_flag=True, help="Do not ask. A period needs this if stdin is not a terminal.")
@@ -107,6 +110,7 @@ def run_schedule(
     instant: int | None,
     first: date | None,
     last: date | None,
+    key: str | None,
     parameters: dict[str, str],
     dry_run: bool,
     yes: bool,
@@ -126,6 +130,8 @@ def run_schedule(
     due are made up: none of a paused or removed schedule, during a pause, before a schedule was added, or skipped by
     Forbid. The command fills only half of the queue, and then waits.
     """
+    if key is not None and (instant, first, last) != (None, None, None):
+        raise click.UsageError("--key is only for a run now: with --for or --from, the command is safe to repeat.")
     if schedule and "/" not in schedule and (first is not None or last is not None):
         # Other commands start faster without the code for cron expressions.
         from slimjobs.deploy.cli.jobs.schedule.job_make_up import make_up_for_job
@@ -142,7 +148,7 @@ def run_schedule(
     with suggesting_ids(schedule=ANY_SCHEDULE):
         name, schedule_id = _name_and_id(schedule)
     if first is None and last is None:
-        _run_once(connect(url), name, schedule_id, instant, as_json)
+        _run_once(connect(url, generate_keys=True), name, schedule_id, instant, key, as_json)
     else:
         from slimjobs.deploy.cli.jobs.schedule.job_make_up_requests import RemoteSchedule
         from slimjobs.deploy.cli.jobs.schedule.make_up import make_up_period
@@ -152,16 +158,19 @@ def run_schedule(
         make_up_period(remote, first, last, dry_run=dry_run, yes=yes, as_json=as_json)
 
 
-def _run_once(client: Client, name: str, schedule: str, instant: int | None, as_json: bool) -> None:
+def _run_once(
+    client: CommandClient, name: str, schedule: str, instant: int | None, key: str | None, as_json: bool
+) -> None:
     if instant is None:
-        response = client.request("POST", f"{schedule_path(name, schedule)}/run")
+        with advising_repetition(client):
+            response = client.create(f"{schedule_path(name, schedule)}/run", key)
     else:
         from slimjobs.deploy.cli.jobs.schedule.one_time import make_up_time
 
         response = make_up_time(client, name, schedule, instant)
     run = f"{name}/{response.body['Id']}"
     print_warnings(response.body)
-    if is_replayed(response):
+    if instant is not None and is_replayed(response):
         print_stderr(f"slimjobs: nothing ran: this time has a run already; `slimjobs retry {run}` repeats it")
     click.echo(json.dumps(response.body) if as_json else run)
 
@@ -185,7 +194,7 @@ def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
 
     A run that is already queued still starts. Without --json, the command says how to cancel it.
     """
-    _change(url, _only_schedule(url, schedule, as_json), "POST", "/pause", "paused", as_json)
+    _change(url, _only_schedule(url, schedule, as_json), Client.pause_schedule, "paused", as_json)
 
 
 @schedules.command("resume")
@@ -197,7 +206,7 @@ def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
 
     On a terminal, the NAME of a job is enough if it has only one schedule.
     """
-    _change(url, _only_schedule(url, schedule, as_json), "POST", "/resume", "resumed", as_json)
+    _change(url, _only_schedule(url, schedule, as_json), Client.resume_schedule, "resumed", as_json)
 
 
 @schedules.command("remove")
@@ -214,7 +223,7 @@ def schedule_remove(schedule: str | None, owner: str | None, dry_run: bool, url:
     Only administrators may use --owner. If it is interrupted, repeat it.
     """
     if schedule is not None and owner is None and not dry_run:
-        _change(url, schedule, "DELETE", "", "removed", as_json)
+        _change(url, schedule, Client.remove_schedule, "removed", as_json)
         return
     if schedule is not None or not owner:
         raise click.UsageError("give either NAME/ID, or --owner with a name; --dry-run needs --owner")
@@ -244,7 +253,7 @@ def _schedules_of_owner(client: Client, owner: str) -> list[Row]:
 
 def _remove(client: Client, row: Row) -> Row:
     try:
-        client.request("DELETE", schedule_path(row["Name"], row["Id"]))
+        client.remove_schedule(row["Name"], row["Id"])
     except RequestRefused as refused:
         if refused.status != 404:  # somebody else may have removed it meanwhile
             raise

@@ -44,7 +44,10 @@ def unsupported_parameters(refused: RequestRefused) -> set[str]:
 
 
 def post(client: Client, path: str, query: Mapping[str, object], needed: Sequence[str] = ()) -> ClientResponse:
-    """An older node gets the request again without the parameters that it refuses, unless they are `needed`."""
+    """An older node gets the request again without the parameters that it refuses, unless they are `needed`.
+
+    The request has no idempotency key. With one, the service would not remember that this time was made up for.
+    """
     try:
         return client.request("POST", with_query(path, query))
     except RequestRefused as refused:
@@ -67,7 +70,6 @@ class RemoteJob:
         self._listed_at = 0
         self._has_waited = False
         self._catch_up_of: str | None = None
-        self.history.retry_outages()
 
     # No route tells the time itself, and a simulation has a clock of its own. Instants are whole minutes.
     def now(self) -> int:

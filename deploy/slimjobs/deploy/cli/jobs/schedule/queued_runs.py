@@ -12,6 +12,7 @@ from typing import Final
 
 from slimjobs.client import Client, ClientError, RunRef
 from slimjobs.deploy.cli.client import print_warning
+from slimjobs.deploy.cli.patience import optional_reads
 
 MAX_NAMED_RUNS: Final = 5
 """More runs of one schedule get one command with a filter, instead of a line each."""
@@ -22,7 +23,7 @@ def warn_of_queued_runs(client: Client, schedules: Iterable[tuple[str, str]]) ->
 
     The schedules have been changed already, so it is no error if the caller may not look, or the node cannot tell.
     """
-    with suppress(ClientError):
+    with suppress(ClientError), optional_reads(client):
         for job, schedule in schedules:
             for warning in _warnings(client, job, schedule):
                 print_warning(warning)

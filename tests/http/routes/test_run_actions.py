@@ -364,7 +364,9 @@ async def test_bulk_retry_bounds_bytes(node):
     async with running(node, settings) as client:
         first, _ = [await cancelled(client, body={"Args": ["x" * 2000]}) for _ in range(2)]
         response = await client.post(OF_CANCELLED)
-        assert (response.status, "SlimFaas__MaxBatchBytes" in json.dumps(response.json)) == (400, True)
+        assert response.status == 400
+        for remedy in ("--since", "--until", "from and to", "raise SlimFaas__MaxBatchBytes"):
+            assert remedy in response.json["detail"]
         assert await count(client, f"/runs/retry?id={first}") == 1
 
 

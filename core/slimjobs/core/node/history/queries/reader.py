@@ -393,10 +393,7 @@ class HistoryReader:
                 f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
             )
             if size > max_bytes and len(sources) + len(seqs) > 1:
-                raise api.HistoryTooLarge(
-                    f"The overrides and paths of the matching runs have more than {max_bytes} bytes "
-                    "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
-                )
+                raise retries.too_many_bytes("overrides and paths of the matching runs", max_bytes)
             sources += retries.sources_at(self.tables, triggers, seqs)
         return self._result(views.RetrySelection(sources, query.counts(len(sources))))
 

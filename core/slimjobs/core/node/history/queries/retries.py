@@ -220,16 +220,21 @@ def sources_at(tables: Tables, triggers: TriggerReader, seqs: list[int]) -> Iter
         )
 
 
+def too_many_bytes(inputs: str, max_bytes: int) -> HistoryTooLarge:
+    """The refusal of a bulk retry, which queues all its runs or none."""
+    return HistoryTooLarge(
+        f"The {inputs} have more than {max_bytes} bytes; nothing was done. Retry one part of the period at a time, "
+        "with --since and --until (in REST: from and to), or raise SlimFaas__MaxBatchBytes."
+    )
+
+
 def items_to_retry(
     tables: Tables, triggers: TriggerReader, groups: list[RunId], skips: RetrySkips, max_bytes: int
 ) -> dict[RunId, ItemsToRetry]:
     """See `HistoryQueries`."""
     select = f"SELECT sum(length(body)) FROM triggers WHERE seq IN (SELECT seq FROM {_failed_items('?')})"
     if len(groups) > 1 and sum(tables.number(select, (each,)) for each in groups) > max_bytes:
-        raise HistoryTooLarge(
-            f"The overrides of the items of the matching groups have more than {max_bytes} bytes "
-            "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
-        )
+        raise too_many_bytes("overrides of the items of the matching groups", max_bytes)
     return {group: _items_of(tables, triggers, group, skips) for group in groups}
 
 

@@ -19,6 +19,7 @@ PARAMETERS = (
     Parameter("TOKEN"),
 )
 REPORT = Definition(image="report:1", parameters=PARAMETERS, visibility=Visibility.PUBLIC)
+KEYED = msgspec.structs.replace(REPORT, allowed_overrides=("ConcurrencyKey", "Parameters"))
 JOB = "/job-schedules/deploy-report"
 PATH = f"{JOB}/customer-17"
 LEAP_DAY = {"Schedule": "0 8 29 2 *", "Parameters": {"CUSTOMER": 17}}
@@ -28,6 +29,11 @@ MOVED = LEAP_DAY | {"Schedule": "0 9 29 2 *"}
 @pytest.fixture
 async def clients(tmp_path):
     definitions = [("default", Definition()), ("deploy-report", REPORT), ("smoke", REPORT)]
+    definitions += [
+        ("other", KEYED),
+        ("deploy-mail", KEYED),
+        ("deploy-sync", msgspec.structs.replace(KEYED, number_parallel_per_key=1)),
+    ]
     async with (
         node_with_history(tmp_path / "data", definitions, FakeOrchestrator()) as node,
         signed_in(node, tmp_path) as found,
@@ -122,6 +128,56 @@ async def test_body_with_id_cannot_erase_hidden_values(clients, hidden):
         assert (response.status, "hidden from you" in response.json["detail"]) == (400, True)
     assert (await clients.admin.get(PATH)).json == stored
     assert (await put(clients.operate, PATH, MOVED)).status == 200
+
+
+def key_warnings(response):
+    assert response.status in (200, 201)
+    return [each for each in response.json.get("Warnings") or () if "ConcurrencyKey" in each]
+
+
+@pytest.mark.parametrize(
+    ("method", "path"), [("PUT", f"{JOB}/late"), ("PUT", "/job-schedules/smoke/late"), ("POST", JOB)]
+)
+async def test_copy_that_loses_its_hidden_key_gets_a_warning(clients, method, path):
+    await put(clients.admin, PATH, LEAP_DAY | {"ConcurrencyKey": "secret-key"})
+    copy = (await clients.operate.get(PATH)).json | MOVED
+    for _ in range(2):
+        [warning] = key_warnings(await clients.operate.request(method, path, json.dumps(copy).encode()))
+        assert f"{copy['Id']} has a ConcurrencyKey that is hidden from you" in warning
+        assert "secret-key" not in warning
+
+
+@pytest.mark.parametrize("job", ["deploy-mail", "deploy-sync"])
+async def test_schedule_that_loses_no_key_gets_no_warning(clients, job):
+    root = f"/job-schedules/{job}"
+    plain = await put(clients.operate, f"{root}/plain", LEAP_DAY)
+    keyed = await put(clients.operate, f"{root}/keyed", LEAP_DAY | {"ConcurrencyKey": "17"})
+    assert key_warnings(plain) == []
+    assert key_warnings(await put(clients.operate, f"{root}/plain", plain.json | MOVED)) == []
+    assert key_warnings(await put(clients.operate, f"{root}/a", plain.json)) == []
+    assert key_warnings(await put(clients.operate, f"{root}/b", keyed.json | {"ConcurrencyKey": "18"})) == []
+    assert key_warnings(await put(clients.admin, f"{root}/c", keyed.json)) == []
+
+
+@pytest.mark.parametrize("alias", ["old", "new"])
+@pytest.mark.parametrize(("job", "count"), [("deploy-mail", 0), ("deploy-sync", 1)])
+async def test_copy_of_a_removed_schedule_gets_a_warning_if_keys_limit_the_job(clients, job, count, alias):
+    root = f"/job-schedules/{job}"
+    read = (await put(clients.operate, f"{root}/old", LEAP_DAY | {"ConcurrencyKey": "17"})).json
+    await clients.operate.request("DELETE", f"{root}/old")
+    assert len(key_warnings(await put(clients.operate, f"{root}/{alias}", read))) == count
+
+
+async def test_warning_about_a_key_reveals_nothing_of_a_job_that_the_role_may_not_read(clients):
+    other = (await put(clients.admin, "/job-schedules/other/a", LEAP_DAY | {"ConcurrencyKey": "1"})).json
+    copy = LEAP_DAY | {"Id": other["Id"], "Name": other["Name"]}
+    assert key_warnings(await put(clients.operate, PATH, copy)) == []
+
+
+async def test_external_caller_is_not_told_of_a_key(clients):
+    stored = (await put(clients.admin, PATH, LEAP_DAY | {"ConcurrencyKey": "1"})).json
+    copy = {"Schedule": "@yearly", "Id": stored["Id"]}
+    assert key_warnings(await clients.external.request("POST", JOB, json.dumps(copy).encode())) == []
 
 
 async def test_role_edits_shown_values_and_becomes_the_owner(clients):

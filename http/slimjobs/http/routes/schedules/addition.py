@@ -29,6 +29,7 @@ from slimjobs.http.routes.common.query_warnings import query_warnings
 from slimjobs.http.routes.common.run_warnings import run_warnings
 from slimjobs.http.routes.declaration import JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import JOB, KEY, RouteArguments, bad_request
+from slimjobs.http.routes.schedules.lost_key import lost_key_warnings
 from slimjobs.http.routes.schedules.references import SCHEDULE, not_found
 from slimjobs.http.routes.schedules.schedule_body import (
     ADDITION_BODY,
@@ -80,6 +81,7 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
         *query_warnings(arguments.request.query, SCHEDULE_KEYS),
         *_plan_warnings(api, context, job, parsed.plan),
         *_double_warnings(job, parsed, reply.value),
+        *await lost_key_warnings(api, context, job, parsed, reply.value.schedule),
     )
     return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index, warnings)
 
@@ -109,7 +111,8 @@ def _double_warnings(job: str, parsed: ParsedSchedule, result: commands.Schedule
     body=REPLACEMENT_BODY,
     external_error="Only internal callers may set a schedule.",
     description="A replaced schedule keeps its id and its past times, and the caller becomes its owner. A body with "
-    "`Id` is refused if the schedule has values that are hidden from the caller.",
+    "`Id` is refused if the schedule has values that are hidden from the caller. A copy that lacks the hidden "
+    "`ConcurrencyKey` of the schedule with that `Id` gets a warning.",
 )
 async def set_schedule(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
@@ -137,6 +140,8 @@ async def set_schedule(api: ApiContext, context: RequestContext, arguments: Rout
         return api.failure(reply, context, "The schedule may or may not have been set. It is safe to send it again.")
     row = reply.value.row
     warnings = (*_plan_warnings(api, context, job, parsed.plan), *_passed_over_warnings(job, text, row.passed_over))
+    if reply.value.is_new or parsed.original != schedule:  # an edit that would lose a key is refused
+        warnings += await lost_key_warnings(api, context, job, parsed, schedule)
     body = json_body(replace(schedule_json(row, context.rights, api.service.wall_ms), warnings=warnings or None))
     if reply.value.is_new:
         return HttpResponse(201, body, JSON, ((b"location", f"/job-schedules/{job}/{row.id}".encode()),), reply.index)

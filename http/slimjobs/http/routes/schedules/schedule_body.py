@@ -15,8 +15,9 @@ from slimjobs.core.configuration.readers import (
     read_boolean,
 )
 from slimjobs.core.json.strict import BodyDocument
-from slimjobs.core.json.tree import JsonLocation, JsonMembers
-from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonValue
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.http.routes import bodies
 from slimjobs.http.routes.bodies import Body
 from slimjobs.http.routes.triggers.trigger_bodies import override_fields
@@ -62,6 +63,10 @@ class ParsedSchedule(msgspec.Struct, frozen=True):
     """None if the body does not say."""
     has_id: bool
     """The body is a schedule that the caller has read."""
+    original: ScheduleId | None
+    """The id of that schedule. None unless `Id` has the form of one."""
+    original_job: str
+    """Its job. Empty if the body has no `Name`."""
 
     @property
     def digested(self) -> DigestedSchedule:
@@ -72,7 +77,7 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     """Read a schedule: when it fires, and the overrides of its runs. Raises BadBody."""
     document = BodyDocument()
     root = bodies.root_object(document, body)
-    keys = {key.lower() for key, _ in root.members()}
+    keys = {key.lower(): member.value for key, member in root.members()}
     is_listed = "id" in keys or "source" in keys
     fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS, ignored=_ALWAYS_IGNORED)
     if is_listed:
@@ -80,9 +85,19 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
         fields.get("Environments", _report_masked_variables)
         fields.get("Parameters", _report_masked_parameters)
     declared, paused = schedules.read_schedule(fields, default_time_zone), PAUSED.value_in(fields)
-    parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused, "id" in keys)]
+    parsed = []
+    if declared is not None:
+        plan = declared.plan(default_time_zone)
+        original = parse_run_id(_text(keys.get("id")))
+        original_id = None if original is None else ScheduleId(original)
+        parsed.append(ParsedSchedule(plan, paused, "id" in keys, original_id, _text(keys.get("name")).lower()))
     bodies.raise_errors(document, parsed)
     return parsed[0]
+
+
+def _text(ignored: JsonValue) -> str:
+    """The value of a key that may hold anything. Empty unless it could be an id or the name of a job."""
+    return ignored if isinstance(ignored, str) and ignored.isascii() else ""
 
 
 def _report_shortened(shortened: JsonLocation) -> None:

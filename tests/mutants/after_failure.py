@@ -9,9 +9,11 @@ from tests.mutants.mutant import Mutant
 
 _AFTER: Final = "core/node/history/queries/after_failure.py"
 _FAULTS: Final = "core/node/history/queries/open_faults.py"
+_OWED: Final = "core/node/history/queries/owed_times.py"
 _MAKE_UPS: Final = "core/node/history/queries/make_ups.py"
 _SKIPS: Final = "core/node/history/queries/make_up_skips.py"
 _TESTS: Final = "core/node/history/queries/test_after_failure.py"
+_DEALT_WITH: Final = "core/node/history/queries/test_dealt_with.py"
 _CHECKER: Final = "simulation/checkers/test_scheduled_work.py::test_make_ups_of_the_service_are_accepted"
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -102,37 +104,51 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "success-after-dismissal-ends-fault",
         _FAULTS,
-        "if _position_of(row, RunSucceeded) < faults[0].dismissal.seq]",
+        " if end < dismissal.seq]",
         "]",
         (f"{_TESTS}::test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault",),
     ),
     Mutant(
         "success-with-other-input-ends-owed-time",
-        _FAULTS,
-        "row.definition) == digest:",
-        "row.definition):",
-        (f"{_TESTS}::test_success_by_hand_ends_a_scheduled_fault_only_with_the_input_of_the_schedule[other-True]",),
+        _OWED,
+        "success.definition) == digest:",
+        "success.definition):",
+        (f"{_DEALT_WITH}::test_run_by_hand_needs_the_input_that_the_schedule_has_by_then",),
     ),
     Mutant(
         "removed-schedule-still-owes",
-        _FAULTS,
-        " if inputs.exists(fault.forms, fault.dismissal.seq))",
-        ")",
+        _OWED,
+        "if removal < time.until:",
+        "if False:",
         (f"{_TESTS}::test_removed_schedule_owes_nothing",),
     ),
     Mutant(
         "gap-vouches-for-dismissal",
         _AFTER,
-        "None if last_loss << POSITION_BITS > row.failure_seq else True",
+        "None if losses.lie_between(row, dismissal.seq) else True",
         "True",
         (f"{_TESTS}::test_success_in_a_gap_may_have_ended_the_fault",),
     ),
     Mutant(
         "hidden-success-leaves-fault-open",
         _AFTER,
-        "row.queue and not scope.viewer.sees_all_jobs:",
-        "False:",
+        "(not row.queue or scope.viewer.sees_all_jobs)",
+        "True",
         (f"{_TESTS}::test_role_that_sees_only_some_names_under_default_cannot_tell_whether_the_fault_was_open",),
+    ),
+    Mutant(
+        "later-run-by-hand-gets-the-credit",
+        _OWED,
+        "search.among_own_runs(times)",
+        "pass",
+        (f"{_DEALT_WITH}::test_run_by_hand_is_named_for_each_night_that_it_has_settled",),
+    ),
+    Mutant(
+        "ticket-of-a-job-covers-old-failures",
+        _AFTER,
+        "row.ended_at < LISTED_FOR_MS",
+        "row.ended_at <= LISTED_FOR_MS",
+        (f"{_DEALT_WITH}::test_dismissal_of_the_job_counts_for_an_unresolved_failure_of_the_last_day[86400-False]",),
     ),
     Mutant(
         "make-up-takes-success-for-failure",

@@ -113,7 +113,7 @@ CHANGED_IF_ACTIVE = {
     "HistoryRunDetailJson": dict.fromkeys(
         (
             *("status", "reason", "finish_timestamp", "events", "log_events", "follow_ups"),
-            *("succeeded_retry", "made_up_by", "dismissal", "dismissed_while_open"),
+            *("succeeded_retry", "made_up_by", "dismissal", "dismissed_while_open", "settled_by"),
         ),
         _FAILS,
     ),

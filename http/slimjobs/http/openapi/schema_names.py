@@ -96,6 +96,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     Source: "Source",
     rendering.StatsJson: "Stats",
     SubscriptionJson: "Subscription",
+    rendering.SettledByJson: "SettledBy",
     rendering.SucceededRetryJson: "SucceededRetry",
     VariableJson: "Variable",
     Visibility: "Visibility",

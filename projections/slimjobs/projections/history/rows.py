@@ -184,6 +184,13 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
         failure = next((each for each in self.events if type(each.event) is RunFailed), self.events[-1])
         return self.index + failure.index << POSITION_BITS | failure.position
 
+    def position_of(self, *kinds: type) -> int:
+        """The position in the log of its first event of these types. If it has none, its own position."""
+        for stored in self.events:
+            if type(stored.event) in kinds:
+                return self.index + stored.index << POSITION_BITS | stored.position
+        return self.seq
+
     @property
     def end_index(self) -> int:
         """The index of the record that ended the run. For an unfinished run, it is the index of its last event."""

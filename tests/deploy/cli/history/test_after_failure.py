@@ -220,6 +220,14 @@ def test_node_of_release_eight_does_not_seem_to_vouch_for_a_dismissal():
         assert "older than 0.9.0" in seen["NotChecked"]
 
 
+def test_node_of_release_nine_does_not_seem_to_say_that_nobody_dealt_with_a_failure():
+    nothing = {"SucceededRetry": None, "MadeUpBy": None, "Dismissal": None, "DismissedWhileOpen": None}
+    assert "NotChecked" not in what_followed(nothing)
+    assert "NotChecked" not in what_followed({**nothing, "Dismissal": {"At": 1}, "DismissedWhileOpen": True})
+    for more in ({"Dismissal": {"At": 1}, "DismissedWhileOpen": False}, {"ScheduledTimestamp": 1}):
+        assert "older than 0.10.0" in what_followed(nothing | more)["NotChecked"]
+
+
 def test_release_eight_works_as_the_node_and_as_the_command_line(tmp_path):
     build = extract_release(tmp_path / "released", release=EIGHTH_CODE)
     with node(tmp_path / "data", {"pay": FAILING}, build=build) as served:
@@ -261,6 +269,24 @@ def test_show_and_bulk_retry_know_a_make_up_and_a_late_dismissal(monkeypatch, ca
     assert f"  the run {made_up} made up for it at " in shown
     assert "  a later success ended its fault; after that, the job was dismissed at " in shown
     assert "slimjobs retry" not in shown
+
+
+def test_repair_by_hand_is_named_by_the_service_and_by_its_archive(tmp_path, monkeypatch, capfd):
+    KEY.save(tmp_path / "key")
+    with Simulation({"Configurations": {"pay": FAILING}}, start="2026-07-01T00:00Z") as service:
+        service.job("pay", exit_codes=[1, 0])
+        service.client.set_schedule("pay", "daily", "0 6 * * *", ["acme"])
+        service.advance(9 * 3600)
+        repair = service.client.wait(service.client.trigger("pay", ["acme"]))
+        ask(f"archive {tmp_path}/archive --key {tmp_path}/key --url {service.url}")
+        for source in (f"--url {service.url}", f"--archive {tmp_path}/archive"):
+            [row], warnings = ask(f"history --failed {source}")
+            assert row["SettledBy"] == {"Id": repair.id, "FinishTimestamp": repair.raw["FinishTimestamp"]}
+            assert DOUBT not in warnings
+        command = in_process(service.url, monkeypatch, capfd)
+        assert repair.id not in command("history --failed --csv --all-columns").out
+        monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+        assert f"  the run {repair.id}, started by hand, settled its time at " in command(f"show {row['Id']}").out
 
 
 def test_recovery_after_a_failure_is_named(tmp_path):

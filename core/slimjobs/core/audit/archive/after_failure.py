@@ -5,6 +5,10 @@ Say Monday's dump has failed, and the job was dismissed a month later. The store
     at once           all dismissals, recoveries, definitions and changes of schedules, which name no run
     for the failure   its retries, its group, and the other runs for its scheduled time, which the index knows
     step by step      the job's successes after Monday, until one has ended the fault or the dismissal is reached
+    step by step      the job's successes by hand, until Monday's time is settled. This needs no dismissal
+
+If the dismissal came within a day, the store also gets what else may have resolved the failure: the items of a group,
+and newer triggers under `ReplaceQueued`.
 
 The store only grows. So the failures of a list share this work, and a chain of tries is added once.
 """
@@ -14,19 +18,30 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing, contextmanager
-from functools import cache
+from functools import lru_cache
 from itertools import count
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from slimjobs.core.audit.archive.fired_successes import FiredSuccesses
 from slimjobs.core.audit.archive.history import build_history
 from slimjobs.core.audit.archive.index.entries import EntryType, hour_key
 from slimjobs.core.audit.archive.seeds import SeededView
 from slimjobs.core.audit.archive.selection import BATCH_RUNS, RunSelection, without_other_runs
-from slimjobs.core.node.history.queries.after_failure import AfterFailure, after_failures
+from slimjobs.core.node.history.queries.after_failure import (
+    AfterFailure,
+    after_failures,
+    names_run,
+    owes_its_time,
+    unresolved_at_dismissal,
+    with_first_dismissals,
+)
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS
 from slimjobs.core.node.history.queries.make_ups import scheduled_times
-from slimjobs.core.node.history.queries.open_faults import has_fired
+from slimjobs.core.node.history.queries.open_faults import DismissedFailure
+from slimjobs.core.node.history.queries.owed_times import has_fired
+from slimjobs.core.node.history.queries.schedule_edits import Forms
+from slimjobs.core.node.history.queries.schedule_inputs import ScheduleInputs
 from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_writing, remove_store
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
@@ -42,9 +57,12 @@ _CHANGE_TYPES: Final = frozenset(
 _FIRST_SEARCH_PARTS: Final = 4
 _SEARCH_GROWTH: Final = 4
 
+_Followed = dict[RunId, AfterFailure]
+_NamesByPart = dict[int, set[str]]
+
 
 class _Search(NamedTuple):
-    """A dismissed failure, and the parts in which to look for a success that has ended its fault."""
+    """A failure, and the parts in which to look for a success that has ended its fault."""
 
     row: StoredRun
     parts: range
@@ -65,9 +83,12 @@ class FailureStore:
         self._tables.connection.executescript("PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 2000")
         select = "SELECT number, name FROM definitions"
         self._definition_names = dict(self._tables.tuples(tuple[int, str], "number, name", select))
-        self._searched: dict[int, set[str]] = defaultdict(set)  # for each part, the jobs whose successes were added
+        self._fired = FiredSuccesses(view, self._tables)
+        self._added: _NamesByPart = defaultdict(set)  # the jobs whose successes were added
+        self._noted: _NamesByPart = defaultdict(set)  # the same, except that fired successes are only in `_fired`
+        self._with_all_runs: _NamesByPart = defaultdict(set)
         self._snapshot_positions = count()
-        self._last_part_with_change_at = cache(self._find_last_part_with_change_at)
+        self._last_part_until = lru_cache(1000)(view.last_part_until)
 
     def close(self) -> None:
         self._tables.connection.close()
@@ -78,17 +99,66 @@ class FailureStore:
         rows = self._tables.runs(_ids(failures))
         self._add(self._runs_for_times_of(rows))
         followed = self._query(rows, start)
-        searches = [_Search(row, self._parts_until_dismissal(row, followed[row.id])) for row in rows]
-        searched = 0
-        while True:
+        self._search_until_dismissals(rows, followed, start)
+        self._search_until_settled(rows, followed, start)
+        return followed
+
+    def _search_until_dismissals(self, rows: list[StoredRun], followed: _Followed, start: HistoryStart) -> None:
+        """Adds what decides `dismissed_while_open`, and updates `followed`. A further run can only make it false."""
+        dismissed = [row for row in rows if followed[row.id]["dismissal"] is not None]
+        if not dismissed:
+            return
+        with self._reading():
+            failures = with_first_dismissals(self._tables, ALL_ROWS, dismissed)
+        failures = [each for each in failures if not names_run(each.dismissal)]
+        candidates = self._unresolved(failures)
+        self._add(set(self._items_of([row for row, _ in candidates if row.is_group])))
+        self._add_newer_triggers(candidates)
+        followed |= self._query([row for row, _ in candidates], start)
+        # No later success resolves a run without a schedule, so those need no search.
+        decided = {row.seq for row, _ in self._unresolved(candidates) if self._first_run(row).schedule is None}
+        searches = [
+            _Search(row, range(self._first_part(row), self._part_at(dismissal.seq) + 1))
+            for row, dismissal in failures
+            if row.seq not in decided
+        ]
+        for searched, width in _steps():
             undecided = [search for search in searches if followed[search.row.id]["dismissed_while_open"] is not False]
             searches = [search for search in undecided if len(search.parts) > searched]
             if not searches:
-                return followed
-            width = max(_SEARCH_GROWTH * searched, _FIRST_SEARCH_PARTS)
-            self._add_successes(_names_by_part(_Search(row, parts[searched:width]) for row, parts in searches))
+                return
+            step = (_Search(row, parts[searched:width]) for row, parts in searches)
+            for successes, _ in self._successes(step, self._added):
+                self._add(successes)
             followed |= self._query([search.row for search in searches], start)
-            searched = width
+
+    def _search_until_settled(self, rows: list[StoredRun], followed: _Followed, start: HistoryStart) -> None:
+        """Adds what decides `settled_by`, and updates `followed`."""
+        with self._reading():
+            times = scheduled_times(self._tables, ALL_ROWS, rows)
+        owing = [row for row in rows if owes_its_time(row, times)]
+        if not owing:
+            return
+        inputs = ScheduleInputs(self._tables, {times[row.seq].forms for row in owing}, min(row.seq for row in owing))
+        searches = [
+            _Search(row, self._parts_until_removal(row, times[row.seq].forms, inputs))
+            for row in owing
+            if not (self._always_catches_up(row) and inputs.can_always_catch_up(times[row.seq].forms))
+        ]
+        for searched, width in _steps():
+            searches = [self._narrowed(each, times[each.row.seq].forms, followed[each.row.id]) for each in searches]
+            searches = [search for search in searches if len(search.parts) > searched]
+            if not searches:
+                return
+            step = (_Search(row, parts[searched:width]) for row, parts in searches)
+            for successes, parts in self._successes(step, self._noted):
+                self._add(self._fired.note(successes, parts))
+            followed |= self._query([search.row for search in searches], start)
+            # The schedule's own runs are needed only to see whether one came before the run by hand.
+            settled = [search for search in searches if followed[search.row.id]["settled_by"]]
+            own_runs = (self._fired.runs_of(times[row.seq].forms, parts[:width]) for row, parts in settled)
+            self._add(set().union(*own_runs))
+            followed |= self._query([search.row for search in settled], start)
 
     @contextmanager
     def _reading(self) -> Iterator[None]:
@@ -103,18 +173,69 @@ class FailureStore:
             found = after_failures(self._tables, ALL_ROWS, rows, start)
         return {row.id: found[row.seq] for row in rows}
 
-    def _parts_until_dismissal(self, row: StoredRun, followed: AfterFailure) -> range:
-        """The parts in which a success may have ended the fault before the dismissal."""
-        if followed["dismissal"] is None:
-            return range(0)
+    def _unresolved(self, failures: list[DismissedFailure]) -> list[DismissedFailure]:
+        """Those that their dismissal covers as unresolved, unless the store lacks a run that had resolved them."""
+        with self._reading():
+            found = unresolved_at_dismissal(self._tables, ALL_ROWS, failures)
+        return [each for each in failures if each.row.seq in found]
+
+    def _part_at(self, position: int) -> int:
+        return self._view.part_of(min(position >> POSITION_BITS, self._view.last_index))
+
+    def _first_part(self, row: StoredRun) -> int:
+        """The first part in which a success may have ended a fault of this run."""
         first = self._view.part_of(row.index)
         if has_fired(row):  # a later time may have settled this one before this try existed
-            first = max(min(first, self._view.last_part_until(row.instant)), 0)
-        return range(first, self._last_part_with_change_at(followed["dismissal"].at) + 1)
+            return max(min(first, self._last_part_until(row.instant - 1)), 0)
+        return first
 
-    def _find_last_part_with_change_at(self, at: int) -> int:
-        seq = self._tables.number("SELECT max(seq) FROM changes WHERE at = ?", (at,))
-        return self._view.part_of(seq >> POSITION_BITS)
+    def _parts_until_removal(self, row: StoredRun, forms: Forms, inputs: ScheduleInputs) -> range:
+        return range(self._first_part(row), self._part_at(inputs.removal_after(forms, row.seq)) + 1)
+
+    def _always_catches_up(self, row: StoredRun) -> bool:
+        """Whether its job has had `CatchUpSeconds` ever since."""
+        select = "SELECT min(catches_up(body)) FROM definitions WHERE name IN (?, ?) AND number >= ?"
+        return self._tables.number(select, (row.job, row.queue, row.definition)) == 1
+
+    def _narrowed(self, search: _Search, forms: Forms, followed: AfterFailure) -> _Search:
+        """The search without the parts after the first known end of its time."""
+        row, parts = search
+        runs = followed["succeeded_retry"], followed["made_up_by"], followed["settled_by"]
+        ends = [run.finish_timestamp for run in runs if run is not None]
+        if followed["dismissal"] is not None:
+            ends.append(followed["dismissal"].at)
+        last = min([parts.stop - 1, *map(self._last_part_until, ends)])
+        later_parts = range(self._view.part_of(row.index) + 1, last + 1)
+        settled_in = self._fired.part_that_settles(forms, row.instant, later_parts)
+        return _Search(row, range(parts.start, (last if settled_in is None else settled_in) + 1))
+
+    def _first_run(self, row: StoredRun) -> StoredRun:
+        """The oldest run that `retry_of` leads to."""
+        select = """WITH RECURSIVE line (seq, retry_of) AS (
+            SELECT ?, ? UNION ALL SELECT runs.seq, runs.retry_of FROM line CROSS JOIN runs ON runs.id = line.retry_of
+        ) SELECT min(seq) FROM line"""
+        return self._tables.at(StoredRun, "runs", [self._tables.number(select, (row.seq, row.retry_of))])[0]
+
+    def _items_of(self, groups: list[StoredRun]) -> Iterator[str]:
+        ids = {run_id_text(row.id) for row in groups}
+        for number in self._seeded.parts_that_mention(ids, self._seeded.parts_that_enqueue(ids)):
+            enqueued = ""  # the line about a group follows the line that enqueues its item
+            for line in self._seeded.keys(number):
+                if line.type == "RunEnqueued":
+                    enqueued = line.run or ""
+                elif line.type == "GroupHasItem" and line.run in ids:
+                    yield enqueued
+
+    def _add_newer_triggers(self, failures: Iterable[DismissedFailure]) -> None:
+        """Adds the runs that may have superseded failures of `ReplaceQueued`, whatever became of those runs."""
+        searches = []
+        for row, dismissal in failures:
+            first = self._first_run(row)
+            if first.debounce_until is not None:
+                searches.append(_Search(row, range(self._view.part_of(first.index), self._part_at(dismissal.seq) + 1)))
+        for number, names in _new_names_by_part(searches, self._with_all_runs):
+            lines = self._seeded.keys(number)
+            self._add({line.run for line in lines if line.run and line.type == "RunEnqueued" and line.job in names})
 
     def _runs_for_times_of(self, rows: Iterable[StoredRun]) -> set[str]:
         """The runs that were fired or made up for the schedules and times of these runs."""
@@ -131,19 +252,20 @@ class FailureStore:
             if isinstance(event, ScheduleFired | ScheduleMadeUp) and (event.schedule, event.instant) in times
         }
 
-    def _add_successes(self, names_by_part: dict[int, set[str]]) -> None:
-        """Add the runs of these jobs or definitions that succeed in these parts."""
+    def _successes(self, searches: Iterable[_Search], done: _NamesByPart) -> Iterator[tuple[set[str], list[int]]]:
+        """Batches of the runs of these jobs or definitions that succeed in these parts, each with its parts."""
         wanted: dict[str, set[str]] = {}
-        for number, all_names in sorted(names_by_part.items()):
-            names = all_names - self._searched[number]
-            if names:
-                self._searched[number] |= names
-                lines = self._seeded.keys(number)
-                wanted |= {line.run: names for line in lines if line.run and line.type == "RunSucceeded"}
+        parts: list[int] = []
+        for number, names in _new_names_by_part(searches, done):
+            lines = self._seeded.keys(number)
+            wanted |= {line.run: names for line in lines if line.run and line.type == "RunSucceeded"}
+            parts.append(number)
             if len(wanted) >= BATCH_RUNS:
-                self._add(set(self._of_their_jobs(wanted)))
+                yield set(self._of_their_jobs(wanted)), parts
                 wanted = {}
-        self._add(set(self._of_their_jobs(wanted)))
+                parts = []
+        if wanted:
+            yield set(self._of_their_jobs(wanted)), parts
 
     def _of_their_jobs(self, wanted: dict[str, set[str]]) -> Iterator[str]:
         """Those of these runs whose job or definition has one of the names given for the run."""
@@ -182,7 +304,25 @@ class FailureStore:
         self._tables.connection.execute("COMMIT")
 
 
-def _names_by_part(searches: Iterable[_Search]) -> dict[int, set[str]]:
+def _steps() -> Iterator[tuple[int, int]]:
+    """For each step of a search, how many parts it has read before and after."""
+    searched = 0
+    while True:
+        width = max(_SEARCH_GROWTH * searched, _FIRST_SEARCH_PARTS)
+        yield searched, width
+        searched = width
+
+
+def _new_names_by_part(searches: Iterable[_Search], done: _NamesByPart) -> Iterator[tuple[int, set[str]]]:
+    """Each part with the names that are not `done` yet. This marks them as done."""
+    for number, names in sorted(_names_by_part(searches).items()):
+        new = names - done[number]
+        if new:
+            done[number] |= new
+            yield number, new
+
+
+def _names_by_part(searches: Iterable[_Search]) -> _NamesByPart:
     """The jobs and definitions to look for in each part. The searches of a chain of tries overlap almost wholly."""
     names_by_part: dict[int, set[str]] = defaultdict(set)
     covered_until: dict[str, int] = defaultdict(int)

@@ -86,9 +86,20 @@ class MadeUpByJson(msgspec.Struct, frozen=True, rename="pascal"):
     finish_timestamp: int
 
 
+class SettledByJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The run by hand whose success has settled a failure's scheduled time, although it was not for that time.
+
+    It is a trigger with the schedule's input, or a retry or make-up of a later time.
+    """
+
+    id: str
+    finish_timestamp: int
+
+
 class RunDismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The first dismissal that covers a failure. `Reason` needs a role, and `Caller` is for administrators.
 
+    If the first came too late (see `DismissedWhileOpen`), a dismissal of the run itself takes its place.
     `Of` is `Run` or `Schedule`. The dismissal of a whole job does not have it.
     """
 
@@ -162,6 +173,7 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     not_checked: str | msgspec.UnsetType = msgspec.UNSET
     made_up_by: MadeUpByJson | msgspec.UnsetType | None = msgspec.UNSET
     dismissed_while_open: bool | msgspec.UnsetType | None = msgspec.UNSET
+    settled_by: SettledByJson | msgspec.UnsetType | None = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -196,9 +208,10 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     in the queue, -1 while it is still there. `LogEvents` are its events with all their fields, as in `/events`.
     `Retries` are the last 100 runs that repeat it, oldest first. `Result` is what a job with `KeepResult` returned.
     With `ResultMasked`, `***` in it stands for a secret. `Warnings` name what makes its outcome doubtful.
-    A failed run has `SucceededRetry`, `MadeUpBy` and `Dismissal`, each null if none was found. If one may have been
-    missed, `NotChecked` says why. `DismissedWhileOpen` is true if no later success had ended the failure's fault before
-    the dismissal. It is null without a dismissal, or if that cannot be told.
+    A failed run has `SucceededRetry`, `MadeUpBy`, `SettledBy` and `Dismissal`, each null if none was found. If one may
+    have been missed, `NotChecked` says why. `DismissedWhileOpen` is true if the dismissal was of this run, or the
+    failure was still a fault. It is also true if the failure was unresolved, and either under 24 hours old or dismissed
+    with its schedule. It is null without a dismissal, or if that cannot be told.
     """
 
     path: str
@@ -222,6 +235,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     not_checked: str | msgspec.UnsetType = msgspec.UNSET
     made_up_by: MadeUpByJson | msgspec.UnsetType | None = msgspec.UNSET
     dismissed_while_open: bool | msgspec.UnsetType | None = msgspec.UNSET
+    settled_by: SettledByJson | msgspec.UnsetType | None = msgspec.UNSET
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):

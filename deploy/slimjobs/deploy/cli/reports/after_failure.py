@@ -19,7 +19,7 @@ from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.reports.failures import BATCH_RUNS, with_outputs
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 
-_NOTHING: Final = {"SucceededRetry": None, "MadeUpBy": None, "Dismissal": None, "DismissedWhileOpen": None}
+_NOTHING: Final = dict.fromkeys(("SucceededRetry", "MadeUpBy", "Dismissal", "DismissedWhileOpen", "SettledBy"))
 
 
 def what_followed(recorded: Row) -> Row:
@@ -30,6 +30,8 @@ def what_followed(recorded: Row) -> Row:
     reasons = [recorded["NotChecked"]] if "NotChecked" in recorded else []
     if "MadeUpBy" not in recorded and (recorded["Dismissal"] or "ScheduledTimestamp" in recorded):
         reasons.append("the node is older than 0.9.0, and does not report MadeUpBy and DismissedWhileOpen")
+    elif "SettledBy" not in recorded and ("ScheduledTimestamp" in recorded or followed["DismissedWhileOpen"] is False):
+        reasons.append("the node is older than 0.10.0, and counts neither runs by hand nor unresolved failures")
     if reasons:
         followed["NotChecked"] = "; ".join(reasons)
     return followed
@@ -41,6 +43,9 @@ def followed_lines(run: Row) -> Iterator[str]:
         yield f"the retry {retry['Id']} succeeded at {local_time(retry['FinishTimestamp'], dated=True)}"
     if make_up := run["MadeUpBy"]:
         yield f"the run {make_up['Id']} made up for it at {local_time(make_up['FinishTimestamp'], dated=True)}"
+    if by_hand := run["SettledBy"]:
+        finished = local_time(by_hand["FinishTimestamp"], dated=True)
+        yield f"the run {by_hand['Id']}, started by hand, settled its time at {finished}"
     if dismissal := run["Dismissal"]:
         by = f" by {actor}" if (actor := actor_text(dismissal)) else ""
         reason = f": {dismissal['Reason']}" if dismissal["Reason"] else ""
@@ -57,7 +62,8 @@ def doubts_about(source: HistorySource, run: Row) -> Iterator[str]:
     """The reasons why more may have followed a failure than the keys of `what_followed` say."""
     if "NotChecked" in run:
         yield run["NotChecked"]
-    if source.ends_at and not (run["SucceededRetry"] or run["MadeUpBy"] or run["DismissedWhileOpen"]):
+    is_dealt_with = run["SucceededRetry"] or run["MadeUpBy"] or run["SettledBy"] or run["DismissedWhileOpen"]
+    if source.ends_at and not is_dealt_with:
         yield source.describe_end()
 
 

@@ -159,7 +159,7 @@ ALL_COLUMNS: Final = parameters.switch(
 RESULTS: Final = parameters.switch(
     "results",
     "Adds `Result`, `ResultTruncated`, `ResultMasked` and `Retries` to JSON and NDJSON, and to failed runs "
-    "`SucceededRetry`, `MadeUpBy`, `Dismissal` and `DismissedWhileOpen`.",
+    "`SucceededRetry`, `MadeUpBy`, `SettledBy`, `Dismissal` and `DismissedWhileOpen`.",
 )
 TAIL: Final = msgspec.structs.replace(
     parameters.integer(

@@ -146,7 +146,7 @@ class _Comparison:
         if "NotChecked" in run:  # it declares these as unknown, which only a later gap justifies
             failed_in = self.node.row(parse_run_id(run["Id"])).value.end_index
             assert any(map(self.is_lost, range(failed_in, self.node.progress.index + 1))), run
-            fields -= {"NotChecked", "SucceededRetry", "MadeUpBy", "Dismissal", "DismissedWhileOpen"}
+            fields -= {"NotChecked", "SucceededRetry", "MadeUpBy", "Dismissal", "DismissedWhileOpen", "SettledBy"}
         if run["Partial"]:
             fields = IDENTITY | (SEEDED_INPUT if self.is_seeded else set())
             if run["Reason"] != "OutcomeUnknown":

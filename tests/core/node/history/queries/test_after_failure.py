@@ -3,84 +3,46 @@
 import random
 import re
 import sqlite3
-from contextlib import closing, contextmanager
 from itertools import takewhile
 
 import pytest
 from msgspec.structs import replace
 
 from slimjobs.core.audit.archive import selection
-from slimjobs.core.audit.archive.history import build_history
-from slimjobs.core.audit.archive.queries import ArchiveQueries
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import is_selection_outdated
 from slimjobs.core.node.history.api import HistoryTooLarge
 from slimjobs.core.node.history.queries import superseded
-from slimjobs.core.node.history.queries.conditions import ALL_ROWS, Scope
-from slimjobs.core.node.history.queries.reader import HistoryReader
+from slimjobs.core.node.history.queries.conditions import Scope
 from slimjobs.eventlog.events import cluster, runs, schedules
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue, Source
-from slimjobs.eventlog.events.record import Record, decode_record
+from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
-from slimjobs.eventlog.raft import EntryKind
-from slimjobs.projections.history.views import HistoryStart, HistoryStatus, RetrySkips, RunExtras, RunFilter
+from slimjobs.projections.history.views import RetrySkips, RunExtras, RunFilter, Unresolved
 from slimjobs.projections.work.unmet import Cause
 from tests.core.audit.archive.support.archives import AT, run_id
 from tests.core.audit.archive.support.indexes import IndexedArchive
-from tests.core.machine.support.work_scene import HOUR, JOB, Scene, plan
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, Scene, plan
+from tests.core.node.history.support.after_failure import (
+    FAILED,
+    HOURLY,
+    cancel,
+    dismiss,
+    failed_time,
+    failures_of,
+    from_archive,
+    history_of,
+    make_up,
+    records_of,
+    settled_by,
+)
 from tests.support.work import lines_of
 
 pytestmark = pytest.mark.slow
 
-FAILED = RunFilter(statuses=(HistoryStatus.FAILED,))
 IN_BULK = RetrySkips(retried=True, cancelled=True, by_group=True, done_items=True)
-HOURLY = "0 * * * *"
-
-
-def records_of(scene):
-    entries = sorted(scene.world.disk.history.items())
-    return [(index, decode_record(entry.payload)) for index, entry in entries if entry.kind is EntryKind.RECORD]
-
-
-@contextmanager
-def history_of(records, folder, scope=ALL_ROWS):
-    path = folder / f"{len(list(folder.iterdir()))}.sqlite"
-    with closing(build_history(records, [], path, HistoryStart(), records[-1][1].at)) as connection:
-        yield HistoryReader(connection, scope)
-
-
-def answer(run):
-    return run.succeeded_retry, run.made_up_by, run.dismissal, run.dismissed_while_open
-
-
-def from_archive(view):
-    """Asks as `history --failed --json` does."""
-    answers = {}
-    with closing(ArchiveQueries(view)) as queries:
-        before = None
-        while True:
-            page = queries.runs(FAILED, 100, before)
-            answers |= {run.id: answer(queries.run_without_waits(parse_run_id(run.id)).value) for run in page.value}
-            before = page.next
-            if before is None:
-                return answers
-
-
-def failures_of(scene, folder):
-    """The failed runs by their ids. Single runs and an archive must give the same answers as the list."""
-    records = records_of(scene)
-    with history_of(records, folder) as history:
-        listed = history.extended_runs(RunExtras(results=True), FAILED, 1000).value
-        expected = {run.id: answer(run) for run in listed}
-        assert {run: answer(history.run(parse_run_id(run)).value) for run in expected} == expected
-    with IndexedArchive(records).copy(per_part=12).view() as view:
-        assert from_archive(view) == expected
-        for run in list(expected)[::5]:
-            with closing(ArchiveQueries(view)) as queries:
-                assert answer(queries.run_without_waits(parse_run_id(run)).value) == expected[run]
-    return {parse_run_id(run.id): run for run in listed}
 
 
 def taken_in_bulk(scene, folder, skips=IN_BULK, **conditions):
@@ -89,32 +51,6 @@ def taken_in_bulk(scene, folder, skips=IN_BULK, **conditions):
         taken = [source.id for source in history.retry_sources(where, skips, 1000, 1 << 20).value.sources]
         assert history.retry_counts(where, skips).value.taken == len(taken)
     return taken
-
-
-def dismiss(scene, job="dump"):
-    scene.send(commands.DismissJob(job, internal=True))
-
-
-def cancel(scene, run):
-    scene.send(commands.CancelRun(run, internal=True))
-    assert run not in scene.state.active
-
-
-def make_up(scene, instant, instead_of, number=0, job="dump"):
-    schedule = scene.schedule(number, job)
-    return scene.send(
-        commands.RunSchedule(job, schedule, scene.new_id(), True, instant=instant, instead_of=instead_of)
-    ).runs[0]
-
-
-def failed_time(**settings):
-    """A scene whose first run has failed, with that run and its time."""
-    scene = Scene([plan(HOURLY, "a")], **settings)
-    scene.wait(HOUR)
-    instant = scene.world.now.wall_ms
-    failed = scene.fail()
-    scene.wait(60)
-    return scene, failed, instant
 
 
 class Night:
@@ -131,6 +67,11 @@ class Night:
         """The state keeps only the first and the last failed time of a schedule."""
         self.expected = {}
         self.had_fault = {}
+        self.settled_by = {}
+        """For each failure that is no longer open, the id of the run by hand that has settled its time, or None."""
+        self.dismissed_after = {}
+        """For each failure, the last index before its first dismissal."""
+        self._undismissed = []
 
     def _plans(self):
         return [plan(f"{30 * number} * * * *", text) for number, text in enumerate(self.inputs)]
@@ -182,38 +123,59 @@ class Night:
         schedule = state.owed.schedule_of(run)
         letter = schedule and state.schedules.by_id[schedule].plan.overrides.args[0][0]
         self.scene.fail(run)
+        self._undismissed.append(run)
         is_owed = letter and any(unmet.run == run for unmet in self._unmet(letter))
         self.open[run] = (letter, instant) if is_owed else None
         if instant is not None and not is_owed:  # its time is settled, or it is pending with the next try
             self.forgotten.add(run)
 
     def _succeed(self, run):
+        state = self.scene.state
+        instant = state.active[run].scheduled_at
+        is_fired = any(run in owed.own_runs() for owed in state.owed.by_id.values())
         self.scene.succeed(run)
         for failed, time in list(self.open.items()):
             owed = [] if time is None else [unmet.instant for unmet in self._unmet(time[0]) if unmet.instant >= time[1]]
             if not owed:
                 del self.open[failed]
                 self.expected[failed] = False
+                is_by_hand = time is not None and not is_fired and instant != time[1]
+                self.settled_by[failed] = run_id_text(run) if is_by_hand else None
             elif time[1] not in owed:
                 self.forgotten.add(failed)
 
     def dismiss(self):
         self.expected |= dict.fromkeys(self.open, True)
+        self.settled_by |= dict.fromkeys(self.open)
         self.open = {}
+        self.dismissed_after |= dict.fromkeys(self._undismissed, self.scene.state.index)
+        self._undismissed = []
         self.had_fault[self.scene.world.now.wall_ms] = ("RunFailed", "dump") in self.scene.faults()
         dismiss(self.scene)
         self.scene.wait(1)
 
 
+def unresolved_after(scene, index, folder):
+    """The failures that a node listed as unresolved when its log ended at this index."""
+    with history_of([each for each in records_of(scene) if each[0] <= index], folder) as history:
+        return {parse_run_id(run.id) for run in history.runs(RunFilter(unresolved=Unresolved.ALL), 1000).value}
+
+
 @pytest.mark.parametrize("seed", range(6))
-def test_dismissed_while_open_agrees_with_the_faults_of_the_state(seed, tmp_path, monkeypatch):
+def test_what_followed_agrees_with_the_state_and_the_unresolved_failures(seed, tmp_path, monkeypatch):
     monkeypatch.setattr(selection, "BATCH_PARTS", 5)
     night = Night(seed)
     for _ in range(200):
         night.step()
     night.dismiss()
     failures = failures_of(night.scene, tmp_path)
-    expected = {run: was_open for run, was_open in night.expected.items() if run not in night.forgotten}
+    listed = {index: unresolved_after(night.scene, index, tmp_path) for index in set(night.dismissed_after.values())}
+    expected = {
+        run: was_open or run in listed[night.dismissed_after[run]]
+        for run, was_open in night.expected.items()
+        if run not in night.forgotten
+    }
+    assert {run: settled_by(failures[run]) for run in expected} == {run: night.settled_by[run] for run in expected}
     assert set(expected.values()) == {True, False}
     assert {run: failures[run].dismissed_while_open for run in expected} == expected
     in_time = {run.dismissal.at for run in failures.values() if run.dismissed_while_open}
@@ -225,6 +187,8 @@ def test_success_by_hand_ends_a_scheduled_fault_only_with_the_input_of_the_sched
     scene, failed, _ = failed_time()
     scene.succeed(scene.trigger(argument))
     assert bool(scene.faults()) == was_open
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    scene.wait(DAY)
     dismiss(scene)
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is was_open
 
@@ -253,6 +217,7 @@ def test_removed_schedule_owes_nothing(tmp_path):
     scene.declare([])
     scene.succeed(scene.trigger("other"))
     assert not scene.faults()
+    scene.wait(DAY)
     dismiss(scene)
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is False
 
@@ -426,6 +391,7 @@ def test_role_that_sees_only_some_names_under_default_cannot_tell_whether_the_fa
     scene = Scene(jobs={"default": JOB})
     failed = scene.fail(scene.trigger(job="north"))
     scene.succeed(scene.trigger(job="south"))
+    scene.wait(DAY)
     dismiss(scene, "default")
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is False
     viewer = Rights(False, Grant(Role.READ, "nora", ("default", "north")))
@@ -580,6 +546,6 @@ def test_success_in_a_gap_may_have_ended_the_fault():
     archive = IndexedArchive([*earlier, (index, Record(AT, "time", (cluster.Checkpoint(),))), (index + 1, dismissal)])
     archive.copy(index - 1).log.dropped = index
     with archive.copy().view() as view:
-        [(*_, dismissed, was_open)] = from_archive(view).values()
+        [(*_, dismissed, _, was_open)] = from_archive(view).values()
     assert dismissed is not None
     assert was_open is None

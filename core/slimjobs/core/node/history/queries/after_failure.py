@@ -5,29 +5,38 @@ Say Monday's report fails, and Tuesday's succeeds. On Friday, somebody makes up 
     succeeded_retry        None: no run of its piece of work has succeeded (see `slimjobs.core.work.pieces`)
     made_up_by             Friday's run, which has succeeded for the same schedule and time (see `make_ups`)
     dismissal              Friday's, which is the first after the failure
-    dismissed_while_open   False: Tuesday's success had ended the fault (see `open_faults`)
+    dismissed_while_open   False: Tuesday's success had ended the fault (see `open_faults`), and resolved the failure
+    settled_by             None: that success has settled Monday, and no caller had started it (see `owed_times`)
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import TypedDict
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
+from typing import Final, TypedDict
 
 from msgspec import UNSET, UnsetType
 
 from slimjobs.core.node.history import rendering
 from slimjobs.core.node.history.queries.conditions import Scope, visible
-from slimjobs.core.node.history.queries.make_ups import make_ups_of, scheduled_times
-from slimjobs.core.node.history.queries.open_faults import DismissedFailure, open_at_dismissal
+from slimjobs.core.node.history.queries.make_ups import ScheduledTime, make_ups_of, scheduled_times
+from slimjobs.core.node.history.queries.open_faults import DismissedFailure, without_later_success
+from slimjobs.core.node.history.queries.owed_times import OwedTime, find_settlements
 from slimjobs.core.node.history.queries.retries import SUCCESSES_OF_PIECE
-from slimjobs.core.node.history.queries.single_dismissals import first_single_dismissals
+from slimjobs.core.node.history.queries.single_dismissals import first_run_dismissal, first_single_dismissals
+from slimjobs.core.node.history.queries.unresolved import unresolved_at
 from slimjobs.core.node.history.store.tables import LAST_SEQ, Tables
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.schedules import RunDismissed, ScheduleDismissed
 from slimjobs.projections.history.gaps import gaps_of
 from slimjobs.projections.history.rows import POSITION_BITS, StoredChange, StoredRun
 from slimjobs.projections.history.views import ChangeTopic, HistoryStart, HistoryStatus
+
+LISTED_FOR_MS: Final = 86_400_000
+"""How long `slimjobs status` and the dashboard show an unresolved failure."""
 
 
 class AfterFailure(TypedDict):
@@ -36,6 +45,7 @@ class AfterFailure(TypedDict):
     not_checked: str | UnsetType
     made_up_by: rendering.MadeUpByJson | None
     dismissed_while_open: bool | None
+    settled_by: rendering.SettledByJson | None
 
 
 def after_failures(
@@ -45,61 +55,154 @@ def after_failures(
     failures = sorted((row for row in rows if row.status is HistoryStatus.FAILED), key=lambda row: row.failure_seq)
     if not failures:
         return {}
-    recovery = _last_recovery(tables, failures[0].failure_seq)
+    losses = _Losses(tables, start, failures[0].failure_seq)
     times = scheduled_times(tables, scope, failures)
     make_ups = make_ups_of(tables, scope, failures, times)
     singly = first_single_dismissals(tables, scope, [row.seq for row in failures])
+    dismissals = _first_dismissals(tables, scope, failures, singly)
+    owed: dict[int, OwedTime] = {}
+    was_open: dict[int, bool | None] = {}
+    if scope.viewer.has_role and scope.viewer.only_owner is None:  # other callers may not see the job's successes
+        owed = _owed_times(tables, scope, failures, times, dismissals)
+        dismissed = [DismissedFailure(row, dismissals[row.seq]) for row in failures if row.seq in dismissals]
+        was_open = _dismissed_while_open(tables, scope, dismissed, owed, losses)
     fields: dict[int, AfterFailure] = {}
-    dismissed: list[DismissedFailure] = []
-    # Changes have no index, and a run may have 1,000 tries. So an answer serves later failures while it is valid.
     retries: dict[RunId | None, rendering.SucceededRetryJson | None] = {}
-    dismissals: dict[tuple[str, str], StoredChange | None] = {}
     for row in failures:
+        # A run may have 1,000 tries. So an answer serves later failures while it is valid.
         retry = retries.get(row.retry_of)
         if row.retry_of not in retries or (retry is not None and retry.finish_timestamp < row.ended_at):
             retry = _succeeded_retry(tables, scope, row)
-        names = row.job, row.queue
-        dismissal = dismissals.get(names)
-        if names not in dismissals or (dismissal is not None and dismissal.seq < row.failure_seq):
-            dismissal = _first_dismissal(tables, scope, row)
         retries[row.id] = retry
-        dismissals[names] = dismissal
-        if row.seq in singly and (dismissal is None or singly[row.seq] < dismissal.seq):
-            (dismissal,) = tables.at(StoredChange, "changes", [singly[row.seq]])
+        if row.seq in singly and row.seq in was_open and not was_open[row.seq]:
+            # The first dismissal does not count, but somebody may have added a ticket for this very run.
+            own = first_run_dismissal(tables, scope, row.id)
+            if own is not None:
+                dismissals[row.seq] = own
+                was_open[row.seq] = True
         fields[row.seq] = {
             "succeeded_retry": retry,
-            "dismissal": rendering.dismissal_json(dismissal, scope.viewer),
-            "not_checked": _not_checked(row, start, recovery, scope.viewer) or UNSET,
+            "dismissal": rendering.dismissal_json(dismissals.get(row.seq), scope.viewer),
+            "not_checked": _not_checked(row, start, losses.last_recovery, scope.viewer) or UNSET,
             "made_up_by": make_ups.get(row.seq),
-            "dismissed_while_open": None,
+            "dismissed_while_open": was_open.get(row.seq),
+            "settled_by": _settled_by(owed.get(row.seq), losses),
         }
-        if dismissal is not None and scope.viewer.has_role:  # other callers may not see the job's successes
-            dismissed.append(DismissedFailure(row, times.get(row.seq), dismissal))
-    for seq, was_open in _dismissed_while_open(tables, scope, dismissed, start).items():
-        fields[seq]["dismissed_while_open"] = was_open
     return fields
 
 
+class _Losses:
+    """Knows the gaps, recoveries and restores after the position `first`."""
+
+    def __init__(self, tables: Tables, start: HistoryStart, first: int) -> None:
+        self._gaps = gaps_of(start)
+        self.last_recovery = _last_recovery(tables, first)
+        self._recovery_before = cache(lambda position: _last_recovery(tables, first, position))
+
+    def lie_between(self, failed: StoredRun, position: int) -> bool:
+        """Whether events may be missing between a failure and this position."""
+        ends = [gap.end for gap in self._gaps if gap.first << POSITION_BITS < position]
+        recovery = self._recovery_before(position) if self.last_recovery else 0
+        return max([recovery, *ends]) << POSITION_BITS > failed.failure_seq
+
+
+def with_first_dismissals(tables: Tables, scope: Scope, failures: Iterable[StoredRun]) -> list[DismissedFailure]:
+    """Those of the failures that were dismissed."""
+    rows = sorted(failures, key=lambda row: row.failure_seq)
+    singly = first_single_dismissals(tables, scope, [row.seq for row in rows])
+    dismissals = _first_dismissals(tables, scope, rows, singly)
+    return [DismissedFailure(row, dismissals[row.seq]) for row in rows if row.seq in dismissals]
+
+
+def _first_dismissals(
+    tables: Tables, scope: Scope, failures: Iterable[StoredRun], singly: Mapping[int, int]
+) -> dict[int, StoredChange]:
+    """By the `seq` of each failure that has one. The failures must be in the order of their ends."""
+    found: dict[int, StoredChange] = {}
+    # Changes have no index. So an answer serves later failures while it is valid.
+    of_jobs: dict[tuple[str, str], StoredChange | None] = {}
+    for row in failures:
+        names = row.job, row.queue
+        dismissal = of_jobs.get(names)
+        if names not in of_jobs or (dismissal is not None and dismissal.seq < row.failure_seq):
+            dismissal = _first_dismissal(tables, scope, row)
+        of_jobs[names] = dismissal
+        if row.seq in singly and (dismissal is None or singly[row.seq] < dismissal.seq):
+            (dismissal,) = tables.at(StoredChange, "changes", [singly[row.seq]])
+        if dismissal is not None:
+            found[row.seq] = dismissal
+    return found
+
+
+def owes_its_time(row: StoredRun, times: Mapping[int, ScheduledTime]) -> bool:
+    """Items and follow-ups may have a scheduled time too, but it is that of their group or their parent."""
+    return row.seq in times and times[row.seq].seq == row.seq and row.parent is None
+
+
+def _owed_times(
+    tables: Tables,
+    scope: Scope,
+    failures: Iterable[StoredRun],
+    times: Mapping[int, ScheduledTime],
+    dismissals: Mapping[int, StoredChange],
+) -> dict[int, OwedTime]:
+    """By the `seq` of each scheduled failure, with its end."""
+    owed = {
+        row.seq: OwedTime(row, times[row.seq].forms, dismissals[row.seq].seq if row.seq in dismissals else LAST_SEQ)
+        for row in failures
+        if owes_its_time(row, times)
+    }
+    find_settlements(tables, scope, list(owed.values()))
+    return owed
+
+
+def _settled_by(time: OwedTime | None, losses: _Losses) -> rendering.SettledByJson | None:
+    """None too if the history may lack an earlier success."""
+    run = None if time is None else time.run_by_hand
+    if time is None or run is None or losses.lie_between(time.row, time.until):
+        return None
+    return rendering.SettledByJson(run_id_text(run.id), run.ended_at)
+
+
 def _dismissed_while_open(
-    tables: Tables, scope: Scope, dismissed: Sequence[DismissedFailure], start: HistoryStart
+    tables: Tables, scope: Scope, dismissed: Sequence[DismissedFailure], owed: Mapping[int, OwedTime], losses: _Losses
 ) -> dict[int, bool | None]:
-    """The answer for the `seq` of each failure. None if a success that ended the fault may be lost or hidden."""
-    still_open = open_at_dismissal(tables, scope, dismissed)
-    answers: dict[int, bool | None] = {}
-    recoveries: dict[int, int] = {}  # by the `seq` of a dismissal
-    for row, _, dismissal in dismissed:
-        if row.seq not in still_open:
-            answers[row.seq] = False
-            continue
-        if row.queue and not scope.viewer.sees_all_jobs:  # any name under `Default` may have had that success
-            answers[row.seq] = None
-            continue
-        if dismissal.seq not in recoveries:
-            recoveries[dismissal.seq] = _last_recovery(tables, row.failure_seq, dismissal.seq)
-        earlier_gap_ends = [gap.end for gap in gaps_of(start) if gap.first << POSITION_BITS < dismissal.seq]
-        last_loss = max([recoveries[dismissal.seq], *earlier_gap_ends])
-        answers[row.seq] = None if last_loss << POSITION_BITS > row.failure_seq else True
+    """The answer for the `seq` of each failure. None if a run that would make it false may be lost or hidden."""
+    answers: dict[int, bool | None] = {row.seq: True for row, dismissal in dismissed if names_run(dismissal)}
+    others = [each for each in dismissed if each.row.seq not in answers]
+    still_owed = {row.seq for row, dismissal in others if row.seq in owed and owed[row.seq].until == dismissal.seq}
+    not_owed = [each for each in others if each.row.seq not in still_owed]
+    last_runs = without_later_success(tables, scope, not_owed)
+    # Any name under `Default` may have had a success.
+    certain = {row.seq for row, _ in not_owed if row.seq in last_runs and (not row.queue or scope.viewer.sees_all_jobs)}
+    unresolved = unresolved_at_dismissal(tables, scope, [each for each in not_owed if each.row.seq not in certain])
+    for row, dismissal in others:
+        if row.seq in still_owed or row.seq in certain or row.seq in unresolved:
+            answers[row.seq] = None if losses.lie_between(row, dismissal.seq) else True
+        else:
+            answers[row.seq] = None if row.seq in last_runs else False
     return answers
+
+
+def names_run(dismissal: StoredChange) -> bool:
+    return isinstance(dismissal.after, RunDismissed)
+
+
+def _covers_if_unresolved(failure: DismissedFailure) -> bool:
+    """Whether the dismissal is about this failure, if that was still unresolved.
+
+    Whoever dismisses a whole job has seen the failures of the last day, but perhaps no older ones.
+    """
+    row, dismissal = failure
+    return isinstance(dismissal.after, ScheduleDismissed) or dismissal.at - row.ended_at < LISTED_FOR_MS
+
+
+def unresolved_at_dismissal(tables: Tables, scope: Scope, failures: Iterable[DismissedFailure]) -> set[int]:
+    """The `seq` of those that their dismissal covers because they were unresolved."""
+    by_dismissal: dict[int, list[int]] = defaultdict(list)
+    for row, dismissal in filter(_covers_if_unresolved, failures):
+        by_dismissal[dismissal.seq].append(row.seq)
+    return {seq for position, seqs in by_dismissal.items() for seq in unresolved_at(tables, scope, seqs, position)}
 
 
 def _last_recovery(tables: Tables, after_seq: int, before_seq: int = LAST_SEQ) -> int:

@@ -29,6 +29,8 @@ class Scope(NamedTuple):
     viewer: Rights
     names: frozenset[str] = frozenset()
     inverted: bool = False
+    before: int = LAST_SEQ
+    """Runs and changes from this position on are left out. Only `unresolved_at` sets it, to look at the past."""
 
     def includes(self, job: str) -> bool:
         return self.viewer.covers(job) if self.viewer.has_role else (job in self.names) != self.inverted
@@ -76,7 +78,17 @@ def visible(scope: Scope) -> Conditions:
     elif not scope.viewer.has_role:
         among = "NOT IN" if scope.inverted else "IN"
         where.add(f"NOT private AND +job {among} {EACH}", json_array(scope.names))
+    if scope.before != LAST_SEQ:
+        where.add("seq < ?", scope.before)
     return where
+
+
+def has_succeeded(scope: Scope, row: str) -> str:
+    """SQL for whether the run with this alias has succeeded, as far as the scope reaches."""
+    succeeded = f"{row}.status = {STATUS_CODES[HistoryStatus.SUCCEEDED]}"
+    if scope.before == LAST_SEQ:
+        return succeeded
+    return f"CASE WHEN {succeeded} THEN end_seq({row}.body) < {scope.before} ELSE 0 END"
 
 
 def restores() -> Conditions:

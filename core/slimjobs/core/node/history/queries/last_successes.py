@@ -13,19 +13,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from slimjobs.core.node.history.queries.conditions import Scope, visible
+from slimjobs.core.node.history.queries.conditions import Scope, has_succeeded, visible
 from slimjobs.core.node.history.queries.schedule_edits import OWN, other_runs, own_forms, select_forms
-from slimjobs.core.node.history.store.schema import STATUS_CODES
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
 from slimjobs.eventlog.events.actors import ActorKind
-from slimjobs.projections.history.views import HistoryStatus
 
-_SUCCEEDED: Final = STATUS_CODES[HistoryStatus.SUCCEEDED]
 _IS_BY_HAND: Final = f"+caller IN (SELECT caller FROM callers WHERE name = '{ActorKind.INTERNAL.casefold()}')"
 _IS_REQUESTED: Final = f"({_IS_BY_HAND} AND (SELECT instant FROM origins WHERE seq = runs.seq) >= 0) IS TRUE"
 """SQL for whether the row `runs` is a make-up or a retry of a scheduled time that a caller has asked for."""
-
-_SETTLES_EARLIER: Final = f"status = {_SUCCEEDED} AND runs.seq NOT IN own_time_successes"
 
 IS_SETTLED: Final = f"""(
     SELECT last_successes.seq FROM origins CROSS JOIN last_successes USING (schedule) WHERE origins.seq = runs.seq
@@ -49,11 +44,12 @@ class LastSuccesses:
         """Adds the schedules of the runs with these `seq`."""
         seen = visible(self._scope)
         seen.add("seq >= ?", self._first)
+        settles_earlier = f"{has_succeeded(self._scope, 'runs')} AND runs.seq NOT IN own_time_successes"
         own_success = f"""SELECT seq FROM runs INDEXED BY runs_by_schedule
-            WHERE schedule = form AND {_SETTLES_EARLIER} AND {seen.sql} ORDER BY seq DESC LIMIT 1"""
+            WHERE schedule = form AND {settles_earlier} AND {seen.sql} ORDER BY seq DESC LIMIT 1"""
         repaired = f"""SELECT max(source) FROM origins INDEXED BY retries_by_schedule
             WHERE schedule = form AND source != seq
-            AND EXISTS (SELECT 1 FROM runs WHERE seq = origins.seq AND {_SETTLES_EARLIER} AND {seen.sql})
+            AND EXISTS (SELECT 1 FROM runs WHERE seq = origins.seq AND {settles_earlier} AND {seen.sql})
             AND EXISTS (SELECT 1 FROM runs WHERE seq = source AND {seen.sql})"""
         self._tables.connection.execute(
             f"""INSERT INTO last_successes SELECT origin, (
@@ -70,13 +66,13 @@ class LastSuccesses:
         seen = visible(self._scope)
         is_requested = f"EXISTS (SELECT 1 FROM runs WHERE seq = own.seq AND {_IS_REQUESTED})"
         taking_over = other_runs(f"""other.seq != own.seq AND other.schedule IN ({own_forms(seen.sql)})
-            AND (run.seq > own.seq OR run.status = {_SUCCEEDED} AND run.ended_at >= own_run.ended_at)
+            AND (run.seq > own.seq OR {has_succeeded(self._scope, "run")} AND run.ended_at >= own_run.ended_at)
             AND EXISTS (SELECT 1 FROM runs WHERE seq = run.seq AND {seen.sql} AND CASE
                 WHEN {_IS_BY_HAND} AND {is_requested} THEN 1
                 ELSE (SELECT catches_up(body) FROM definitions WHERE number = runs.definition) END)""")
         moved = f"""moved_times AS moved INDEXED BY moved_times_by_time
             WHERE moved.instant = own.instant AND moved.schedule IN ({own_forms(seen.sql)})
-            AND (moved.seq > own.seq OR NOT {is_requested})"""
+            AND (moved.seq > own.seq OR NOT {is_requested}) AND moved.seq < {self._scope.before}"""
         select = f"""SELECT own.seq FROM {OWN} WHERE own.seq IN {EACH} AND own.instant >= 0
             AND (EXISTS (SELECT 1 FROM {taking_over}) OR EXISTS (SELECT 1 FROM {moved}))"""
         parameters = (json_array(runs), *seen.parameters * 3)

@@ -22,7 +22,7 @@ from slimjobs.core.node.history.queries.parameter_filter import has_parameter, h
 from slimjobs.core.node.history.queries.superseded import select_superseded
 from slimjobs.core.node.history.queries.triggers import TriggerReader
 from slimjobs.core.node.history.store.schema import NOT_SUCCEEDED, STATUS_CODES
-from slimjobs.core.node.history.store.tables import EACH, Tables, Value, json_array
+from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, Tables, Value, json_array
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.history.rows import OUTCOME_UNKNOWN, StoredRun, StoredTrigger
@@ -36,9 +36,10 @@ _PAGE_ROWS: Final = 200
 _PAGE_DEFINITIONS: Final = 16
 
 
-def has_retry(row: str) -> str:
-    """SQL for whether the row with this alias was retried or requeued."""
-    return f"EXISTS (SELECT 1 FROM runs AS retry INDEXED BY runs_by_original WHERE retry.retry_of = {row}.id)"
+def has_retry(row: str, before: int = LAST_SEQ) -> str:
+    """SQL for whether the row with this alias was retried or requeued before this position."""
+    retries = f"runs AS retry INDEXED BY runs_by_original WHERE retry.retry_of = {row}.id"
+    return f"EXISTS (SELECT 1 FROM {retries} AND retry.seq < {before})"
 
 
 def first_run_of(row: str) -> str:

@@ -8,9 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from slimjobs.core.node.history.queries.conditions import Scope, visible
+from slimjobs.core.node.history.queries.conditions import Scope, add_action, visible
 from slimjobs.core.node.history.queries.schedule_edits import OWN, own_forms
 from slimjobs.core.node.history.store.tables import EACH, Tables, json_array
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.history.rows import StoredChange
+from slimjobs.projections.history.views import ChangeTopic
 
 
 def first_single_dismissals(tables: Tables, scope: Scope, failures: Iterable[int]) -> dict[int, int]:
@@ -30,3 +33,12 @@ def first_single_dismissals(tables: Tables, scope: Scope, failures: Iterable[int
     ) GROUP BY failure"""
     parameters = (json_array(failures), *seen.parameters) * 2
     return dict(tables.tuples(tuple[int, int], "failure, dismissal", select, parameters))
+
+
+def first_run_dismissal(tables: Tables, scope: Scope, run: RunId) -> StoredChange | None:
+    """The first that the caller may see of the dismissals of a run that cover this one."""
+    where = visible(scope)
+    where.add("seq IN (SELECT seq FROM dismissed INDEXED BY dismissed_by_id WHERE id = ?)", run)
+    add_action(where, ChangeTopic.QUEUE, "RunDismissed")
+    select = f"SELECT body FROM changes WHERE {where.sql} ORDER BY seq LIMIT 1"
+    return next(iter(tables.bodies(StoredChange, select, where.parameters)), None)

@@ -92,7 +92,8 @@ def _superseded_in(tables: Tables, scope: Scope, job: str, failures: list[_Keyed
         waiting[run.key].append(run)
     where = visible(scope)
     where.add("job = ? AND seq > ?", job, min(run.trigger_seq for run in failures))
-    where.add(f"(ended_at IS NULL OR NOT {NOT_SUCCEEDED})")
+    has_failed_since = "0" if scope.before == LAST_SEQ else f"end_seq(body) > {scope.before}"
+    where.add(f"(ended_at IS NULL OR NOT {NOT_SUCCEEDED} OR {has_failed_since})")
     if len(waiting) <= MAX_SEARCHED_KEYS:
         has_a_key = " OR ".join(["instr(body, CAST(? AS BLOB))"] * len(waiting))
         where.add(f"(SELECT {has_a_key} FROM triggers WHERE triggers.seq = runs.seq)", *waiting)
@@ -134,13 +135,22 @@ def _is_replaceable(oldest: StoredRun) -> bool:
 
 
 def pages_of(tables: Tables, runs: str, parameters: Sequence[Value], before: int = LAST_SEQ) -> Iterator[list[int]]:
-    """The `seq` of these runs below `before`, newest first. A page ends after `PAGE_BYTES` of rows and overrides."""
-    size = "length(body) + coalesce((SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0)"
-    select = f"SELECT seq, {size} AS size FROM {runs} AND seq < ? ORDER BY seq DESC LIMIT {PAGE_ROWS}"
-    while rows := sorted(tables.tuples(tuple[int, int], "seq, size", select, (*parameters, before))):
-        page, total = [], 0
-        while rows and total < PAGE_BYTES:
-            before, row_bytes = rows.pop()
-            page.append(before)
-            total += row_bytes
+    """The `seq` of these runs below `before`, newest first."""
+    while page := first_page(tables, f"{runs} AND seq < ?", (*parameters, before), newest_first=True):
         yield page
+        before = page[-1]
+
+
+def first_page(tables: Tables, runs: str, parameters: Sequence[Value], *, newest_first: bool) -> list[int]:
+    """The `seq` of the first of these runs. A page ends after `PAGE_BYTES` of rows and overrides."""
+    size = "length(body) + coalesce((SELECT length(body) FROM triggers WHERE triggers.seq = runs.seq), 0)"
+    order = "DESC" if newest_first else "ASC"
+    select = f"SELECT seq, {size} AS size FROM {runs} ORDER BY seq {order} LIMIT {PAGE_ROWS}"
+    page: list[int] = []
+    total = 0
+    for seq, row_bytes in sorted(tables.tuples(tuple[int, int], "seq, size", select, parameters), reverse=newest_first):
+        if total >= PAGE_BYTES:
+            break
+        page.append(seq)
+        total += row_bytes
+    return page

@@ -20,7 +20,7 @@ other failures, so 100,000 of them cause little work in Python.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import islice
 from typing import Final
 
@@ -30,6 +30,7 @@ from slimjobs.core.node.history.queries.conditions import (
     Conditions,
     Scope,
     add_action,
+    has_succeeded,
     index_for,
     last_clock_reset,
     of_runs_in_range,
@@ -78,6 +79,24 @@ def newest_unresolved(tables: Tables, scope: Scope, selected: RunFilter, before:
     return list(islice((seq for seq in latest if before is None or seq < before), count))
 
 
+def unresolved_at(tables: Tables, scope: Scope, failures: Collection[int], position: int) -> set[int]:
+    """Those of the failures with these `seq` that were unresolved at this position, that of their first dismissal."""
+    past = scope._replace(before=position)
+    tables.connection.execute("SAVEPOINT past")
+    successes = LastSuccesses(tables, past, min(failures))
+    where = Conditions()
+    where.add(f"seq IN {EACH} AND {_IS_FAILURE}", json_array(failures))
+    where.add(f"NOT {has_retry('runs', position)} AND NOT {_has_visible_group(past)}", *visible(past).parameters)
+    select = f"SELECT seq FROM runs NOT INDEXED WHERE {where.sql}"
+    batch = [seq for (seq,) in tables.tuples(tuple[int], "seq", select, where.parameters)]
+    successes.read_for(batch)
+    remaining = sorted(set(batch) - successes.taken_over(batch))
+    found = set(_unresolved_among(tables, past, remaining, once_per_job=False))
+    tables.connection.execute("ROLLBACK TO past")  # the next call creates the same temporary table
+    tables.connection.execute("RELEASE past")
+    return found
+
+
 def _unresolved(tables: Tables, scope: Scope, selected: RunFilter, before: int | None) -> Iterator[int]:
     others = replace(selected, schedule=None, statuses=selected.statuses or (HistoryStatus.FAILED,))
     matching, first, last = of_runs_in_range(tables, scope, others, before)
@@ -110,20 +129,24 @@ def _candidates(scope: Scope, matching: Conditions) -> Conditions:
     where.add(_IS_FAILURE)
     where.add(matching.sql, *matching.parameters)
     # SQLite may reorder the terms of a WHERE clause, but not those of a CASE.
-    seen = visible(scope)
-    has_visible_group = f"""EXISTS (
-        SELECT 1 FROM runs AS parent INDEXED BY runs_by_id WHERE id = from_hex(runs.schedule) AND {seen.sql})"""
     where.add(
         f"""CASE WHEN {IS_SETTLED} THEN 0
         WHEN {has_retry("runs")} THEN 0
-        WHEN typeof(schedule) = 'text' AND {has_visible_group} THEN 0
+        WHEN {_has_visible_group(scope)} THEN 0
         WHEN {_IS_DISMISSED.format(job="runs.job")} THEN 0
         WHEN {_IS_DISMISSED.format(job=_DEFINITION_NAME)} THEN 0
         WHEN {_JOB_IS_REMOVED} THEN 0
         ELSE 1 END""",
-        *seen.parameters,
+        *visible(scope).parameters,
     )
     return where
+
+
+def _has_visible_group(scope: Scope) -> str:
+    """SQL with the parameters of `visible`."""
+    return f"""CASE WHEN typeof(schedule) = 'text' THEN EXISTS (
+        SELECT 1 FROM runs AS parent INDEXED BY runs_by_id WHERE id = from_hex(runs.schedule) AND {visible(scope).sql}
+    ) ELSE 0 END"""
 
 
 def _unresolved_among(tables: Tables, scope: Scope, batch: list[int], *, once_per_job: bool) -> Iterator[int]:
@@ -135,12 +158,12 @@ def _unresolved_among(tables: Tables, scope: Scope, batch: list[int], *, once_pe
             SELECT {first_run_of("runs")}, 0, 0
             UNION ALL
             SELECT other.id, other.status = {_SUCCEEDED}, {seen.sql} AND (
-                other.seq > runs.seq OR other.status = {_SUCCEEDED} AND other.ended_at >= runs.ended_at)
+                other.seq > runs.seq OR {has_succeeded(scope, "other")} AND other.ended_at >= runs.ended_at)
             FROM work CROSS JOIN runs AS other INDEXED BY runs_by_original
             WHERE other.retry_of = work.id AND NOT has_succeeded
         ) SELECT 1 FROM work WHERE is_later)"""
     items_are_retried = f"""EXISTS ({_FAILED_ITEMS})
-        AND NOT EXISTS ({_FAILED_ITEMS} AND ({seen.sql} AND {has_retry("item")}) IS NOT TRUE)"""
+        AND NOT EXISTS ({_FAILED_ITEMS} AND ({seen.sql} AND {has_retry("item", scope.before)}) IS NOT TRUE)"""
     select = f"""SELECT seq, job FROM runs WHERE seq IN {EACH} AND CASE
         WHEN {IS_SETTLED} THEN 0
         WHEN retry_of IS NOT NULL AND {has_later_retry} THEN 0

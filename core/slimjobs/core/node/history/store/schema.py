@@ -20,7 +20,7 @@ from slimjobs.core.node.history.store.migrations import FIRST_VERSION, is_known
 from slimjobs.core.node.history.store.name_index import CREATE_NAME_INDEX
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import ParameterType
-from slimjobs.eventlog.events.runs import CANCELLED
+from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunSucceeded
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, TEMPORARY_SUFFIX, DirectoryOnDisk
 from slimjobs.projections.history.rows import StoredChange, StoredRun, StoredTrigger
 from slimjobs.projections.history.views import HistoryStatus
@@ -190,6 +190,7 @@ def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
         connection.create_function("scheduled_at", 1, _scheduled_at, deterministic=True)
         connection.create_function("started_at", 1, _started_at, deterministic=True)
         connection.create_function("failure_seq", 1, _failure_seq, deterministic=True)
+        connection.create_function("end_seq", 1, _end_seq, deterministic=True)
         connection.create_function("change_action", 1, _change_action, deterministic=True)
         connection.create_function("catches_up", 1, _catches_up, deterministic=True)
         connection.create_function("from_hex", 1, bytes.fromhex, deterministic=True)  # SQLite's `unhex` needs 3.41
@@ -237,6 +238,10 @@ def _started_at(run: bytes) -> int | None:
 
 def _failure_seq(run: bytes) -> int:
     return msgspec.msgpack.decode(run, type=StoredRun).failure_seq
+
+
+def _end_seq(run: bytes) -> int:
+    return msgspec.msgpack.decode(run, type=StoredRun).position_of(RunSucceeded, RunFailed, RunDeleted)
 
 
 def _change_action(change: bytes) -> str:

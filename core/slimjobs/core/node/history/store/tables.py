@@ -307,7 +307,7 @@ EACH: Final = "(SELECT value FROM json_each(?))"
 """SQL for the values of a parameter made by `json_array`."""
 
 
-def json_array(values: Iterable[int | str]) -> str:
+def json_array(values: Iterable[int | str | tuple[object, ...]]) -> str:
     """Many values as one parameter."""
     return msgspec.json.encode(list(values)).decode()
 

@@ -1,0 +1,277 @@
+"""Which run by hand has settled a failure, and when a dismissal counts. `failures_of` also asks an archive."""
+
+from contextlib import closing
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.audit.archive.queries import ArchiveQueries
+from slimjobs.core.audit.archive.view import ArchiveView
+from slimjobs.core.decide import commands
+from slimjobs.core.node.history.queries.conditions import Scope
+from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from tests.core.audit.archive.support.indexes import IndexedArchive
+from tests.core.machine.support.work_scene import DAY, HOUR, JOB, Scene, plan
+from tests.core.node.history.support.after_failure import (
+    HOURLY,
+    cancel,
+    dismiss,
+    failed_time,
+    failures_of,
+    history_of,
+    make_up,
+    records_of,
+    settled_by,
+)
+
+pytestmark = pytest.mark.slow
+
+CATCHING_UP = replace(JOB, catch_up_seconds=7 * DAY)
+
+
+def next_time(scene):
+    scene.wait(HOUR)
+    return scene.active()[0]
+
+
+def was_open(scene, folder, run):
+    return failures_of(scene, folder)[run].dismissed_while_open
+
+
+def dismiss_run(scene, run, note=""):
+    scene.send(commands.DismissRun("dump", run, True, note=note))
+
+
+def dismiss_schedule(scene, *runs):
+    scene.send(commands.DismissSchedule("dump", scene.schedule(), True, runs=runs))
+
+
+def test_run_by_hand_is_named_for_each_night_that_it_has_settled(tmp_path):
+    scene, ignored, _ = failed_time()
+    scene.succeed(next_time(scene))
+    nights = [scene.fail(next_time(scene)) for _ in range(3)]
+    scene.succeed(scene.trigger("other"))
+    repair = scene.succeed(scene.trigger("a"))
+    scene.succeed(scene.trigger("a"))
+    later = scene.fail(next_time(scene))
+    found = {run: settled_by(each) for run, each in failures_of(scene, tmp_path).items()}
+    assert found == {ignored: None, **dict.fromkeys(nights, run_id_text(repair)), later: None}
+
+
+def test_extra_run_of_the_schedule_is_named(tmp_path):
+    scene, failed, _ = failed_time()
+    extra = scene.succeed(make_up(scene, None, None))
+    assert settled_by(failures_of(scene, tmp_path)[failed]) == run_id_text(extra)
+
+
+def test_retry_is_named_only_for_earlier_times(tmp_path):
+    scene, first, instant = failed_time()
+    second = scene.fail(next_time(scene))
+    retry = scene.succeed(scene.trigger("a", retry_of=second, scheduled_at=instant + 1000 * HOUR))
+    scene.succeed(scene.trigger("a"))
+    failures = failures_of(scene, tmp_path)
+    assert settled_by(failures[first]) == run_id_text(retry)
+    assert failures[second].settled_by is None
+
+
+def test_success_that_ends_first_has_settled_the_time(tmp_path):
+    scene, failed, _ = failed_time(jobs={"dump": replace(JOB, number_parallel_job=3)})
+    slow = next_time(scene)
+    by_hand = scene.trigger("a")
+    scene.wait(HOUR)
+    for run in (scene.active()[-1], by_hand, slow):
+        scene.succeed(run)
+    assert failures_of(scene, tmp_path)[failed].settled_by is None
+
+
+def test_run_by_hand_needs_the_input_that_the_schedule_has_by_then(tmp_path):
+    scene, failed, _ = failed_time()
+    scene.declare([plan(HOURLY, "corrected")])
+    scene.succeed(scene.trigger("a"))
+    repair = scene.succeed(scene.trigger("corrected"))
+    scene.declare([])
+    assert settled_by(failures_of(scene, tmp_path)[failed]) == run_id_text(repair)
+
+
+def test_run_by_hand_settles_nothing_of_a_schedule_that_was_removed_meanwhile(tmp_path):
+    scene, failed, _ = failed_time()
+    scene.declare([])
+    scene.declare([plan(HOURLY, "a")])
+    scene.succeed(scene.trigger("a"))
+    assert failures_of(scene, tmp_path)[failed].settled_by is None
+
+
+def test_run_by_hand_settles_no_time_that_was_given_up(tmp_path):
+    scene, dismissed, _ = failed_time()
+    dismiss(scene)
+    cancelled = next_time(scene)
+    cancel(scene, cancelled)
+    scene.succeed(scene.trigger("a"))
+    failures = failures_of(scene, tmp_path)
+    assert failures[dismissed].settled_by is None
+    assert failures[cancelled].settled_by is None
+
+
+@pytest.mark.parametrize(("policy", "settles"), [(ConcurrencyPolicy.ALLOW, False), (ConcurrencyPolicy.FORBID, True)])
+def test_extra_run_settles_nothing_if_the_schedule_catches_up(tmp_path, policy, settles):
+    scene = Scene([plan(HOURLY, "a", concurrency=policy)], {"dump": CATCHING_UP})
+    failed = scene.fail(next_time(scene))
+    extra = scene.succeed(scene.trigger("a"))
+    assert bool(scene.faults()) != settles
+    assert settled_by(failures_of(scene, tmp_path)[failed]) == (run_id_text(extra) if settles else None)
+
+
+def test_run_by_hand_settles_a_time_once_catching_up_is_switched_off(tmp_path):
+    scene, failed, _ = failed_time(jobs={"dump": CATCHING_UP})
+    for _ in range(20):
+        scene.succeed(next_time(scene))
+    scene.jobs = {"dump": JOB}
+    scene.declare(scene.schedules)
+    repair = scene.succeed(scene.trigger("a"))
+    assert not scene.faults()
+    assert settled_by(failures_of(scene, tmp_path)[failed]) == run_id_text(repair)
+
+
+def test_run_that_no_caller_has_started_is_not_named(tmp_path):
+    scene, failed, _ = failed_time()
+    started_after = scene.state.index
+    scene.succeed(scene.trigger("a"))
+    records = [(at, replace(each, cause="time") if at > started_after else each) for at, each in records_of(scene)]
+    with history_of(records, tmp_path) as history:
+        assert history.run(failed).value.settled_by is None
+
+
+def test_only_a_role_that_sees_all_runs_of_the_job_is_told(tmp_path):
+    scene, failed, _ = failed_time()
+    repair = scene.succeed(scene.trigger("a"))
+    with history_of(records_of(scene), tmp_path, Scope(Rights(False, Grant(Role.READ, "rita", ("dump",))))) as history:
+        assert settled_by(history.run(failed).value) == run_id_text(repair)
+    with history_of(records_of(scene), tmp_path, Scope(EXTERNAL, frozenset({"dump"}))) as history:
+        assert history.run(failed).value.settled_by is None
+
+
+def test_run_by_hand_after_a_gap_is_not_named():
+    scene, failed, _ = failed_time()
+    before_gap = scene.state.index
+    scene.succeed(next_time(scene))
+    after_gap = scene.state.index
+    scene.succeed(scene.trigger("a"))
+    archive = IndexedArchive(records_of(scene))
+    archive.copy(before_gap).log.dropped = after_gap
+    archive.log.snapshots = [after_gap]
+    with archive.copy().view() as view, closing(ArchiveQueries(view)) as queries:
+        seen = queries.run_without_waits(failed).value
+    assert seen.settled_by is None
+    assert "the history lacks" in seen.not_checked
+
+
+def test_archive_is_read_only_until_the_time_is_settled(monkeypatch):
+    read = set()
+    read_lines = ArchiveView._read_lines
+    monkeypatch.setattr(ArchiveView, "_read_lines", lambda view, number: read.add(number) or read_lines(view, number))
+    scene, failed, _ = failed_time()
+    for _ in range(60):
+        scene.succeed(next_time(scene))
+    archive = IndexedArchive(records_of(scene)).copy(per_part=4).add_index()
+    with archive.view() as view, closing(ArchiveQueries(view)) as queries:
+        read.clear()
+        assert queries.run_without_waits(failed).value.settled_by is None
+        assert len(read) < view.part_of(view.last_index) / 3
+
+
+def failed_invoice(job=JOB, **overrides):
+    """A scene in which the success for another customer has ended the fault of a failure."""
+    scene = Scene(jobs={"dump": job})
+    failed = scene.fail(scene.trigger(overrides=Overrides(args=("acme",), **overrides)))
+    scene.succeed(scene.trigger("globex"))
+    assert not scene.faults()
+    return scene, failed
+
+
+@pytest.mark.parametrize(("seconds", "counts"), [(0, True), (DAY - 1, True), (DAY, False)])
+def test_dismissal_of_the_job_counts_for_an_unresolved_failure_of_the_last_day(tmp_path, seconds, counts):
+    scene, failed = failed_invoice()
+    scene.wait(seconds)
+    dismiss(scene)
+    assert was_open(scene, tmp_path, failed) is counts
+
+
+@pytest.mark.parametrize("is_retried_first", [False, True])
+def test_only_a_retry_before_the_dismissal_had_resolved_the_failure(tmp_path, is_retried_first):
+    scene, failed = failed_invoice()
+    steps = [lambda: dismiss(scene), lambda: scene.fail(scene.trigger("acme", retry_of=failed))]
+    for step in reversed(steps) if is_retried_first else steps:
+        step()
+    assert was_open(scene, tmp_path, failed) is not is_retried_first
+
+
+@pytest.mark.parametrize("has_succeeded_first", [False, True])
+def test_only_a_scheduled_success_before_the_dismissal_had_resolved_the_failure(tmp_path, has_succeeded_first):
+    scene, failed, _ = failed_time()
+    scene.succeed(scene.trigger("a"))
+    later = next_time(scene)
+    steps = [lambda: dismiss(scene), lambda: scene.succeed(later)]
+    for step in reversed(steps) if has_succeeded_first else steps:
+        step()
+    assert was_open(scene, tmp_path, failed) is not has_succeeded_first
+
+
+@pytest.mark.parametrize("is_under_way", [False, True])
+def test_failure_was_resolved_while_a_newer_run_of_its_key_was_under_way(tmp_path, is_under_way):
+    scene, failed = failed_invoice(replace(JOB, replace_queued=True), concurrency_key="acme")
+    newer = scene.trigger(overrides=Overrides(concurrency_key="acme"))
+    steps = [lambda: dismiss(scene), lambda: scene.fail(newer)]
+    for step in steps if is_under_way else reversed(steps):
+        step()
+    assert was_open(scene, tmp_path, failed) is not is_under_way
+
+
+@pytest.mark.parametrize("is_item_retried", [False, True])
+def test_group_was_resolved_by_the_retry_of_its_item(tmp_path, is_item_retried):
+    scene = Scene({"all": (plan(HOURLY),)}, {"dump": JOB, "all": Definition(group_of=("dump",))})
+    group = make_up(scene, None, None, job="all")
+    item = scene.fail()
+    scene.trigger(job="all")
+    scene.succeed()
+    if is_item_retried:
+        scene.succeed(scene.trigger(retry_of=item))
+    dismiss(scene, "all")
+    assert was_open(scene, tmp_path, group) is not is_item_retried
+
+
+def test_dismissal_of_the_run_counts_at_any_age(tmp_path):
+    scene, failed, _ = failed_time()
+    scene.succeed(next_time(scene))
+    scene.declare([])
+    scene.wait(3 * DAY)
+    dismiss_run(scene, failed)
+    assert was_open(scene, tmp_path, failed) is True
+
+
+def test_dismissal_of_the_run_takes_the_place_of_one_that_came_too_late(tmp_path):
+    scene, old = failed_invoice()
+    scene.wait(2 * DAY)
+    recent = scene.fail(scene.trigger("initech"))
+    scene.send(commands.DismissJob("dump", internal=True, note="job"))
+    for run in (old, recent):
+        dismiss_run(scene, run, "run")
+    failures = failures_of(scene, tmp_path)
+    assert failures[old].dismissed_while_open is True
+    assert failures[old].dismissal.reason == "run"
+    assert failures[recent].dismissal.reason == "job"
+
+
+def test_dismissal_of_the_schedule_counts_for_its_unresolved_failures_of_any_age(tmp_path):
+    scene, resolved, _ = failed_time()
+    scene.succeed(next_time(scene))
+    unresolved = scene.fail(next_time(scene))
+    scene.succeed(scene.trigger("a"))
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+    scene.wait(3 * DAY)
+    dismiss_schedule(scene, resolved, unresolved)
+    failures = failures_of(scene, tmp_path)
+    assert failures[unresolved].dismissed_while_open is True
+    assert failures[resolved].dismissed_while_open is False

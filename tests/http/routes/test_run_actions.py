@@ -1,7 +1,6 @@
 """Retry, cancel and the bulk routes, over TCP, in front of a node with a real log and a real store."""
 
 import itertools
-import json
 import time
 from ipaddress import ip_network
 

@@ -5,7 +5,7 @@ Say Monday's dump has failed, and the job was dismissed a month later. The store
     at once           all dismissals, recoveries, definitions and changes of schedules, which name no run
     for the failure   its retries, its group, and the other runs for its scheduled time, which the index knows
     step by step      the job's successes after Monday, until one has ended the fault or the dismissal is reached
-    step by step      the job's successes by hand, until Monday's time is settled. This needs no dismissal
+    step by step      the job's successes by hand, until Monday's time is settled, for at most a week
 
 If the dismissal came within a day, the store also gets what else may have resolved the failure: the items of a group,
 and newer triggers under `ReplaceQueued`.
@@ -39,7 +39,7 @@ from slimjobs.core.node.history.queries.after_failure import (
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS
 from slimjobs.core.node.history.queries.make_ups import scheduled_times
 from slimjobs.core.node.history.queries.open_faults import DismissedFailure
-from slimjobs.core.node.history.queries.owed_times import has_fired
+from slimjobs.core.node.history.queries.owed_times import REPAIR_WITHIN_MS, has_fired
 from slimjobs.core.node.history.queries.schedule_edits import Forms
 from slimjobs.core.node.history.queries.schedule_inputs import ScheduleInputs
 from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_writing, remove_store
@@ -201,7 +201,7 @@ class FailureStore:
         """The search without the parts after the first known end of its time."""
         row, parts = search
         runs = followed["succeeded_retry"], followed["made_up_by"], followed["settled_by"]
-        ends = [run.finish_timestamp for run in runs if run is not None]
+        ends = [row.ended_at + REPAIR_WITHIN_MS, *(run.finish_timestamp for run in runs if run is not None)]
         if followed["dismissal"] is not None:
             ends.append(followed["dismissal"].at)
         last = min([parts.stop - 1, *map(self._last_part_until, ends)])

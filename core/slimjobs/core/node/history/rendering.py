@@ -89,7 +89,8 @@ class MadeUpByJson(msgspec.Struct, frozen=True, rename="pascal"):
 class SettledByJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The run by hand whose success has settled a failure's scheduled time, although it was not for that time.
 
-    It is a trigger with the schedule's input, or a retry or make-up of a later time.
+    It is a trigger with the schedule's input, or a retry or make-up of a later time. It has succeeded within seven days
+    of the failure.
     """
 
     id: str

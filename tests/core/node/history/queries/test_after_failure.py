@@ -161,7 +161,7 @@ def unresolved_after(scene, index, folder):
         return {parse_run_id(run.id) for run in history.runs(RunFilter(unresolved=Unresolved.ALL), 1000).value}
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", [*range(6), 8, 32])
 def test_what_followed_agrees_with_the_state_and_the_unresolved_failures(seed, tmp_path, monkeypatch):
     monkeypatch.setattr(selection, "BATCH_PARTS", 5)
     night = Night(seed)
@@ -199,6 +199,7 @@ def test_success_that_began_before_the_failure_does_not_end_its_fault(tmp_path):
     failed = scene.fail(scene.trigger())
     scene.succeed(earlier)
     assert scene.faults()
+    scene.wait(DAY)
     dismiss(scene)
     assert failures_of(scene, tmp_path)[failed].dismissed_while_open is True
 
@@ -206,6 +207,7 @@ def test_success_that_began_before_the_failure_does_not_end_its_fault(tmp_path):
 def test_success_in_the_millisecond_after_a_dismissal_has_not_ended_the_fault(tmp_path):
     scene = Scene()
     failed = scene.fail(scene.trigger())
+    scene.wait(DAY)
     later = scene.trigger()
     dismiss(scene)
     scene.succeed(later)

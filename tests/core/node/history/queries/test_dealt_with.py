@@ -9,7 +9,7 @@ from slimjobs.core.audit.archive.queries import ArchiveQueries
 from slimjobs.core.audit.archive.view import ArchiveView
 from slimjobs.core.decide import commands
 from slimjobs.core.node.history.queries.conditions import Scope
-from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Requeue
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
@@ -59,6 +59,19 @@ def test_run_by_hand_is_named_for_each_night_that_it_has_settled(tmp_path):
     later = scene.fail(next_time(scene))
     found = {run: settled_by(each) for run, each in failures_of(scene, tmp_path).items()}
     assert found == {ignored: None, **dict.fromkeys(nights, run_id_text(repair)), later: None}
+
+
+@pytest.mark.parametrize(("seconds", "is_named"), [(7 * DAY, True), (7 * DAY + 1, False)])
+def test_run_by_hand_is_named_for_seven_days(tmp_path, seconds, is_named):
+    scene = Scene([plan("0 1 15 * *", "a")])
+    failed = scene.fail(next_time(scene))
+    scene.wait(seconds)
+    repair = scene.succeed(scene.trigger("a"))
+    scene.wait(DAY)
+    dismiss(scene)
+    seen = failures_of(scene, tmp_path)[failed]
+    assert settled_by(seen) == (run_id_text(repair) if is_named else None)
+    assert seen.dismissed_while_open is False
 
 
 def test_extra_run_of_the_schedule_is_named(tmp_path):
@@ -139,7 +152,9 @@ def test_run_that_no_caller_has_started_is_not_named(tmp_path):
     scene, failed, _ = failed_time()
     started_after = scene.state.index
     scene.succeed(scene.trigger("a"))
-    records = [(at, replace(each, cause="time") if at > started_after else each) for at, each in records_of(scene)]
+    records = [
+        (at, replace(each, cause="time", actors=()) if at > started_after else each) for at, each in records_of(scene)
+    ]
     with history_of(records, tmp_path) as history:
         assert history.run(failed).value.settled_by is None
 
@@ -217,6 +232,19 @@ def test_only_a_scheduled_success_before_the_dismissal_had_resolved_the_failure(
     for step in reversed(steps) if has_succeeded_first else steps:
         step()
     assert was_open(scene, tmp_path, failed) is not has_succeeded_first
+
+
+def test_success_of_an_edited_schedule_had_resolved_a_try_of_its_former_form(tmp_path):
+    scene = Scene([plan(HOURLY, "a")], {"dump": replace(JOB, requeue=Requeue(1, 900))})
+    first_try = next_time(scene)
+    scene.declare([plan(HOURLY, "corrected")])
+    scene.fail(first_try)
+    scene.wait(1800)
+    last_try = scene.fail()
+    scene.wait(1800)
+    scene.succeed()
+    dismiss(scene)
+    assert was_open(scene, tmp_path, last_try) is False
 
 
 @pytest.mark.parametrize("is_under_way", [False, True])

@@ -9,6 +9,7 @@ from slimjobs.core.audit.archive.queries import ArchiveQueries
 from slimjobs.core.decide import commands
 from slimjobs.core.node.history.queries.conditions import ALL_ROWS
 from slimjobs.core.node.history.queries.reader import HistoryReader
+from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.raft import EntryKind
@@ -24,7 +25,11 @@ def records_of(scene):
     """The scene's commands count as those of an administrator."""
     entries = sorted(scene.world.disk.history.items())
     records = [(index, decode_record(entry.payload)) for index, entry in entries if entry.kind is EntryKind.RECORD]
-    return [(index, replace(each, cause="internal") if each.cause == "test" else each) for index, each in records]
+    return [(index, _by_administrator(each) if each.cause == "test" else each) for index, each in records]
+
+
+def _by_administrator(record):
+    return replace(record, cause="internal", actors=record.actors or ((0, Actor(ActorKind.INTERNAL)),))
 
 
 @contextmanager

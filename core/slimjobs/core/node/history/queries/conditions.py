@@ -123,6 +123,11 @@ def first_ended_since(tables: Tables, at: int) -> int:
     return tables.number("SELECT min(first_ended) FROM periods WHERE period >= ?", (period,), LAST_SEQ)
 
 
+def last_enqueued_until(tables: Tables, at: int) -> int:
+    """A `seq` that no run is above if it was enqueued at this time or earlier."""
+    return tables.number("SELECT max(last_enqueued) FROM periods WHERE period <= ?", (bindable(at // PERIOD_MS),))
+
+
 def add_caller(where: Conditions, scope: Scope, name: str) -> None:
     """Select the rows that this name requested. For any caller but an administrator, that matches none."""
     if scope.viewer.is_admin:
@@ -209,8 +214,7 @@ def of_runs_in_range(
         )
     if enqueued_before is not None:
         where.add("enqueued_at < ?", enqueued_before)
-        period = bindable(enqueued_before // PERIOD_MS)
-        high = min(high, tables.number("SELECT max(last_enqueued) FROM periods WHERE period <= ?", (period,)))
+        high = min(high, last_enqueued_until(tables, enqueued_before))
     return where, low, high
 
 

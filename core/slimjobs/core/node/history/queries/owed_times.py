@@ -11,7 +11,8 @@ time is owed until the first of these:
 - the success of a later trigger with the schedule's input, unless `CatchUpSeconds` applies
 - the failure's dismissal, or the schedule's removal
 
-The schedules' own successes have an index, and are found first. Triggers are then read only up to those.
+The schedules' own successes have an index, and are found first. Triggers are then read only up to those. Without a
+dismissal, they are read for at most `REPAIR_WITHIN_MS`.
 """
 
 from __future__ import annotations
@@ -24,7 +25,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from slimjobs.core.node.history.queries.conditions import LAST_MS, Scope, first_ended_since, visible
+from slimjobs.core.node.history.queries.conditions import (
+    LAST_MS,
+    Scope,
+    first_ended_since,
+    last_enqueued_until,
+    visible,
+)
 from slimjobs.core.node.history.queries.schedule_edits import Forms
 from slimjobs.core.node.history.queries.schedule_inputs import ScheduleInputs
 from slimjobs.core.node.history.queries.superseded import first_page, pages_of
@@ -33,7 +40,11 @@ from slimjobs.core.node.history.store.tables import EACH, LAST_SEQ, Tables, json
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, RunStopping, RunSucceeded
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.utc import DAY_MS
 from slimjobs.projections.history.rows import NO_TRIGGER, StoredRun, StoredTrigger, kind_of_cause
+
+REPAIR_WITHIN_MS: Final = 7 * DAY_MS
+"""A later run by hand is not named. Otherwise a time that is never settled would need all the rest of an archive."""
 
 _HAS_OWN_TIME: Final = "EXISTS (SELECT 1 FROM origins WHERE seq = runs.seq AND instant >= 0)"
 """SQL for whether a run is for a scheduled time."""
@@ -62,6 +73,11 @@ class OwedTime:
     def since_ms(self) -> int:
         return self.row.instant if has_fired(self.row) else self.row.enqueued_at
 
+    @property
+    def is_owed_to_the_end(self) -> bool:
+        """Whether it has an end, and no success is known before that."""
+        return self.success is None and self.until != LAST_SEQ
+
     def settle(self, success: StoredRun) -> None:
         """Takes this success, if it is the first."""
         end = success.position_of(RunSucceeded)
@@ -71,9 +87,11 @@ class OwedTime:
 
     @property
     def run_by_hand(self) -> StoredRun | None:
-        """The success, if a caller has started it, and it is no retry or make-up of this very time."""
+        """The success, if a caller has started it in time, and it is no retry or make-up of this very time."""
         run = self.success
         if run is None or _is_for(run, self.row.instant) or _was_given_up(self.row):
+            return None
+        if run.ended_at > self.row.ended_at + REPAIR_WITHIN_MS:
             return None
         is_follow_up = run.parent is not None and run.retry_of is None  # it has the actor of whatever ended its parent
         kind = kind_of_cause(run.cause) if run.actor is None else run.actor.kind
@@ -115,7 +133,7 @@ def find_settlements(tables: Tables, scope: Scope, times: Sequence[OwedTime]) ->
     for job, of_job in by_job.items():
         search.among_triggers(job, of_job)
     # Reading the schedules' changes is expensive. A removal matters only if somebody dealt with the time later.
-    dealt_with = [time for time in times if time.run_by_hand or (time.success is None and time.until != LAST_SEQ)]
+    dealt_with = [time for time in times if time.run_by_hand or time.is_owed_to_the_end]
     if dealt_with:
         inputs = ScheduleInputs(tables, {time.forms for time in dealt_with}, min(time.row.seq for time in dealt_with))
         for time in dealt_with:
@@ -132,10 +150,18 @@ class _Search:
         self._tables = tables
         self._scope = scope
         self._first_ended_since = cache(lambda at: first_ended_since(tables, at))
+        self._last_enqueued_on = cache(lambda day: last_enqueued_until(tables, (day + 1) * DAY_MS))
 
     def _first_seq(self, time: OwedTime) -> int:
         """No run with a lower `seq` can have settled this time."""
         return min(time.row.seq, self._first_ended_since(time.since_ms))
+
+    def _triggers_until(self, time: OwedTime) -> int:
+        """No trigger from this `seq` on can be named, or can have settled the time before its dismissal."""
+        if time.is_owed_to_the_end:
+            return time.until
+        last_day = (time.row.ended_at + REPAIR_WITHIN_MS) // DAY_MS
+        return min(time.until, self._last_enqueued_on(last_day) + 1)
 
     def among_own_runs(self, times: Iterable[OwedTime]) -> None:
         by_form: dict[tuple[str, ScheduleId], list[OwedTime]] = defaultdict(list)
@@ -193,14 +219,14 @@ class _Search:
         first = 0
         while times:
             first = max(first, min(map(self._first_seq, times)))
-            until = max(time.until for time in times)
+            until = max(map(self._triggers_until, times))
             page = first_page(self._tables, triggered, (*where.parameters, first, until), newest_first=False)
             if not page:
                 return
             matcher = matcher or _TriggerMatcher(self._tables, times, first)
             matcher.apply(page)
             first = max(page) + 1
-            times = [time for time in times if time.until > first]
+            times = [time for time in times if self._triggers_until(time) > first]
 
 
 def _apply_own_success(success: StoredRun, times: list[OwedTime]) -> None:

@@ -83,7 +83,9 @@ def unresolved_at(tables: Tables, scope: Scope, failures: Collection[int], posit
     """Those of the failures with these `seq` that were unresolved at this position, that of their first dismissal."""
     past = scope._replace(before=position)
     tables.connection.execute("SAVEPOINT past")
-    successes = LastSuccesses(tables, past, min(failures))
+    # A schedule may have been edited between a run and its next try.
+    first = tables.number(f"SELECT min(root) FROM origins WHERE seq IN {EACH}", (json_array(failures),))
+    successes = LastSuccesses(tables, past, first)
     where = Conditions()
     where.add(f"seq IN {EACH} AND {_IS_FAILURE}", json_array(failures))
     where.add(f"NOT {has_retry('runs', position)} AND NOT {_has_visible_group(past)}", *visible(past).parameters)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from slimjobs.projections.notifications.undone import MAX_PER_FAULT
-from slimjobs.projections.work import catch_up
+from slimjobs.projections.work import catch_up, owed
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
 from tests.core.machine.support.subscriptions import ACME, deploy, subscribe
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB
@@ -272,3 +272,13 @@ def test_room_of_a_schedule_does_not_visit_every_job_for_each_skip(monkeypatch):
     monkeypatch.setattr(catch_up, "has_key", has_key)
     scene.down_until(30)
     assert 0 < has_key.call_count <= 3 * len(names)
+
+
+def test_entry_that_counts_times_stays_within_the_room_of_a_full_list(monkeypatch):
+    monkeypatch.setattr(owed, "MAX_ENTRIES", 0)
+    scene = CatchUpScene(job=NO_WINDOW)
+    scene.down_until(23)
+    assert scene.state.owed.by_id[ACME].entry_count == owed.SURE_ENTRIES
+    scene.down_until(63)
+    assert scene.state.owed.by_id[ACME].entry_count == owed.SURE_ENTRIES
+    assert scene.gauge() == 49

@@ -25,7 +25,7 @@ from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.work.owed import SURE_ENTRIES, Owed, SkipNotification
-from slimjobs.projections.work.unmet import Unmet
+from slimjobs.projections.work.unmet import Unlisted, Unmet
 
 
 def has_key(state: State, job: str) -> bool:
@@ -75,12 +75,22 @@ def keeps_list(state: State, schedule: ScheduleId) -> bool:
 
 
 def list_unmet(state: State, schedule: ScheduleId, new: list[Unmet]) -> list[Unmet]:
-    """See `OwedTable.list_unmet`. Without the key, the list grows no further, since it has no memory reserved."""
+    """See `OwedTable.list_unmet`."""
+    return state.owed.list_unmet(schedule, new, _room_to_add(state, schedule, len(new)))
+
+
+def count_unmet(state: State, schedule: ScheduleId, times: Unlisted) -> list[Unmet]:
+    """See `OwedTable.add_unlisted`."""
+    return state.owed.add_unlisted(schedule, times, _room_to_add(state, schedule, 1))
+
+
+def _room_to_add(state: State, schedule: ScheduleId, new_entries: int) -> int:
+    """Without the key, the list grows no further, since it has no memory reserved."""
     entry_count = state.owed.by_id.get(schedule, Owed()).entry_count
     room = max(entry_count, SURE_ENTRIES)
-    if entry_count + len(new) > room and counts_every_time(state, schedule):
-        room = room_for(state, schedule)
-    return state.owed.list_unmet(schedule, new, room)
+    if entry_count + new_entries > room and counts_every_time(state, schedule):
+        return room_for(state, schedule)
+    return room
 
 
 def settle(state: State, schedule: ScheduleId, instant: int) -> None:

@@ -377,6 +377,15 @@ class OwedTable:
         """
         owed = self._row_to_list_in(schedule)
         self._store(schedule, entries.with_entries(owed.packed_unmet, new))
+        return self._fit(schedule, room)
+
+    def add_unlisted(self, schedule: ScheduleId, times: Unlisted, room: int) -> list[Unmet]:
+        """Counts unmet times that get no entries. The count takes an entry too, and the result is as above."""
+        self._store_with_unlisted(schedule, _without_unlisted(self._row_to_list_in(schedule)), times)
+        return self._fit(schedule, room)
+
+    def _fit(self, schedule: ScheduleId, room: int) -> list[Unmet]:
+        owed = self.by_id[schedule]
         if owed.entry_count <= room:
             return []
         listed = _without_unlisted(owed)
@@ -385,10 +394,6 @@ class OwedTable:
         given_up = self.stop_waiting(schedule, through=oldest[-1].instant)
         self._store_with_unlisted(schedule, listed[cut:], Unlisted(oldest[0].instant, oldest[-1].instant, len(oldest)))
         return given_up
-
-    def add_unlisted(self, schedule: ScheduleId, times: Unlisted) -> None:
-        """Counts unmet times that get no entries."""
-        self._store_with_unlisted(schedule, _without_unlisted(self._row_to_list_in(schedule)), times)
 
     def _row_to_list_in(self, schedule: ScheduleId) -> Owed:
         owed = self.by_id.setdefault(schedule, Owed())

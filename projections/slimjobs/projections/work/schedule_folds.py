@@ -77,15 +77,19 @@ def note_skip(state: State, event: schedules.ScheduleSkipped) -> list[Unmet]:
     if event.detail == schedules.RESTORE_DETAIL:
         # The schedule may have fired at these times after the backup was written. Only a person can find that out.
         if catch_up.counts_every_time(state, event.schedule):
-            state.owed.add_unlisted(event.schedule, Unlisted(event.first, event.last, event.count))
+            _count_unmet(state, event.schedule, Unlisted(event.first, event.last, event.count))
         return []
     if event.count > 2 and catch_up.keeps_list(state, event.schedule):
-        state.owed.add_unlisted(event.schedule, Unlisted(event.first, event.last, event.count - 2))
+        _count_unmet(state, event.schedule, Unlisted(event.first, event.last, event.count - 2))
     for instant in sorted({event.first, event.last}):  # `put_unmet` would not keep the times between them
         mark_unmet(state, event.schedule, Unmet(instant, Cause[event.reason.name]))
     if event.reason is not schedules.SkipReason.OVERLAP:
         note_incident(state, state.schedules.by_id[event.schedule], event.first, event.last)
     return []
+
+
+def _count_unmet(state: State, schedule_id: ScheduleId, times: Unlisted) -> None:
+    notify_of_listed_times(state, schedule_id, catch_up.count_unmet(state, schedule_id, times))
 
 
 def _list_skipped_times(state: State, event: schedules.ScheduleSkipped) -> list[Unmet]:
@@ -98,7 +102,7 @@ def _list_skipped_times(state: State, event: schedules.ScheduleSkipped) -> list[
     listed = event.instants[1:] if not_named else event.instants
     cause = Cause[event.reason.name]
     if not_named:
-        state.owed.add_unlisted(event.schedule, Unlisted(event.first, event.instants[0], not_named + 1))
+        given_up += catch_up.count_unmet(state, event.schedule, Unlisted(event.first, event.instants[0], not_named + 1))
     given_up += catch_up.list_unmet(state, event.schedule, [Unmet(each, cause) for each in listed])
     if event.waiting:
         state.owed.start_waiting(event.schedule, event.instants[-event.waiting])

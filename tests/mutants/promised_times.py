@@ -48,7 +48,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "command-waits-again-for-each-request",
-        "deploy/cli/patience.py",
+        "deploy/cli/retry_policy.py",
         "self._waits_for_outages = False",
         "pass",
         ("deploy/cli/test_hiccups.py::test_command_gives_up_after_30_seconds_in_all",),

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import select
 import shlex
 import socket
 from contextlib import contextmanager
@@ -107,12 +108,12 @@ def test_frozen_first_url_gets_only_probes(service, monkeypatch, line):
     monkeypatch.setattr("slimjobs.deploy.cli.client.PROBE_SECONDS", 0.5)
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         command(f"http://127.0.0.1:{frozen.getsockname()[1]},{service.url}", line.format(failed=service.failed))
-        frozen.setblocking(False)
         received = []
-        with pytest.raises(BlockingIOError):  # noqa: PT012
-            while True:
-                with frozen.accept()[0] as connection:
-                    received.append(connection.recv(100).split()[1])
+        waiting = select.poll()
+        waiting.register(frozen, select.POLLIN)
+        while waiting.poll(0):
+            with frozen.accept()[0] as connection:
+                received.append(connection.recv(100).split()[1])
     assert set(received) == {b"/health"}
 
 

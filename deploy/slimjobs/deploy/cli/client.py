@@ -19,7 +19,7 @@ from slimjobs.client.transport import ClientResponse, JsonObject, OnHeaders
 from slimjobs.deploy.cli.connectors import CONNECT_SECONDS, InstalledConnector, LocalConnector
 from slimjobs.deploy.cli.installed.endpoint import ADMINISTRATOR, read_endpoint
 from slimjobs.deploy.cli.installed.installation import InstalledService, find_installation
-from slimjobs.deploy.cli.patience import CommandPatience
+from slimjobs.deploy.cli.retry_policy import CommandRetryPolicy
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 
@@ -46,7 +46,7 @@ def connect(
     generate_keys: bool = False,
     waits_for_outages: bool = True,
 ) -> CommandClient:
-    """A client that repeats requests as `CommandPatience` allows.
+    """A client that repeats requests as `CommandRetryPolicy` allows.
 
     A command with `generate_keys` must also use `advising_repetition`. A caller that has its own loop for outages
     switches `waits_for_outages` off.
@@ -74,7 +74,7 @@ def connect(
         if error.subject == "url" and url and url == os.environ.get(URL_VARIABLE):
             raise client.InvalidArgument(URL_VARIABLE, error.reason) from None
         raise
-    service.transport.retry_policy = CommandPatience(waits_for_outages=waits_for_outages)
+    service.transport.retry_policy = CommandRetryPolicy(waits_for_outages=waits_for_outages)
     service.transport.probe_seconds = PROBE_SECONDS
     return service
 

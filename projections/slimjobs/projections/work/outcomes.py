@@ -232,7 +232,7 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         earlier = self.failures_by_name or tuple(self.open_failures())  # one may be from before `NAMES_LEVEL`
         self.add(outcome)
         if outcome.has_failed:
-            others = (each for each in earlier if not _stands_for(outcome, each))
+            others = (each for each in earlier if not _replaces(outcome, each))
             self.failures_by_name = (*others, replace(outcome, warning=""))[-NAMES_KEPT:]
         elif self._last_failure() is None:
             self.failures_by_name = ()
@@ -284,7 +284,7 @@ class JobOutcomes(msgspec.Struct, array_like=True, gc=False):
         self.failures_by_name = tuple(map(change, self.failures_by_name))
 
 
-def _stands_for(new: Outcome, old: Outcome) -> bool:
+def _replaces(new: Outcome, old: Outcome) -> bool:
     """Whether a failure replaces an earlier one of its name. A try may be withdrawn, so it replaces no final one."""
     return new.job == old.job and (new.requeued_as is None or old.requeued_as is not None)
 

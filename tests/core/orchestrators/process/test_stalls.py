@@ -25,6 +25,7 @@ def stall_across_the_exit(held, pid):
     while alive(pid) or not is_sleeping(keeper):
         assert time.monotonic() < deadline
         time.sleep(0.01)
+    # These sleeps are the stall itself. They put the returned time well after the exit, and before the runner reads it.
     time.sleep(STALL_SECONDS)
     cancelled_at_ms = wall_clock_ms()
     time.sleep(STALL_SECONDS)

@@ -31,7 +31,7 @@ from slimjobs.core.audit.archive.selection import BATCH_RUNS, RunSelection, with
 from slimjobs.core.node.history.queries.after_failure import (
     AfterFailure,
     after_failures,
-    names_run,
+    is_run_dismissal,
     owes_its_time,
     unresolved_at_dismissal,
     with_first_dismissals,
@@ -110,7 +110,7 @@ class FailureStore:
             return
         with self._reading():
             failures = with_first_dismissals(self._tables, ALL_ROWS, dismissed)
-        failures = [each for each in failures if not names_run(each.dismissal)]
+        failures = [each for each in failures if not is_run_dismissal(each.dismissal)]
         candidates = self._unresolved(failures)
         self._add(set(self._items_of([row for row, _ in candidates if row.is_group])))
         self._add_newer_triggers(candidates)

@@ -212,7 +212,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     A failed run has `SucceededRetry`, `MadeUpBy`, `SettledBy` and `Dismissal`, each null if none was found. If one may
     have been missed, `NotChecked` says why. `DismissedWhileOpen` is true if the dismissal was of this run, or the
     failure was still a fault. It is also true if the failure was unresolved, and either under 24 hours old or dismissed
-    with its schedule. It is null without a dismissal, or if that cannot be told.
+    with its schedule. It is null without a dismissal, or if the answer is unknown.
     """
 
     path: str

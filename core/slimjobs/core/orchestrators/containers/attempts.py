@@ -146,7 +146,7 @@ class ContainerAttempt:
                         nursery.start_soon(self._follow_events, stops)
                 exit = await self._wait(found)
                 with trio.move_on_after(SIGNAL_RESPONSE_SECONDS):
-                    await self._signalling.acquire()  # for good: no further signal is needed
+                    await self._signalling.acquire()  # never released, since no further signal is needed
                 nursery.cancel_scope.cancel()
             if exit.succeeded and not (spec.finishes_on_stop or self.interrupted):
                 exit = await stops.judge(exit, was_watched=self._is_watched)

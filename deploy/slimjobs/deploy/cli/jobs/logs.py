@@ -14,10 +14,10 @@ from slimjobs.client.blocking.watch import RunWatch, history_output_path, run_pa
 from slimjobs.client.errors import UNAVAILABLE
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, run_argument
 from slimjobs.deploy.cli.client import Row, connect
-from slimjobs.deploy.cli.patience import optional_reads
 from slimjobs.deploy.cli.printing.job_output import write_output
 from slimjobs.deploy.cli.printing.run_text import report_status
 from slimjobs.deploy.cli.reports.likely_commands import suggesting_ids
+from slimjobs.deploy.cli.retry_policy import optional_reads
 from slimjobs.deploy.cli.sources.candidates import EXPIRED_RUN
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource, OutputNotFound

@@ -9,13 +9,13 @@ import click
 from slimjobs.client import Client, ClientError, JobRun
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, json_option
 from slimjobs.deploy.cli.client import Row, print_warning
-from slimjobs.deploy.cli.patience import optional_reads
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal, status_text
 from slimjobs.deploy.cli.printing.tables import print_line
 from slimjobs.deploy.cli.reports.after_failure import doubts_about, followed_lines, what_followed
 from slimjobs.deploy.cli.reports.failures import last_lines
 from slimjobs.deploy.cli.reports.overrides import override_lines
 from slimjobs.deploy.cli.reports.run_detail import print_run
+from slimjobs.deploy.cli.retry_policy import optional_reads
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource
 from slimjobs.deploy.cli.sources.latest_run import run_or_latest

@@ -15,7 +15,6 @@ from slimjobs.client import AttentionItem, Client, ClientError, RequestInvalid, 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import Row, connect, default_installation, read_json, sign_in_advice
-from slimjobs.deploy.cli.patience import optional_reads
 from slimjobs.deploy.cli.printing.attention_text import failing_text, fold, make_up_text, size_notes, with_size
 from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, with_local_times
@@ -29,6 +28,7 @@ from slimjobs.deploy.cli.reports.unstarted_runs import (
     unstarted_among,
     unstarted_lines,
 )
+from slimjobs.deploy.cli.retry_policy import optional_reads
 from slimjobs.deploy.cli.sources.older_attention import derive_attention
 from slimjobs.deploy.cli.sources.remote_history import RemoteHistory
 from slimjobs.deploy.cli.sources.service_status import read_jobs

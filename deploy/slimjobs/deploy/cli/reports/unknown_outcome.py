@@ -21,8 +21,8 @@ from slimjobs.client.blocking.base import MAX_KEYED_RETRY_SECONDS, SHORT_LIVED_K
 from slimjobs.deploy.cli.arguments.command_line import can_repeat_command, shell_command
 from slimjobs.deploy.cli.arguments.options import TimeParameter
 from slimjobs.deploy.cli.client import command_error
-from slimjobs.deploy.cli.patience import patience_of
 from slimjobs.deploy.cli.printing.tables import local_time
+from slimjobs.deploy.cli.retry_policy import retry_policy_of
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.utc import utc_offset_millis
 
@@ -44,7 +44,7 @@ def advising_repetition(client: Client, **changes: object) -> Iterator[None]:
             lines.append(f"  a later try was refused: {error.__cause__}")
         raise CommandError(ExitCode.FAILED, *lines, *_advice(error, changes, began)) from error
     except KeyboardInterrupt:
-        last = patience_of(client).last_error
+        last = retry_policy_of(client).last_error
         if last is None or not _may_have_created(last):
             raise
         raise CommandError(ExitCode.INTERRUPTED, str(last), *_advice(last, changes, began)) from None

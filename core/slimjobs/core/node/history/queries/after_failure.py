@@ -168,7 +168,7 @@ def _dismissed_while_open(
     tables: Tables, scope: Scope, dismissed: Sequence[DismissedFailure], owed: Mapping[int, OwedTime], losses: _Losses
 ) -> dict[int, bool | None]:
     """The answer for the `seq` of each failure. None if a run that would make it false may be lost or hidden."""
-    answers: dict[int, bool | None] = {row.seq: True for row, dismissal in dismissed if names_run(dismissal)}
+    answers: dict[int, bool | None] = {each.row.seq: True for each in dismissed if is_run_dismissal(each.dismissal)}
     others = [each for each in dismissed if each.row.seq not in answers]
     still_owed = {row.seq for row, dismissal in others if row.seq in owed and owed[row.seq].until == dismissal.seq}
     not_owed = [each for each in others if each.row.seq not in still_owed]
@@ -184,7 +184,7 @@ def _dismissed_while_open(
     return answers
 
 
-def names_run(dismissal: StoredChange) -> bool:
+def is_run_dismissal(dismissal: StoredChange) -> bool:
     return isinstance(dismissal.after, RunDismissed)
 
 

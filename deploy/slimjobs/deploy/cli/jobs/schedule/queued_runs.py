@@ -12,7 +12,7 @@ from typing import Final
 
 from slimjobs.client import Client, ClientError, RunRef
 from slimjobs.deploy.cli.client import print_warning
-from slimjobs.deploy.cli.patience import optional_reads
+from slimjobs.deploy.cli.retry_policy import optional_reads
 
 MAX_NAMED_RUNS: Final = 5
 """More runs of one schedule get one command with a filter, instead of a line each."""

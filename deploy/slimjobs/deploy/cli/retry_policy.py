@@ -1,4 +1,4 @@
-"""Which failures a command waits out. It repeats only requests that the client would repeat, and fewer of them.
+"""Decides which failed requests a command repeats. It never repeats one that the client would not.
 
 A gateway responds with 503 for three seconds while the node restarts. `slimjobs run` sends its trigger again, and
 succeeds without a message, so cron sends no mail. But if the URL has the wrong port, the command fails at once.
@@ -16,7 +16,7 @@ from slimjobs.client.retry_policy import RetryPolicy
 from slimjobs.deploy.streams import STDERR
 
 
-class CommandPatience(RetryPolicy):
+class CommandRetryPolicy(RetryPolicy):
     """The policy of one command. Without `waits_for_outages`, it repeats only after a gateway's 429."""
 
     def __init__(self, *, waits_for_outages: bool) -> None:
@@ -33,7 +33,7 @@ class CommandPatience(RetryPolicy):
         if isinstance(error, RequestRefused):
             if error.problem.get("Count"):  # a bulk action is partly done, and a repetition would count only the rest
                 return False
-            if self.is_read_optional and _lacks_only_a_part(error):
+            if self.is_read_optional and _is_history_or_output_unavailable(error):
                 return False
         return self._waits_for_outages and self._has_connected
 
@@ -45,10 +45,10 @@ class CommandPatience(RetryPolicy):
         self._waits_for_outages = False
 
 
-def patience_of(client: Client) -> CommandPatience:
+def retry_policy_of(client: Client) -> CommandRetryPolicy:
     """The policy of a client from `connect`."""
     policy = client.transport.retry_policy
-    assert isinstance(policy, CommandPatience)
+    assert isinstance(policy, CommandRetryPolicy)
     return policy
 
 
@@ -58,14 +58,14 @@ def optional_reads(client: Client) -> Iterator[None]:
 
     A history may take minutes to be rebuilt. An election or a restart is still waited for.
     """
-    patience = patience_of(client)
-    patience.is_read_optional = True
+    policy = retry_policy_of(client)
+    policy.is_read_optional = True
     try:
         yield
     finally:
-        patience.is_read_optional = False
+        policy.is_read_optional = False
 
 
-def _lacks_only_a_part(refused: RequestRefused) -> bool:
+def _is_history_or_output_unavailable(refused: RequestRefused) -> bool:
     """Whether the service works, except for its history or a job's output. Their 503 has no problem type."""
     return refused.status == 503 and refused.kind == "about:blank"

@@ -105,6 +105,7 @@ class RunOperator:
         trigger = retry_trigger(sources, items, new, ADMINISTRATOR, in_bulk=skips.by_group)
         if isinstance(trigger, Trigger):
             self.checker.requested |= dict.fromkeys(new, is_guarded)
+            self._simulation.note_retries(trigger)
             yield from self._request(replace(trigger, selected_at=found.index if is_guarded else None))
 
     # Stopping and replacing -------------------------------------------------------------------------------------------

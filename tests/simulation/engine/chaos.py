@@ -51,6 +51,8 @@ class Chaos:
         self.timeout_seconds = TIMEOUT_SECONDS
         self.settling_seconds = 10
         self.triggered: list[tuple[str, RunId]] = []
+        self.scheduled_retries: dict[RunId, commands.RunRequest] = {}
+        """The runs of `triggered` that are for a scheduled time. A retry of one keeps its time, as the routes' do."""
         self.keys: dict[str, str] = {}
         self.load_ns = self.random.choice([20, 100, 400]) * MILLISECOND
         self.fault_interval_ns = self.random.choice([300, 1000, 3000]) * MILLISECOND
@@ -116,7 +118,10 @@ class Chaos:
         elif roll < 0.65 and job in DEFINITIONS:
             new = [run_of(len(self.triggered) + 1 + i) for i in range(self.random.choice([1, 1, 3]))]
             self.triggered += [(job, each) for each in new]
-            self.world.call(name, draw_retry(self.random, job, [run], new))
+            original = self.scheduled_retries.get(run, commands.RunRequest(run, job))
+            retry = draw_retry(self.random, job, [original], new)
+            self.note_retries(retry)
+            self.world.call(name, retry)
         elif roll < 0.9:
             wait_seconds = self.random.choice([0.0, 0.0, 0.0, 1.0, 5.0])
             self.world.query(name, ShowRun(job, run, True, wait_seconds), stale=self.random.random() < 0.2)
@@ -124,6 +129,9 @@ class Chaos:
             self.world.query(name, ListRuns(job, True), stale=self.random.random() < 0.2)
         else:
             self.world.query(name, ShowStatus(True) if self.random.random() < 0.5 else ShowCluster())
+
+    def note_retries(self, trigger: commands.Trigger) -> None:
+        self.scheduled_retries |= {each.run: each for each in trigger.runs if each.scheduled_at is not None}
 
     def _trigger(self) -> commands.Trigger:
         job = self.random.choice(list(DEFINITIONS))

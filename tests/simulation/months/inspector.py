@@ -192,7 +192,7 @@ class Inspector:
                 self.remedies["Closed", found[1]] += 1
 
     def _count_if_gone(self, job, entry, label):
-        if any((each.kind, each.remedy) == (entry.kind, entry.remedy) for each in self._faults(job)):
+        if any(_is_same(each, entry) for each in self._faults(job)):
             return "the entry stays"
         self.remedies[entry.kind, label] += 1
         return None
@@ -237,6 +237,13 @@ class Inspector:
         if run.succeeded and done <= wanted and (done or job.members):
             return None
         return f"its run is {run.status} and has done {done}, but missing was one of {wanted}"
+
+
+def _is_same(one, other):
+    """Each schedule has its own missing times, although the command for a period can be the same for several."""
+    if one.kind == "ScheduleSkipped" and one.subject != other.subject:
+        return False
+    return (one.kind, one.remedy) == (other.kind, other.remedy)
 
 
 def _described(entry):

@@ -7,10 +7,15 @@
 # `make bench` needs wrk and the git history; its section `nomad` also needs micromamba, root and iproute2,
 # `containers` what `make e2e` needs, and `processes-guest` what `make e2e-host` needs.
 #
+# Everyday targets:
 #   make demo             run three nodes and kill the leader
-#   make bench            measure the figures of docs/performance.md and docs/development/benchmarks.md   (ARGS="SECTION ...")
-#   make lint             check style, formatting, types and imports
 #   make test             run the linters and the fast tests   (ARGS="-n 0 --pdb tests/http" for a debugger)
+#   make lint             check style, formatting, types and imports
+#   make format           format the code
+#   make docs             build the manual as a site, with search: open build/docs/index.html
+#
+# Other targets:
+#   make bench            measure the figures of docs/performance.md and docs/development/benchmarks.md   (ARGS="SECTION ...")
 #   make test-slow        run the tests that are marked `slow`
 #   make test-newest      test the wheel on the newest Python, with the newest dependencies that it allows
 #   make test-future      run the tests that are marked `dated`, 20 years from now   (needs datefudge)
@@ -26,13 +31,11 @@
 #   make e2e-oldest       run the tests for any cluster against the oldest supported Kubernetes
 #   make e2e-kubelet      run them, the chart and the image with three real kubelets that fail, in namespaces of their own
 #   make e2e-host         test the systemd units, limits, reboots and power cuts in a Debian guest (built once, which takes minutes)
-#   make docs             build the manual as a site, with search: open build/docs/index.html
-#   make test-docs        build that site, and test it in a browser
+#   make test-docs        build the manual, and test it in a browser
 #   make screenshots      take the images of docs/reference/dashboard.md   (ARGS="--all DIRECTORY" for every view, width and theme)
 #   make image            build the container image   (ENGINE=podman or buildah, ARGS="--platform ...")
 #   make dist             build the wheels, the sdist and the chart into dist/, and run a job from each Python package
 #   make lint-workflow    check the GitHub workflow with actionlint
-#   make format           format the code
 #   make lock             update the lock files
 #   make clean            remove the virtual environment, builds and caches, but not ./data
 #
@@ -72,7 +75,7 @@ FIRST ?= 0
 	e2e-host release-check test-release linearizability memory-search docs test-docs dist lint-workflow format bench clean
 
 help:
-	@sed -n 's/^#   make/make/p' Makefile
+	@sed -n '/^# Everyday targets:/,/^$$/s/^# \{0,1\}//p' Makefile
 
 demo: $(VENV)/.installed
 	$(BIN)/slimjobs demo $(ARGS)

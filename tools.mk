@@ -13,6 +13,8 @@ LOCKED := $(INSTALL) $(BY_HASH)
 COMPILED := $(BIN)/python -m compileall -q -x /kubernetes/ $(VENV)/lib
 RESOLVE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 \
 	--fork-strategy fewest --generate-hashes --no-annotate --no-emit-index-url --no-header --upgrade
+# The installers are quiet, so each step that installs Python packages says what it does.
+SAY := printf '%s ...\n' >&2
 BROWSER_TESTS := tests/e2e/dashboard
 NPM_FLAGS := --loglevel=error --ignore-scripts --no-audit --no-fund
 
@@ -60,26 +62,32 @@ $(VENV)/.locked: requirements.lock
 			"PYTHON=... says where it is" >&2; \
 		exit 1; \
 	fi; \
-	echo "setting up $(VENV) with $$python ..." >&2; \
+	$(SAY) "creating $(VENV) with $$python"; \
 	$$python -m venv --clear $(VENV)
+	@$(SAY) "downloading and installing the libraries of requirements.lock"
 	@$(LOCKED) -r requirements.lock
+	@$(SAY) "compiling the libraries"
 	@$(COMPILED)
 	@touch $@
 
 $(VENV)/.installed: $(VENV)/.locked pyproject.toml
+	@$(SAY) "installing slimjobs"
 	@$(INSTALL) --no-index --no-build-isolation --editable .
 	@touch $@
 
 $(VENV)/.tools: $(VENV)/.installed requirements-dev.lock
+	@$(SAY) "installing the linters and test tools of requirements-dev.lock"
 	@$(LOCKED) -r requirements-dev.lock
 	@touch $@
 
 $(VENV)/.go: $(VENV)/.installed requirements-cluster.lock
+	@$(SAY) "installing the Go compiler of requirements-cluster.lock"
 	@$(LOCKED) -r requirements-cluster.lock
 	@touch $@
 
 # The site's generator has an environment of its own, so that it changes no version that the tests use.
 $(DOCS_VENV)/.installed: $(VENV)/.locked requirements-docs.lock
+	@$(SAY) "installing the site generator of requirements-docs.lock"
 	@$(BIN)/python -m venv --clear $(@D)
 	@$(@D)/bin/python -m $(PIP_INSTALL) $(BY_HASH) -r requirements-docs.lock
 	@touch $@

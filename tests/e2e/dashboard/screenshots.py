@@ -2,6 +2,8 @@
 
 With `--all DIRECTORY`, it takes every view and dialog at both widths and in both themes instead, to look at after a
 change of the page.
+
+The documentation's images use the font Inter, which Debian has in the package `fonts-inter`.
 """
 
 import argparse

@@ -192,7 +192,7 @@ def test_failure_within_a_band_is_on_top_and_opens_its_run(page, served):
 
 def test_skipped_and_coming_times_open_their_schedule(page, served):
     [schedule] = served.get("/job-schedules/exchange-rates")
-    for kind, name, shape in (("Skipped", "Skipped at 02:00:00", ".sign"), ("Coming", "Coming at 10:00:00", ".coming")):
+    for kind, name, shape in (("Skipped", "No run at 02:00:00", ".sign"), ("Coming", "Coming at 10:00:00", ".coming")):
         visit(page, served.url)
         mark = marks(page, "exchange-rates", kind).first
         expect(mark).to_have_accessible_name(name)

@@ -52,7 +52,7 @@ def test_failure_behind_a_success_stays_until_it_is_dismissed_with_a_reason(page
     header, lines = open_overview(page, served)
     expect(header).to_contain_text("No open faults")
     expect(lines).to_have_text([re.compile(rf"invoice birch failed .+ \(exit 1\) {ERROR}")])
-    expect(page.get_by_role("link", name="All unresolved failures")).to_have_count(0)
+    expect(page.get_by_role("link", name="All failures that are not retried")).to_have_count(0)
     press(lines, f"Dismiss {failed}")
     page.get_by_label("Reason").fill("sent by post")
     confirm(page, "Dismiss")
@@ -111,10 +111,10 @@ def test_noisy_job_hides_no_other_and_the_card_is_small_and_accessible(page, ser
     assert violations(page) == []
     confirm(page, "Close")
 
-    page.get_by_role("link", name="All unresolved failures").click()
+    page.get_by_role("link", name="All failures that are not retried").click()
     rows = card(page, "Results").locator("tbody tr")
     expect(rows).to_have_count(8)
-    page.get_by_role("link", name="Remove the filter: Unresolved failures").click()
+    page.get_by_role("link", name="Remove the filter: Failures that are not retried").click()
     expect(rows).to_have_count(9)
 
 

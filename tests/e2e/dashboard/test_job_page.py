@@ -112,6 +112,7 @@ def test_strip_has_each_due_time_and_follows_make_ups_and_retries(page, served, 
     fires = served.get(f"{path}/fires")["Fires"]
     show("/nightly")
     signs = expect_strip(page, kinds)
+    expect(card(page, "Schedules").locator(".legend li")).to_have_text(["Succeeded", "Failed", "No run", "Done late"])
     shapes = signs.evaluate_all("(all) => all.map((each) => each.querySelector('path').getAttribute('d'))")
     assert len(set(shapes)) == len(set(kinds))
     signs.nth(kinds.index("Late")).hover()

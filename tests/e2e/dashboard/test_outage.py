@@ -62,13 +62,14 @@ def test_first_screen_says_when_the_service_was_down_and_what_did_not_run(page, 
     expect(lines(page).first).to_contain_text("The service was down at least from 02:00:00 to 05:02:00")
     expect(lines(page).first).to_contain_text("poll-orders (18)")
     expect(card(page, "Jobs").locator("a.job")).to_contain_text(["db-dump", "renew-certificates", "clean-sessions"])
-    expect(state_of(page, "db-dump")).to_have_text("Skipped 5 h agothe run for 02:30:00 is missing")
+    expect(state_of(page, "db-dump")).to_have_text("Missing 5 h agothe run for 02:30:00 is missing")
     expect(state_of(page, "db-dump").locator(".status")).to_have_class("status bad")
+    expect(state_of(page, "db-dump").locator(".status")).to_have_attribute("data-tip", "No run at 02:30:00")
     expect(state_of(page, "update-search-index")).to_be_in_viewport()
-    assert skip_marks(page, "poll-orders") == ["18 skipped times from 02:00:00 to 04:50:00"]
-    assert skip_marks(page, "db-dump") == ["Skipped at 02:30:00"]
-    assert skip_marks(page, "sales-report") == ["Skipped at 03:00:00, made up"]
-    expect(card(page, "Jobs").locator(".legend")).to_contain_text("Skipped, made up")
+    assert skip_marks(page, "poll-orders") == ["No run for 18 due times from 02:00:00 to 04:50:00"]
+    assert skip_marks(page, "db-dump") == ["No run at 02:30:00"]
+    assert skip_marks(page, "sales-report") == ["No run at 03:00:00, made up"]
+    expect(card(page, "Jobs").locator(".legend li")).to_contain_text(["No run", "Made up"])
     assert_accessible(page)
 
 
@@ -88,13 +89,14 @@ def test_job_that_catches_up_is_not_green_while_days_are_missing(page):
         visit_at_its_time(page, simulation)
         expect(card(page, "Jobs").locator("a.job")).to_have_text(["report", "backup"])
         expect(state_of(page, "report")).to_have_text("Missing 1 d ago3 times are missing")
+        expect(state_of(page, "report").locator(".status")).to_have_attribute("data-tip", re.compile("^No success for"))
         expect(lines(page).first).to_contain_text("3 times since 2030-01-07 are missing; to make up what is missing: ")
         command = "slimjobs schedule run --from 2030-01-07 --to 2030-01-08 report"
         expect(card(page, "Needs attention").locator("code", has_text="slimjobs")).to_have_text([command])
         assert_accessible(page)
 
         visit_at_its_time(page, simulation, "#/report")
-        expect(fact(card(page, "Definition"), "Catches up")).to_contain_text("within 7 d")
+        expect(fact(card(page, "Definition"), "Makes up")).to_contain_text("within 7 d")
 
 
 def test_command_of_several_skipped_schedules_is_shown_once(page):
@@ -134,7 +136,9 @@ def test_dismissal_of_a_schedule_counts_its_waiting_times_and_spares_the_others(
         expect(page.get_by_label("What to dismiss")).to_have_value(re.compile("^job-schedules/report/"))
         assert_accessible(page)
         confirm(page, "Dismiss")
-        expect(page.locator(".toast")).to_contain_text("are dismissed. 4 waiting times will not be made up.")
+        expect(page.locator(".toast")).to_contain_text(
+            "are dismissed. Given up: 4 due times that the service was going to make up."
+        )
         expect(faults).to_have_count(1)
         expect(state_of(page, "report")).to_contain_text("5 times are being made up")
 

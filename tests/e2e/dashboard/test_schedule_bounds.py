@@ -65,9 +65,11 @@ def test_passed_over_time_is_explained_and_can_be_made_up(page, served, client):
     client.set_schedule("moved", "acme", "0 9 * * *")
     client.set_schedule("moved", "acme", "0 8 * * *", not_after="2030-12-31")
     visit(page, f"{served.url}/#events")
-    expect(page.get_by_text(re.compile("through 2030-12-31. Its time at .* was passed over"))).to_be_visible()
+    expect(
+        page.get_by_text(re.compile("through 2030-12-31. Its time at .* has no run, because the edit"))
+    ).to_be_visible()
     visit(page, f"{served.url}/#/moved/schedules/acme")
-    expect(card(page, "Past runs")).to_contain_text("Skipped because an edit moved it into the past")
+    expect(card(page, "Past runs")).to_contain_text("No run because an edit moved it into the past")
     card(page, "Past runs").get_by_role("button", name="Make up").click()
     expect(page.get_by_text("Triggered moved")).to_be_visible()
     assert client.get_schedule("moved", "acme").passed_over is None

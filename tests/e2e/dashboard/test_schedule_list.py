@@ -103,7 +103,7 @@ def test_failing_schedule_comes_first_and_leads_to_its_run(page, served):
     run = served.get("/job-schedules/backup/broken")["LastOutcome"]["Id"]
     expect(page.get_by_role("heading", level=1)).to_contain_text(run)
     visit(page, f"{served.url}/#schedules")
-    page.get_by_label("Show").select_option("Needing a run")
+    page.get_by_label("Show").select_option("With missing times")
     expect(page.locator("td.alias")).to_have_text(["broken"])
 
 
@@ -117,9 +117,9 @@ def test_owed_times_are_counted_with_the_command_that_makes_them_up(page, served
     keep_signed_in(page, TOKEN)
     visit(page, f"{served.url}/#schedules?job=report&owing=true")
     [command] = {each["MakeUpCommand"] for each in served.get("/attention") if each["Job"] == "report"} - {None}
-    expect(page.locator(".notice")).to_contain_text("report: 9,000 schedules need a run")
+    expect(page.locator(".notice")).to_contain_text("report: 9,000 schedules have missing times")
     expect(page.locator(".notice code")).to_have_text(command)
-    expect(row(page, "customer-10")).to_contain_text(re.compile("Skipped.*Needs a run"))
+    expect(row(page, "customer-10")).to_contain_text(re.compile("No run.*Missing"))
     press(page, "Next")
     expect(page.locator("td.alias").first).to_have_text("customer-50")
 

@@ -259,12 +259,12 @@ def test_gap_in_the_history_is_named_where_a_view_reaches_into_it(page, served):
         route.fulfill(response=response, headers={**response.headers, **headers})
 
     page.route(re.compile(r"/(runs|stats|changes|jobs/at|jobs/overview)\?"), add_gaps)
-    notice = page.locator(".notice", has_text="missing from the history")
+    notice = page.locator(".notice", has_text="not in the history")
     for view in ("/", "/recent", "runs", "changes", f"at?time={start - 1}"):
         visit(page, f"{served.url}/#{view}")
         expect(notice).to_have_text(re.compile(r"^[\w ]+ between [^,]*:30:00 UTC\+5:30 and [^,]*$"))
     visit(page, f"{served.url}/#runs?from=1&to={start}")
-    expect(notice).to_have_text("Runs that ended before Thu 1970-01-01 06:30:00 UTC+5:30 are missing from the history.")
+    expect(notice).to_have_text("Runs that ended before Thu 1970-01-01 06:30:00 UTC+5:30 are not in the history.")
     for view in ("/?period=1h", f"runs?from={end}", f"changes?to={start}", f"at?time={end}"):
         visit(page, f"{served.url}/#{view}")
         expect(notice).to_have_count(0)
@@ -275,10 +275,10 @@ def test_overdue_job_says_when_it_last_succeeded(page, tmp_path):
     with node(tmp_path, {"nightly": {**SUCCEEDS, "ExpectSuccessSeconds": 1}}) as own:
         own.until_status("nightly", own.trigger("nightly"), "Succeeded")
         visit(page, f"{own.url}/#/nightly")
-        expect(page.locator(".page-header")).to_contain_text("Overdue")
+        expect(page.locator(".page-header")).to_contain_text("Late")
         expect(page.locator(".notice")).to_have_text(re.compile(r"^A success was expected by .* The last one was at "))
-        expect(page.get_by_text("Job overdue").first).to_be_visible()
+        expect(page.get_by_text("Job late").first).to_be_visible()
         visit(page, f"{own.url}/#/")
-        expect(card(page, "Needs attention").get_by_role("listitem")).to_contain_text("nightly is overdue. A success")
+        expect(card(page, "Needs attention").get_by_role("listitem")).to_contain_text("nightly is late. A success")
         expect(card(page, "Needs attention").get_by_role("link")).to_have_attribute("href", "#/nightly")
         page.goto("about:blank")

@@ -103,7 +103,7 @@ def test_job_shows_definition_charts_and_changes(page, shown):
 
 def test_schedule_shows_instants_and_ledger(page, shown, failing_requests):
     visit(page, shown.views()["scheduled-job"])
-    expect(card(page, "Schedules")).to_contain_text("Last 20 due times: 19 succeeded, 1 skipped")
+    expect(card(page, "Schedules")).to_contain_text("Last 20 due times: 19 succeeded, 1 with no run")
     page.get_by_role("link", name="Every hour (UTC)").first.click()
     expect(card(page, "Next runs").get_by_role("listitem").first).to_contain_text(":30:00 UTC+5:30")
     listed = row(card(page, "Past runs"), "On time").first.get_by_role("link")
@@ -123,7 +123,7 @@ def test_skipped_instant_is_made_up(page, shown):
     [skipped] = [
         fire for fire in shown.node.get(f"/job-schedules/backup/{shown.schedule}/fires")["Fires"] if not fire["Id"]
     ]
-    row(page, "Skipped").get_by_role("button", name="Make up").click()
+    row(page, "No run").get_by_role("button", name="Make up").click()
     expect(row(page, "Made up")).to_contain_text(local(skipped["Instant"], "%H:%M:%S"))
     expect(row(page, "Made up")).to_contain_text("Succeeded")
     expect(page.get_by_role("button", name="Make up")).to_have_count(0)

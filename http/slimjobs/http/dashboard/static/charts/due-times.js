@@ -27,6 +27,12 @@ const SIGNS = {
 
 /** @typedef {keyof typeof SIGNS} Kind */
 
+/** @type {Partial<Record<Kind, string>>} */
+const LABELS = { Skipped: "No run", Late: "Done late" };
+
+/** @param {Kind} kind */
+const labelOf = (kind) => LABELS[kind] ?? kind;
+
 /**
  * A due time counts as late only if its run has succeeded, so that lateness never hides a failure.
  *
@@ -46,7 +52,7 @@ function kindOf({ Id: id, Outcome: outcome, run }) {
 function tipOf({ Instant: first, Until: last, Count: times, Outcome: outcome, run, tries = 1, ...fire }) {
   const due = times > 1 ? `One of ${count(times, "time")} from ${shortTime(first)} to ${shortTime(last)}` : "";
   const parts = [
-    fire.Id ? (run ? statusOf(run) : "Outcome unknown") : `Skipped because ${reasonText(fire.Reason)}`,
+    fire.Id ? (run ? statusOf(run) : "Outcome unknown") : `No run because ${reasonText(fire.Reason)}`,
     tries > 1 && `try ${tries}`,
     run?.Retried && "repeated by a later run",
     outcome === "Late" && `triggered ${duration(fire.LateMilliseconds)} late`,
@@ -90,9 +96,10 @@ export function dueTimesStrip({ Name: job, Id: id }, fires) {
     const href = fire.Id ? runUrl(job, fire.run?.Id ?? fire.Id) : scheduleUrl(job, id);
     return markLink(fire.Instant, href, tipOf(fire), sign(kindOf(fire), x));
   });
-  const counts = kindsIn(fires).map(
-    (kind) => `${fires.filter((fire) => kindOf(fire) === kind).length} ${kind.toLowerCase()}`,
-  );
+  const counts = kindsIn(fires).map((kind) => {
+    const words = kind === "Skipped" ? "with no run" : labelOf(kind).toLowerCase();
+    return `${fires.filter((fire) => kindOf(fire) === kind).length} ${words}`;
+  });
   const width = (DUE_TIMES_SHOWN - 1) * PITCH + SIGN_SIZE;
   return h(
     "span",
@@ -112,7 +119,8 @@ export const dueTimesLegend = (fires) =>
   h(
     "ul",
     { class: "legend signs" },
-    kindsIn(fires).map((kind) =>
-      h("li", null, svg("svg", { width: SIGN_SIZE, height: SIGN_SIZE, "aria-hidden": "true" }, sign(kind, 0)), kind),
-    ),
+    kindsIn(fires).map((kind) => {
+      const sample = svg("svg", { width: SIGN_SIZE, height: SIGN_SIZE, "aria-hidden": "true" }, sign(kind, 0));
+      return h("li", null, sample, labelOf(kind));
+    }),
   );

@@ -46,7 +46,7 @@ const KINDS = {
   Coming: { tone: "neutral", noun: "coming time" },
   Succeeded: { tone: "good", noun: "successful run" },
   Cancelled: { tone: "neutral", noun: "cancelled run", sign: "Cancelled" },
-  Skipped: { tone: "neutral", noun: "skipped time", sign: "Skipped" },
+  Skipped: { tone: "neutral", noun: "due time", sign: "Skipped" },
   Running: { tone: "busy", noun: "active run", sign: "Unfinished" },
   Failed: { tone: "bad", noun: "failed run", sign: "Failed" },
 };
@@ -70,9 +70,10 @@ function madeUpText(mark) {
 function describe(mark) {
   const start = shortTime(mark.From);
   const period = `from ${start} to ${shortTime(mark.To)}`;
-  if (!mark.Id) return `${count(mark.Count, KINDS[mark.Kind].noun)} ${period}${madeUpText(mark)}`;
+  const lead = mark.Kind === "Skipped" ? "No run for " : "";
+  if (!mark.Id) return `${lead}${count(mark.Count, KINDS[mark.Kind].noun)} ${period}${madeUpText(mark)}`;
   if (mark.Kind === "Coming") return `Coming at ${start}`;
-  if (mark.Kind === "Skipped") return `Skipped at ${start}${madeUpText(mark)}`;
+  if (mark.Kind === "Skipped") return `No run at ${start}${madeUpText(mark)}`;
   if (mark.Kind === "Running") return `${mark.isUnstarted ? "Not started" : "Running"} since ${start}`;
   return `${mark.Kind} after ${duration(mark.To - mark.From)}, started at ${start}${mark.isDismissed ? ", dismissed" : ""}`;
 }
@@ -219,8 +220,8 @@ const LEGEND = [
   ["Failed", "Failed", (mark) => mark.Kind === "Failed" && !mark.isDismissed],
   ["Dismissed", "Cancelled", (mark) => mark.isDismissed],
   ["Cancelled", "Cancelled", (mark) => mark.Kind === "Cancelled"],
-  ["Skipped", "Skipped", (mark) => mark.Kind === "Skipped" && !isMadeUp(mark)],
-  ["Skipped, made up", "MadeUp", isMadeUp],
+  ["No run", "Skipped", (mark) => mark.Kind === "Skipped" && !isMadeUp(mark)],
+  ["Made up", "MadeUp", isMadeUp],
   ["Running", "Running", (mark) => mark.Kind === "Running" && !mark.isUnstarted],
   ["Not started", "Unstarted", (mark) => mark.isUnstarted],
   ["Coming up", "Coming", (mark) => mark.Kind === "Coming"],

@@ -42,7 +42,9 @@ async function dismiss(target, reason) {
   const intended = answer?.Intended ?? [];
   const marked = intended.map(({ Text }) => [" Marked as intended: ", withLocalTimes(Text), "."]);
   const rest = marked.length > MAX_NAMED_NOTICES && " Further notices are marked too.";
-  const dropped = answer?.DroppedTimes > 0 && ` ${count(answer.DroppedTimes, "waiting time")} will not be made up.`;
+  const dropped =
+    answer?.DroppedTimes > 0 &&
+    ` Given up: ${count(answer.DroppedTimes, "due time")} that the service was going to make up.`;
   return [target.done, dropped, marked.slice(0, MAX_NAMED_NOTICES), rest];
 }
 

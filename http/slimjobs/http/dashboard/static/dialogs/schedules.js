@@ -17,7 +17,7 @@ import { timesFields } from "./schedule-times.js";
 
 const POLICIES = [
   ["Allow", "Start another run"],
-  ["Forbid", "Skip the new run"],
+  ["Forbid", "Start no new run"],
   ["Replace", "Replace that run"],
 ];
 
@@ -71,7 +71,7 @@ function openRunNow(schedule) {
   openDialog(
     { title: `Run ${subjectOf(schedule)} now?`, action: "Run now", submit: () => triggerRun(schedule) },
     h("p", null, "This starts an extra run", ownInput && [" with ", ownInput], ". It belongs to no scheduled time."),
-    h("p", null, "If it succeeds, earlier missing times no longer count, unless the job has CatchUpSeconds."),
+    h("p", null, "If it succeeds, earlier missing times count as done, unless the job has CatchUpSeconds."),
     h("p", null, `The schedule stays as it is: ${describeSchedule(schedule)}.`),
   );
 }

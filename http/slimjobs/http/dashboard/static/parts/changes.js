@@ -12,7 +12,7 @@ const MAX_OPEN_CHARACTERS = 400;
 const VARIABLE_VALUE = /(^Environments|\.env)\..*\.value$/s;
 const TIME_FIELDS = ["Until", "NoSuccessSince", "OverdueSince"];
 const SUMMARIES = {
-  Overdue: "Job overdue",
+  Overdue: "Job late",
   Recovered: "Job recovered",
   Dismissed: "Faults dismissed",
   ScheduleDismissed: "Schedule dismissed",

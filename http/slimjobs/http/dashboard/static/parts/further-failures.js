@@ -69,7 +69,7 @@ export async function loadFurtherFailures(ofFaults, areAllKnown) {
 
 /** @param {FurtherFailures} failures */
 export const allFailuresLink = ({ hasMore, from }) =>
-  hasMore && link(runsUrl({ unresolved: "all", from }), "All unresolved failures");
+  hasMore && link(runsUrl({ unresolved: "all", from }), "All failures that are not retried");
 
 /** @type {(text: string, label: string, click: () => unknown) => HTMLElement} */
 const smallButton = (text, label, click) => button(text, click, /** @type {object} */ ({ kind: "small", label }));

@@ -18,5 +18,5 @@ export function gapNotice(gaps, { from, to }, missing = "Runs that ended") {
     .slice(-MAX_NAMED)
     .map((gap) => (gap.from ? `between ${fullTime(gap.from)} and ${fullTime(gap.to)}` : `before ${fullTime(gap.to)}`));
   const text = joined([...periods, touched.length > MAX_NAMED && "in earlier periods"], ", or ");
-  return notice("gaps", "waiting", `${missing} `, text, " are missing from the history.");
+  return notice("gaps", "waiting", `${missing} `, text, " are not in the history.");
 }

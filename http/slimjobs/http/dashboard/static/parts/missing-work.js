@@ -16,12 +16,14 @@ import { ago, link, quiet, status } from "./widgets.js";
  */
 
 /**
- * "Skipped 6 h ago", which leads to the schedule.
+ * "Missing 6 h ago", which leads to the schedule. Its tooltip has the reason.
  *
  * @param {Missing} missing
  */
 export function missingOutcome(missing) {
-  const word = status(missing.Skipped ? "Skipped" : "Missing", missing.InProgress ? "waiting" : "bad");
+  const word = status("Missing", missing.InProgress ? "waiting" : "bad");
+  const reason = missing.Skipped ? "No run at" : "No success for";
+  word.setAttribute("data-tip", `${reason} ${shortTime(missing.ScheduledTimestamp)}`);
   return [link(scheduleUrl(missing.Job, missing.Schedule), word), " ", quiet(ago(missing.ScheduledTimestamp))];
 }
 

@@ -105,8 +105,8 @@ function failing(entry) {
 }
 
 function overdue(entry) {
-  const text = [jobLink(entry.Job), " is overdue. A success was expected by ", time(entry.Timestamp), "."];
-  const advice = makeUp(entry) && [" Several schedules need a run. ", makeUp(entry)];
+  const text = [jobLink(entry.Job), " is late. A success was expected by ", time(entry.Timestamp), "."];
+  const advice = makeUp(entry) && [" Several schedules have missing times. ", makeUp(entry)];
   return item(`overdue ${entry.Job}`, "bad", [text, missingTimes(entry), advice], opensAffected(entry));
 }
 
@@ -176,7 +176,7 @@ function plain(entry) {
     Nodes.length > 0 && ` (reported by ${Nodes.join(", ")})`,
     remedy.text && ["; ", remedy.text],
     isMany && `. ${number(SimilarCount)} schedules are affected`,
-    makeUp(entry) && [isMany ? ". " : ". Several schedules need a run. ", makeUp(entry)],
+    makeUp(entry) && [isMany ? ". " : ". Several schedules have missing times. ", makeUp(entry)],
   ];
   const controls = [opensAffected(entry), plainControl(entry, remedy), dismissal(entry)];
   const tone = Severity === "Fault" && Kind !== "HarmlessProblem" ? "bad" : "waiting";

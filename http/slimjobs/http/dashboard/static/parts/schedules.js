@@ -30,7 +30,7 @@ import {
   time,
 } from "./widgets.js";
 
-const OUTCOMES = { Fired: "On time", MadeUp: "Made up" };
+const OUTCOMES = { Fired: "On time", Late: "Triggered late", Skipped: "No run", MadeUp: "Made up" };
 
 /** Where a schedule comes from. */
 export const sourceName = ({ Source: source }) => (source === "Api" ? "API" : source);
@@ -49,12 +49,12 @@ export async function withDueTimes(schedules) {
 }
 
 const owedBadge = ({ OwedSince: since }) =>
-  since >= 0 && h("span", { "data-tip": `Since ${fullTime(since)}` }, badge("Needs a run", "bad"));
+  since >= 0 && h("span", { "data-tip": `Since ${fullTime(since)}` }, badge("Missing", "bad"));
 
 /** How its last time went, with a link to that run. If the viewer gets no outcome, only when it last fired. */
 function lastOutcome({ Name: job, Id: id, LastOutcome: last, LastExecutionTimestamp: firedAt }) {
   if (!last) return [time(firedAt)];
-  const word = status(last.Status, last.Status === "Unfinished" ? "busy" : undefined);
+  const word = status(OUTCOMES[last.Status] ?? last.Status, last.Status === "Unfinished" ? "busy" : undefined);
   return [link(last.Id ? runUrl(job, last.Id) : scheduleUrl(job, id), word), quiet(time(last.ScheduledTimestamp))];
 }
 
@@ -110,7 +110,7 @@ export async function loadInstants(schedule, nextCount) {
 }
 
 export const nextList = ({ schedule, next }) => [
-  schedule.Paused && next.length > 0 && note("These are skipped while it is paused."),
+  schedule.Paused && next.length > 0 && note("These get no run while it is paused."),
   schedule.NotAfter && !next.length ? note("None. The schedule has ended.") : instantList(next),
 ];
 

@@ -44,11 +44,13 @@ function scheduleAdded({ Plan: plan, Replaces: replaces, PassedOver: passedOver 
   const times = describeSchedule({ Schedule: plan.Expression, TimeZone: plan.TimeZone });
   const bounds = describeBounds(plan);
   const sentence = `A schedule was ${replaces ? "changed" : "added"}: ${times}${bounds && `, ${bounds}`}`;
-  return passedOver ? `${sentence}. Its time at ${shortTime(passedOver)} was passed over, and has no run` : sentence;
+  return passedOver
+    ? `${sentence}. Its time at ${shortTime(passedOver)} has no run, because the edit moved it into the past`
+    : sentence;
 }
 
 function scheduleSkipped(event) {
-  const sentence = `A schedule skipped ${count(event.Count, "run")}${why(event)}`;
+  const sentence = `A schedule started no run for ${count(event.Count, "due time")}${why(event)}`;
   return event.Waiting ? `${sentence}. The service will make up ${count(event.Waiting, "time")}` : sentence;
 }
 
@@ -82,8 +84,8 @@ const SENTENCES = {
 
   DefinitionDeclared: () => "The job got a new definition",
   DefinitionRemoved: () => "The job was removed",
-  JobOverdue: (event) => `The job became overdue, without a success since ${shortTime(event.NoSuccessSince)}`,
-  JobRecovered: () => "The job is no longer overdue",
+  JobOverdue: (event) => `The job became late, without a success since ${shortTime(event.NoSuccessSince)}`,
+  JobRecovered: () => "The job is no longer late",
   ScheduleDismissed: (event) => `A schedule's failures and missing times were dismissed${because(event.Reason)}`,
   RunDismissed: (event) => `The failure of the run ${event.RunId} was dismissed${because(event.Reason)}`,
   JobDismissed: (event) => `The job's failures and missing times were dismissed${because(event.Reason)}`,
@@ -108,13 +110,15 @@ const SENTENCES = {
   ScheduleRetimed: () => "A schedule's next run moved, after a change of the clock or of its time zone's rules",
   ScheduleFired: () => "A schedule triggered the run",
   ScheduleSkipped: scheduleSkipped,
-  ScheduleMadeUp: () => "The run made up for one that its schedule had skipped",
-  MakeUpGivenUp: (event) => `The service gave up on a schedule's waiting times, up to ${shortTime(event.Instant)}`,
+  ScheduleMadeUp: () => "The run was triggered to make up for a past time of its schedule",
+  MakeUpGivenUp: (event) =>
+    `The service stopped trying to make up a schedule's times, up to ${shortTime(event.Instant)}`,
 
   NotificationDelivered: (event) => `The webhook ${event.Webhook} was notified`,
   NotificationGivenUp: (event) =>
     `The webhook ${event.Webhook} could not be notified${because(event.Error ?? event.Reason)}`,
-  NotificationReleased: (event) => `A notification of skipped runs was queued for the webhook ${event.Webhook}`,
+  NotificationReleased: (event) =>
+    `A notification of times without a run was queued for the webhook ${event.Webhook}`,
   FaultsChanged: () => "The list of reported faults changed",
   FaultMessageQueued: () => "A message about faults was queued",
   WebhookFailing: (event) => `The webhook ${event.Webhook} keeps failing${because(event.Error)}`,

@@ -63,7 +63,8 @@ function linkedFilters({ schedule, group, concurrencyKey, activeAt, queuedAt, un
     );
   const at = (ms) => (typeof ms === "number" ? fullTime(ms) : ms);
   const chips = [
-    unresolved && chip("unresolved", `Unresolved failures${unresolved === "latest" ? ", one of each job" : ""}`),
+    unresolved &&
+      chip("unresolved", `Failures that are not retried${unresolved === "latest" ? ", one of each job" : ""}`),
     schedule && chip("schedule", `Schedule ${schedule}`),
     concurrencyKey && chip("concurrencyKey", `Key ${concurrencyKey}`),
     group && chip("group", `Items of ${group}`),

@@ -43,7 +43,7 @@ function filters(query, names) {
   const choices = names.map((name) => [name, name]);
   return filterForm([
     choiceFilter("Job", "job", query, choices),
-    !isExternal() && choiceFilter("Show", "owing", query, [["true", "Needing a run"]]),
+    !isExternal() && choiceFilter("Show", "owing", query, [["true", "With missing times"]]),
     textFilter("Text", "q", query, "Job, alias, input, “02:30” or “paused”", "search"),
   ]);
 }
@@ -54,7 +54,7 @@ const owingNotice = ({ Job: job, Count: schedules, MakeUpCommand: command }) =>
   notice(
     `owing ${job}`,
     "bad",
-    [jobLink(job), `: ${count(schedules, "schedule")} need a run.`],
+    [jobLink(job), `: ${count(schedules, "schedule")} have missing times.`],
     command && [" To make up for them: ", h("code", null, command)],
   );
 

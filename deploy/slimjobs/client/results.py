@@ -50,7 +50,7 @@ class Dismissal(list["AttentionItem"]):
     """The notices that a dismissal has marked as intended. Only that of a job has any."""
 
     dropped_times: int
-    """How many skipped times the service was still to make up (`CatchUpSeconds`). They no longer start."""
+    """How many missing times the service was still to make up (`CatchUpSeconds`). They no longer start."""
 
     def __init__(self, intended: Iterable[AttentionItem] = (), dropped_times: int = 0) -> None:
         super().__init__(intended)

@@ -25,7 +25,7 @@ class ScheduleOutcome(JsonView):
     """The scheduled time."""
 
     run_id = _optional_text("Id")
-    """The run that has succeeded, or else the time's latest run; None if the time was skipped."""
+    """The run that has succeeded, or else the time's latest run; None if the time got no run."""
 
 
 class JobSchedule(JsonView):
@@ -49,7 +49,7 @@ class JobSchedule(JsonView):
     """The IANA zone of `cron`."""
 
     paused = _Field("Paused", bool)
-    """Whether it skips its runs."""
+    """Whether it is paused, and starts no runs."""
 
     not_before = _Field("NotBefore", _day_or_time)
     """Its start, as it was set: a `date` in `time_zone`, or a `datetime`. None if it has none."""

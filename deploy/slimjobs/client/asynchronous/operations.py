@@ -373,7 +373,7 @@ class AsyncOperations(AsyncClientBase):
             return [AttentionItem(each) for each in (await self.request("GET", "/attention")).body]
 
     async def dismiss(self, job: str, *, reason: str | None = None) -> Dismissal:
-        """Settle a job's failures, and the times that its schedules owe, so that `attention` no longer lists them.
+        """Give up a job's failures and missing times, so that `attention` no longer lists them.
 
         No run is stopped or changed. A run that hangs, and `JobOverdue`, stay listed.
 
@@ -390,7 +390,7 @@ class AsyncOperations(AsyncClientBase):
         return Dismissal(map(AttentionItem, response.body["Intended"]), response.body.get("DroppedTimes", 0))
 
     async def dismiss_run(self, run: RunLike, *, reason: str | None = None) -> Dismissal:
-        """Settle one failure and its scheduled time, with the failures so far of its tries, retries and make-ups.
+        """Give up one failure and its scheduled time, with the failures so far of its tries, retries and make-ups.
 
         Raises `Conflict` if the run has not failed, or below event level 10, and `ServerTooOld` before 0.10.0.
         """

@@ -371,7 +371,7 @@ class Operations(ClientBase):
             return [AttentionItem(each) for each in self.request("GET", "/attention").body]
 
     def dismiss(self, job: str, *, reason: str | None = None) -> Dismissal:
-        """Settle a job's failures, and the times that its schedules owe, so that `attention` no longer lists them.
+        """Give up a job's failures and missing times, so that `attention` no longer lists them.
 
         No run is stopped or changed. A run that hangs, and `JobOverdue`, stay listed.
 
@@ -388,7 +388,7 @@ class Operations(ClientBase):
         return Dismissal(map(AttentionItem, response.body["Intended"]), response.body.get("DroppedTimes", 0))
 
     def dismiss_run(self, run: RunLike, *, reason: str | None = None) -> Dismissal:
-        """Settle one failure and its scheduled time, with the failures so far of its tries, retries and make-ups.
+        """Give up one failure and its scheduled time, with the failures so far of its tries, retries and make-ups.
 
         Raises `Conflict` if the run has not failed, or below event level 10, and `ServerTooOld` before 0.10.0.
         """

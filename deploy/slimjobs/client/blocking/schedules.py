@@ -55,15 +55,15 @@ class ScheduleOperations(ClientBase):
         return read()
 
     def pause_schedule(self, job: str, alias: Text) -> None:
-        """Let a schedule skip its runs until it is resumed. Runs that it has already queued go on."""
+        """Let a schedule start no runs until it is resumed. Runs that it has already queued go on."""
         self.transport.request("POST", f"{schedule_path(job, alias)}/pause", is_idempotent=True)
 
     def resume_schedule(self, job: str, alias: Text) -> None:
-        """End the pause of a schedule, if it has one. The times that it has skipped are not made up for."""
+        """End the pause of a schedule, if it has one. The times during the pause are not made up."""
         self.transport.request("POST", f"{schedule_path(job, alias)}/resume", is_idempotent=True)
 
     def dismiss_schedule(self, job: str, alias: Text, *, reason: str | None = None) -> Dismissal:
-        """Settle the failures of one schedule, and the times that it owes. The job's other failures stay.
+        """Give up the failures and missing times of one schedule. The job's other failures stay.
 
         Raises `Conflict` below event level 10, and `ServerTooOld` for a node before 0.10.0.
         """

@@ -34,7 +34,7 @@ SECTIONS: Final = {
         LazyCommand("start", "cli.jobs.actions:start", "Start a delayed run now."),
         LazyCommand("cancel", "cli.jobs.actions:cancel", "Stop runs, and keep their output."),
         LazyCommand("delete", "cli.jobs.actions:delete", "Delete runs, and stop them if they are running."),
-        LazyCommand("dismiss", "cli.jobs.dismiss:dismiss", "Dismiss a job's failures and missed times."),
+        LazyCommand("dismiss", "cli.jobs.dismiss:dismiss", "Dismiss a job's failures and missing times."),
         LazyCommand("queue", "cli.jobs.queue_and_pool:queues", "Pause, resume and limit the queue of a job."),
         LazyCommand("pool", "cli.jobs.queue_and_pool:pools", "List, pause and resume pools: limits that jobs share."),
         LazyCommand("schedule", "cli.jobs.schedule.command:schedules", "List, add, change and audit schedules."),

@@ -49,9 +49,9 @@ JOB_KEYS_BY_TOPIC: Final = {
         "OnFailure": "Up to 10 jobs to start after a run that failed.",
         "Notify": "The webhooks that get this job's own messages. Alerts for all jobs do not need it.",
         "CatchUpSeconds": (
-            "Every scheduled time needs a success of its own. A skipped time is made up if it is at most this old."
+            "Every scheduled time needs a success of its own. A time without a run is made up if at most this old."
         ),
-        "ExpectSuccessSeconds": "The job is overdue when no run has succeeded for this long.",
+        "ExpectSuccessSeconds": "The job is late when no run has succeeded for this long.",
         "TtlSecondsAfterFinished": (
             "How long after its end a run expires. Its pod is then removed, and only the history lists it. A run "
             "expires sooner if the job has more ended runs than `SlimFaas__MaxFinishedJobs`."

@@ -21,10 +21,10 @@ from slimjobs.deploy.streams import print_stderr, printable
 @click.option("--reason", help="Why, such as a ticket's number; shown in `changes` and by `show`.")
 @options.client_options
 def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
-    """Dismiss a job's failures, missed times and day-old notices.
+    """Dismiss a job's failures, missing times and day-old notices.
 
-    `slimjobs status` stops listing the failures of JOB so far, and the times that its schedules owe. Later ones are
-    listed again.
+    This gives up the work: `slimjobs status` stops listing the failures of JOB so far, and the missing times of its
+    schedules. Later ones are listed again.
 
     JOB/SCHEDULE, with an id or alias, dismisses only that schedule. JOB/RUN dismisses only that failure and its
     scheduled time. Times that wait to be made up (`CatchUpSeconds`) are dropped, and counted.
@@ -33,7 +33,8 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
     paused schedule, and a pause or limit with an end. Each is printed. That lasts until the worker's job succeeds, or
     the pause ends. It also ends the fault of a removed job whose schedules now start Default.
 
-    No run is stopped or changed. A run that hangs stays listed until it ends, and an overdue job until it succeeds.
+    No run is stopped or changed. A run that hangs stays listed until it ends. A job without a success within
+    ExpectSuccessSeconds stays listed until it succeeds.
     """
     job, slash, name = target.partition("/")
     if slash and (not job or not name or "/" in name):  # with an unset variable, JOB/ must not dismiss the job

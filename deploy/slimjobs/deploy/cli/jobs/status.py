@@ -50,14 +50,14 @@ _WITHOUT_REMEDY: Final = (
 def status(url: str, as_json: bool) -> None:
     """Show what needs attention, and exit with 1 if there is a fault.
 
-    Faults include failed runs, work that is late for any cause, skipped schedules, pauses and limits of queues,
+    Faults include failed runs, work that is late for any cause, missing runs, pauses and limits of queues,
     and problems of the service, such as an invalid configuration. Notices, such as a paused schedule, do not
     change the exit code. In a pipe and with --json, they go to stderr.
 
     A terminal also shows up to three failures of the last 24 hours that nobody has retried or dismissed, even if
     the job has succeeded since with another input. They do not change the exit code either. Nor do runs that
     wait for a machine or a quota, which a terminal counts as not started, and shows with their cause. For a day
-    after an outage, a terminal has a notice of when the service was down and what was skipped.
+    after an outage, a terminal has a notice of when the service was down and which times got no run.
 
     Also exits with 1 if the private jobs are hidden because a token was refused, or because the service that is
     installed on this machine needs sudo.

@@ -128,8 +128,8 @@ def _check_replaceable(file: Path, head: BackupHead, restored: BackupRestored | 
 def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json: bool) -> None:
     """Restore schedules from a backup.
 
-    Adds the schedules, pauses and limits in FILE ('-' is stdin) that the running service does not have. Missed runs
-    are not started. Existing ones are not changed, so it is safe to repeat.
+    Adds the schedules, pauses and limits in FILE ('-' is stdin) that the running service does not have. Missing
+    runs are not made up. Existing ones are not changed, so it is safe to repeat.
 
     FILE may be SlimFaas' schedule-jobs-backup.json. Its invalid entries are listed, and make the exit code 1.
     """

@@ -74,7 +74,7 @@ def replay(
 
     The output is that of `list` and `show`. Reads only the event log of a data directory; its node may be running.
 
-    With --what-if, compares the recorded waits, slots and skipped runs of each job with those that another
+    With --what-if, compares the recorded waits, slots and times without a run of each job with those that another
     configuration would have given.
     """
     if configuration is not None:

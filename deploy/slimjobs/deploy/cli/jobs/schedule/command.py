@@ -94,7 +94,7 @@ def _id_of(name: str, id_or_alias: str) -> str:
 @schedules.command("run")
 @click.argument("schedule", metavar="NAME[/ID]")
 @click.option(
-    "--for", "instant", type=options.InstantParameter(), help="Make up for this missed time; UTC without an offset."
+    "--for", "instant", type=options.InstantParameter(), help="Make up for this past time; UTC without an offset."
 )
 @click.option("--from", "first", type=options.DayParameter(), help="Make up for a period that begins with this day.")
 @click.option("--to", "last", type=options.DayParameter(), help="The last day of the period.")
@@ -116,7 +116,7 @@ def run_schedule(
     yes: bool,
     as_json: bool,
 ) -> None:
-    """Trigger a schedule's run now, or make up for past times.
+    """Trigger an extra run of a schedule now, or make up for past times.
 
     The policy Forbid does not count a run that you trigger now, so a scheduled run may overlap it.
 
@@ -127,8 +127,8 @@ def run_schedule(
     A time from before a move keeps the date that it had then. It is safe to repeat.
 
     With only a job's NAME, --from and --to cover all its schedules, or those that --param selects. Only times that were
-    due are made up: none of a paused or removed schedule, during a pause, before a schedule was added, or skipped by
-    Forbid. The command fills only half of the queue, and then waits.
+    due are made up: none of a paused or removed schedule, during a pause, before a schedule was added, or that
+    Forbid left out. The command fills only half of the queue, and then waits.
     """
     if key is not None and (instant, first, last) != (None, None, None):
         raise click.UsageError("--key is only for a run now: with --for or --from, the command is safe to repeat.")
@@ -188,7 +188,7 @@ def _period(first: date | None, last: date | None, instant: int | None) -> tuple
 @options.client_options
 @suggesting_ids(schedule=SCHEDULE_TO_PAUSE)
 def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
-    """Pause a schedule: it skips its runs until resumed.
+    """Pause a schedule: it starts no runs until resumed.
 
     On a terminal, the NAME of a job is enough if it has only one schedule.
 

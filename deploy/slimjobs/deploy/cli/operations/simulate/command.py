@@ -96,8 +96,8 @@ def simulate(
 
     A CONFIGURATION is a file or folder, or Kubernetes manifests with ConfigMaps and CronJobs.
 
-    Findings are skipped instants, missed deadlines, overdue jobs, dropped follow-ups, queues that only grow, and
-    schedules whose runs are replaced before they finish.
+    Findings are scheduled times without a run, timeouts, jobs without a success within ExpectSuccessSeconds, dropped
+    follow-ups, queues that only grow, and schedules whose runs are replaced before they finish.
     """
     if not for_ms:
         raise click.UsageError("--for must be longer than 0s.")

@@ -33,7 +33,7 @@ from slimjobs.projections.metrics.counters import REASONS
 from slimjobs.projections.runs.desired import DesiredPhase
 from slimjobs.projections.runs.states import RUN_STATES
 from slimjobs.projections.views import WhyKind
-from tests.support.documents import REPOSITORY, blocks, read, table
+from tests.support.documents import REPOSITORY, anchors_of_headings, blocks, read, table
 from tests.support.reference_tables import TABLES_BY_PAGE, replace_tables
 
 SETTINGS_PAGE: Final = REPOSITORY / "docs/reference/settings.md"
@@ -171,13 +171,16 @@ def _defines(source: Path, name: str) -> bool:
 def test_section_links_resolve(page: Path) -> None:
     for link in SECTION.finditer(page.read_text(encoding="utf-8")):
         target = page.parent / link["page"] if link["page"] else page
-        assert link["heading"] in headings(target), link[0]
+        assert link["heading"] in anchors_of_headings(target.read_text(encoding="utf-8")), link[0]
 
 
-def headings(page: Path) -> set[str]:
-    """The sections of a page as links name them: lower case, no punctuation, hyphens instead of blanks."""
-    titles = re.findall(r"^#+ (.*)$", page.read_text(encoding="utf-8"), re.M)
-    return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
+def test_prose_of_the_manual_has_no_further_terms_for_missing_work() -> None:
+    """Concepts maps these words to the seven terms. The list of routes repeats the texts of the API."""
+    further = re.compile(r"\b(?:owe[sd]?|settle[sd]?|passed.over|backfills?|unresolved|catch(?:es)? up)\b", re.I)
+    not_prose = re.compile(r"^```.*?^```$|`[^`]*`|\]\([^)]*\)|<[^>]*>", re.M | re.S)
+    exempt = ("docs/concepts.md", "docs/reference/rest.md", "docs/development/")
+    pages = ["README.md", *(page for page in GUIDES if page.startswith("docs/") and not page.startswith(exempt))]
+    assert [(page, word) for page in pages for word in further.findall(not_prose.sub("", read(page)))] == []
 
 
 def test_versions_appear_only_in_upgrading_and_for_contributors() -> None:
@@ -319,7 +322,7 @@ def test_cli_page_lists_commands_and_exit_codes() -> None:
     [
         (("run failed with", "shown as", "cause", "what to do"), REASONS | {CANCELLED}),
         (("`Kind` in `Why`", "cause"), WhyKind),
-        (("skipped with", "cause"), {*SkipReason, "PassedOver"}),
+        (("no run because of", "cause"), {*SkipReason, "PassedOver"}),
     ],
     ids=["failed", "waiting", "skipped"],
 )

@@ -5,21 +5,30 @@ when the site is opened from a folder. Here a result is a passage: a section, or
 """
 
 import json
+import posixpath
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import navigation
 from docutils import nodes
 from sphinx.application import Sphinx
 
-# Factors for the scores of passages, by the beginning of the page's path. The first match counts.
-WEIGHTS = {
-    ("docs/development/", "ARCHITECTURE", "CHANGELOG", "rest-api/", "docs/README"): 0.5,
-    ("docs/reference/semantics", "docs/operations/migrating"): 0.8,  # rare cases
-    ("",): 1.0,
+# Factors for the scores of passages, by the section or subsection of the index that lists their page. Most readers have
+# one server, and the others name their subject in the search, such as "helm" or "client".
+SECTION_WEIGHTS = {"Cron on one server": 1.25, "Recipes": 1.0, "Reference": 1.0, "Operations": 1.0}
+OTHER_SECTION_WEIGHT = 0.9
+# Factors that apply instead, by the beginning of the page's path. These pages mention many subjects, and explain few.
+PAGE_WEIGHTS = {
+    ("docs/development/", "ARCHITECTURE", "CONTRIBUTING", "CHANGELOG", "rest-api/", "docs/README"): 0.5,
+    ("docs/reference/settings", "docs/reference/metrics", "docs/operations/migrating"): 0.75,
 }
 # A row for a plain word, such as the argument `token`, says less about that word than a section does.
 PLAIN_ROW_WEIGHT = 0.7
+# The heading of a list of links, which keeps the anchors of sections that have moved. See static/moved.js.
+MOVED_SECTIONS = "On other pages"
+# A comment below a heading has the words that readers search for, if the section says it in others.
+KEYWORDS = re.compile(r"<!-- search: (.*) -->")
 
 
 def setup(app: Sphinx) -> None:
@@ -42,15 +51,28 @@ def _anchor_rows(_app: Sphinx, doctree: nodes.document) -> None:
 def _write_passages(app: Sphinx, error: Exception | None) -> None:
     if error is None:
         pages = sorted(page for page in app.env.found_docs if "nosearch" not in app.env.metadata[page])
-        passages = [passage for page in pages for passage in _passages(app, page)]
+        weights = dict(_section_weights(navigation.read_index(Path(app.srcdir))))
+        passages: list[dict[str, object]] = []
+        for page in pages:
+            of_section = weights.get(f"{page}.md", 1.0)
+            weight = next((weight for paths, weight in PAGE_WEIGHTS.items() if page.startswith(paths)), of_section)
+            passages += _passages(app, page, weight)
         Path(app.outdir, "passages.js").write_text(f"window.PASSAGES = {json.dumps(passages)};\n", encoding="utf-8")
         Path(app.outdir, "searchindex.js").unlink()
 
 
-def _passages(app: Sphinx, page: str) -> Iterator[dict[str, object]]:
-    weight = next(weight for paths, weight in WEIGHTS.items() if page.startswith(paths))
+def _section_weights(sections: list[navigation.Section]) -> Iterator[tuple[str, float]]:
+    for section in sections:
+        for _, file in section.rows:
+            yield posixpath.normpath(f"docs/{file}"), SECTION_WEIGHTS.get(section.title, OTHER_SECTION_WEIGHT)
+        yield from _section_weights(section.subsections)
+
+
+def _passages(app: Sphinx, page: str, weight: float) -> Iterator[dict[str, object]]:
     for node in app.env.get_doctree(page).findall(_is_passage):
         title, *content = node.children
+        if title.astext() == MOVED_SECTIONS:
+            continue
         content.sort(key=lambda child: isinstance(child, nodes.literal_block))  # excerpts read better from prose
         is_plain_row = isinstance(node, nodes.row) and re.fullmatch("[a-z]+", title.astext())
         yield {
@@ -58,9 +80,16 @@ def _passages(app: Sphinx, page: str) -> Iterator[dict[str, object]]:
             "pageTitle": app.env.titles[page].astext(),
             "anchor": node.get("slug") or node["ids"][0],
             "title": title.astext(),
+            "keywords": " ".join(_keywords(content)),
             "text": " ".join(word for child in content for text in _texts(child) for word in text.split()),
             "weight": weight * (PLAIN_ROW_WEIGHT if is_plain_row else 1),
         }
+
+
+def _keywords(content: list[nodes.Node]) -> Iterator[str]:
+    for child in content:
+        if isinstance(child, nodes.raw):
+            yield from KEYWORDS.findall(child.astext())
 
 
 def _is_passage(node: nodes.Node) -> bool:

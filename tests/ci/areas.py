@@ -17,7 +17,9 @@ AREAS = {
         "deploy/test_monitoring.py compatibility/test_dependency_bounds.py"
     ),
     "releases": "compatibility/*",
-    "manual": "website/* deploy/test_manual.py deploy/test_failing_night.py test_documents.py",
+    "manual": (
+        "website/* deploy/test_manual.py deploy/test_failing_night.py deploy/test_missing_runs.py test_documents.py"
+    ),
     "dashboard": "e2e/dashboard/* e2e/test_other_origin.py e2e/openapi/test_typescript.py",
     "containers": "e2e/containers/*",
     "history": (

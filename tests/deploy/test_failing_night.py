@@ -69,7 +69,7 @@ def messages_by_time(simulation):
 
 
 def test_commands_print_what_the_page_shows(morning, tmp_path):
-    first_status, repairs, last_status, _ = blocks(ATTENTION, "console")
+    first_status, repairs, last_status = blocks(ATTENTION, "console")
     type_commands(morning, first_status, tmp_path, failing=["slimjobs status"])
     type_commands(morning, repairs, tmp_path)
     morning.advance(20 * MINUTE)

@@ -470,7 +470,8 @@ def test_released_installation_can_be_upgraded(
 
 
 def test_values_for_production_give_a_node_128_mib_and_one_processor() -> None:
-    objects = release("jobs", "jobs", **yaml.safe_load(manual_yaml("On Kubernetes")))
+    values = manual_yaml("Production on Kubernetes", "docs/operations/kubernetes-production.md")
+    objects = release("jobs", "jobs", **yaml.safe_load(values))
     [node] = one(objects, "StatefulSet", "jobs-slimfaas")["spec"]["template"]["spec"]["containers"]
     size = {"cpu": "1", "memory": "128Mi"}
     assert node["resources"] == {"requests": size, "limits": size}

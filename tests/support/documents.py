@@ -20,6 +20,12 @@ def blocks(page: str, language: str) -> Iterator[str]:
     return (block["text"] for block in BLOCK.finditer(read(page)) if block["language"] == language)
 
 
+def anchors_of_headings(text: str) -> set[str]:
+    """The sections of a page as links name them: lower case, no punctuation, hyphens instead of blanks."""
+    titles = re.findall(r"^#+ (.*)$", text, re.M)
+    return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
+
+
 def table(page: str, *header: str) -> list[list[str]]:
     """The rows of all tables with this header in the page, without code marks."""
     lines = iter(read(page).splitlines())

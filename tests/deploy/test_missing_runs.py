@@ -52,10 +52,10 @@ def test_commands_print_what_the_page_shows(tmp_path):
     with simulate(tmp_path) as simulation:
         play_outage(simulation)
         type_commands(first_status, failing=["slimjobs status"])
+        type_commands(dry_run)
         type_commands(extra_run)
         simulation.advance(timedelta(hours=1))
         type_commands(last_status)
-        type_commands(dry_run)
 
 
 def test_each_report_is_made_up_and_the_dump_waits_for_friday(tmp_path):

@@ -172,9 +172,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "leader-sleeps-past-a-refused-times-deadline",
         "core/machine/leader/waiting_times.py",
-        "(self._retry_ms(state), self._next_expiry)",
-        "(self._retry_ms(state),)",
+        "(self._retry_ms(state), self._next_expiry, self._next_search)",
+        "(self._retry_ms(state), self._next_search)",
         ("core/machine/test_given_up_times.py::test_idle_leader_wakes_for_the_deadline",),
+    ),
+    Mutant(
+        "new-leader-forgets-the-missing-times",
+        "core/machine/leader/scheduler.py",
+        "self._waiting.search_again_at(configured_by)",
+        "pass",
+        ("core/machine/test_catch_up.py::test_oldest_times_come_first",),
     ),
     Mutant(
         "edit-after-an-outage-loses-a-refused-time",

@@ -285,6 +285,24 @@ def test_edit_of_the_configuration_during_the_outage_starts_nothing(edit):
     assert scene.queued_days() == []
 
 
+def test_new_leaders_wait_for_its_configuration_does_not_hold_back_a_refused_time():
+    scene = CatchUpScene([f"customer-{number}" for number in range(8)])
+    subscribe(scene, daily("solo", deadline=30, concurrency=ConcurrencyPolicy.FORBID))
+    deploy(scene, replace(CATCHING_UP, parameters=NEEDS_FORMAT.parameters))
+    scene.outage((at(17) - scene.world.now.wall_ms) // 1000 + 26)
+    deploy(scene, CATCHING_UP)
+    scene.wait(10)
+    assert [each.scheduled_at for each in events(scene, RunEnqueued) if each.overrides.args == ("solo",)] == [at(17)]
+
+
+def test_oldest_times_come_first_after_a_new_leaders_wait():
+    scene = CatchUpScene(())
+    for hour in range(1, 9):
+        subscribe(scene, daily(f"customer-{hour}", f"0 {hour} * * *"))
+    scene.down_until(15)
+    assert [each.scheduled_at for each in events(scene, RunEnqueued)] == [at(15, hour) for hour in range(1, 9)]
+
+
 def test_key_that_is_switched_on_starts_nothing_that_was_decided_earlier():
     scene = CatchUpScene(job=JOB)
     scene.down_until(17)

@@ -185,8 +185,10 @@ class Scheduler:
         plan = schedule.plan_of(time.instant) if time.is_listed else schedule.plan
         if not is_time_zone(plan.time_zone):
             return TryResult.DONE
-        if time.is_listed and context.at < context.leader_since + CONFIGURATION_WAIT_MS:
-            return TryResult.NO_ROOM
+        configured_by = context.leader_since + CONFIGURATION_WAIT_MS
+        if time.is_listed and context.at < configured_by:
+            self._waiting.search_again_at(configured_by)
+            return TryResult.DONE
         decide_run = self._run_factory(schedule, now, was_refused=time.was_refused)
         request = firing.run_request(schedule, self._timetables(plan), time.instant, context)
         cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)

@@ -5,6 +5,7 @@ Take 10,000 reports that were refused at 09:00. Each is tried once, and then wai
     the queue was full       it stays in its job's list. Only the first of a list is tried, at most once a second
     its input is invalid     it is forgotten, until its schedule or a definition changes
     a run blocks it          it is forgotten, until that run ends
+    the leader is too new    it is forgotten, until all schedules are searched again
 
 A schedule with several waiting times gets one run, and then goes to the end of its list. So the oldest times of all
 schedules come first.
@@ -15,6 +16,7 @@ The lists only hold candidates. The state decides which times wait, so a new lea
 from __future__ import annotations
 
 import enum
+import math
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final
@@ -32,7 +34,7 @@ RETRY_INTERVAL_MS: Final = 1000
 class TryResult(enum.Enum):
     """What came of trying to make up a schedule's time."""
 
-    DONE = enum.auto()  # it has its run, or does not wait, or waits for a change that `Schedules.changed` reports
+    DONE = enum.auto()  # it has its run, or does not wait, or waits for `Schedules.changed` or the next search
     MORE = enum.auto()  # it has its run, and a further time of the schedule waits
     HALF_FULL = enum.auto()  # no refused time of its job is made up now
     NO_ROOM = enum.auto()  # its run does not fit into the queue, the memory or the disk. A smaller one may
@@ -50,16 +52,23 @@ class WaitingTimes:
         """The `_queue_version` at the last retry. The next retry waits until it changes, unless this is None."""
         self._next_expiry: int | None = None
         """No schedule has an `expiry` before this. None if none has one."""
+        self._next_search: int | None = None
+        """When all schedules must be searched again, although no rule has changed."""
 
     def on_elected(self) -> None:
         self._searched_rules = ()
+
+    def search_again_at(self, at: int) -> None:
+        """Find the forgotten schedules again at this time (Unix ms), rounded up like the time of a retry."""
+        self._next_search = math.ceil(at / RETRY_INTERVAL_MS) * RETRY_INTERVAL_MS
 
     def next_try_ms(self, state: State) -> int | None:
         """When `try_some` or `expired` has something to do (Unix ms). That may be in the past."""
         self._collect(state)
         if self._to_try:
             return 0
-        return min((each for each in (self._retry_ms(state), self._next_expiry) if each is not None), default=None)
+        times = (self._retry_ms(state), self._next_expiry, self._next_search)
+        return min((each for each in times if each is not None), default=None)
 
     def expired(self, state: State, at: int, limit: int) -> list[MakeUpGivenUp]:
         """The events for up to `limit` schedules whose `expiry` has come. It repeats any that are not logged.
@@ -92,6 +101,8 @@ class WaitingTimes:
     def try_some(self, state: State, at: int, try_one: Callable[[Schedule], TryResult]) -> None:
         """Try at most `TRIES_PER_TURN` schedules. The definitions take turns."""
         self._collect(state)
+        if self._next_search is not None and self._next_search <= at:
+            self._search(state)
         retry_ms = self._retry_ms(state)
         if retry_ms is not None and retry_ms <= at and not self._to_try:
             self._to_try.extend(self._by_definition)
@@ -141,6 +152,7 @@ class WaitingTimes:
     def _search(self, state: State) -> None:
         self._by_definition.clear()
         self._to_try.clear()
+        self._next_search = None
         self._retried_at = 0  # the clock may have been reset
         by_id = state.schedules.by_id
         self._add(state, map(by_id.__getitem__, sorted(by_id)))

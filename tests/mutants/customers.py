@@ -181,7 +181,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/leader/scheduler.py",
         "self._waiting.search_again_at(configured_by)",
         "pass",
-        ("core/machine/test_catch_up.py::test_oldest_times_come_first",),
+        ("core/machine/test_catch_up.py::test_oldest_times_come_first_after_a_new_leaders_wait",),
     ),
     Mutant(
         "edit-after-an-outage-loses-a-refused-time",

@@ -91,4 +91,6 @@ class FaultChecker:
 
 
 def _has_unfinished_run(customer, instant):
-    return any(run.time.instant == instant and not run.is_stopping for run in customer.unfinished.values())
+    """After `cluster reset-clock`, the times that the wrong clock had passed are due again, and need new runs."""
+    time = customer.times.get(instant)
+    return any(run.time is time and not run.is_stopping for run in customer.unfinished.values())

@@ -84,6 +84,8 @@ class Backlog:
         for former in sorted({*self.missing, *self.doubtful, *with_run} - self.counted) if self.window_ms else ():
             if self.new_time_of(former) != instant:
                 continue
+            if customer.times[instant].day != customer.times[former].day:
+                continue  # it was due in a former zone too, and has kept the date that it had there
             if former in self.doubtful:
                 self.doubtful.add(instant)
                 continue

@@ -20,6 +20,13 @@ RECEIVER: Final = "simulation/test_fault_receiver.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
+        "end-of-a-fault-hides-a-held-back-one",
+        "core/machine/alerts/changes.py",
+        "with_released_faults(comparison, known_steps, survey.with_row)",
+        "known_steps",
+        ("core/machine/test_held_back_alerts.py::test_failure_is_not_held_back_past_the_end_of_its_jobs_other_fault",),
+    ),
+    Mutant(
         "alerts-new-notice-waits-for-the-reminder",
         "core/machine/alerts/changes.py",
         "EARLY_DAILY_MESSAGE_MS: Final = HOUR_MS // 2",

@@ -169,11 +169,18 @@ class FaultReceiver:
             if at - self.ended_at.get(key, -inf) < HOUR:
                 self.returned.add(key)
                 is_urgent = entry["Kind"] == "RunFailed" and self._may_return_at_once(entry, at)
-                if entry["Job"] and not (is_urgent or self._may_be_daily(data, at)):
+                if entry["Job"] and not (
+                    is_urgent or _may_end_fault_of(entry["Job"], data) or self._may_be_daily(data, at)
+                ):
                     yield f"{key} begins {at - self.ended_at[key]} s after its end"
             self.open[key] = entry
             self.doubtful.discard(key)
         self.unnamed += data["BeganCount"] - len(data["Began"])
+
+
+def _may_end_fault_of(job, data):
+    """A message that ends one fault of a job holds back no other."""
+    return data["EndedCount"] > len(data["Ended"]) or any(each["Job"] == job for each in data["Ended"])
 
 
 def _malformed(payload):

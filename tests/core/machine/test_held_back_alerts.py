@@ -101,6 +101,39 @@ def test_new_leader_does_not_end_a_held_back_fault_of_which_it_has_yet_to_hear()
     assert summaries(scene.wait(5 * MINUTE)) == [{"Began": [STUCK]}]
 
 
+def open_skip_after_a_flap():
+    """A further failure of `dump` will be held back. Its schedule is due at 01:00, during an outage."""
+    scene = AlertScene([plan("0 1 15 * *", "scheduled")], TWO_JOBS)
+    flap(scene)
+    scene.outage(2 * HOUR)
+    assert summaries(scene.wait(5 * MINUTE)) == [{"Began": [SKIPPED], "Notices": [OUTAGE]}]
+    return scene
+
+
+def end_skip(scene):
+    scene.send(commands.PauseSchedule("dump", scene.schedule(), paused=True, internal=True))
+
+
+@pytest.mark.parametrize("other_job_fails", [False, True])
+def test_failure_is_not_held_back_past_the_end_of_its_jobs_other_fault(other_job_fails):
+    """Otherwise the last message about the job would end a fault while the job is failing."""
+    scene = open_skip_after_a_flap()
+    if other_job_fails:
+        scene.fail_once("other")
+        scene.wait(5 * MINUTE)
+    scene.fail_once()
+    assert scene.wait(5 * MINUTE) == []
+    end_skip(scene)
+    assert summaries(scene.wait(5 * MINUTE)) == [{"Began": [FAILED], "Ended": [SKIPPED]}]
+
+
+def test_failure_that_is_gone_again_stays_held_back_when_its_jobs_other_fault_ends():
+    scene = open_skip_after_a_flap()
+    assert flap(scene) == []
+    end_skip(scene)
+    assert summaries(scene.wait(5 * MINUTE)) == [{"Ended": [SKIPPED]}]
+
+
 def test_skip_that_returned_and_was_dismissed_is_in_the_daily_message():
     scene, received = AlertScene([plan("0 1,3 15 * *")]), []
     for _ in range(2):

@@ -23,7 +23,12 @@ import msgspec
 
 from slimjobs.core.attention import AttentionKind
 from slimjobs.core.machine.alerts.growth import has_doubled
-from slimjobs.core.machine.alerts.known_faults import forgotten_at, next_step, step_in_daily_message
+from slimjobs.core.machine.alerts.known_faults import (
+    forgotten_at,
+    next_step,
+    step_in_daily_message,
+    with_released_faults,
+)
 from slimjobs.core.machine.alerts.new_faults import Tally, skips_by_job, tallies_of
 from slimjobs.core.machine.alerts.outcomes import AnyFault
 from slimjobs.core.machine.alerts.sightings import Sighting
@@ -118,6 +123,7 @@ def compare(comparison: Comparison, sightings: Iterable[Sighting]) -> Changes:
     survey = survey_of(comparison, rows, sightings)
 
     known_steps = [step for row in rows.values() if (step := next_step(comparison, row, survey.with_row))]
+    known_steps = with_released_faults(comparison, known_steps, survey.with_row)
     tallies = tallies_of(comparison, survey, rows, in_use={step.fault.key for step in known_steps})
     new_steps = [step for tally in tallies for step in tally.steps]
     steps = _with_further_skips_delayed(known_steps + new_steps, rows)

@@ -20,7 +20,7 @@ is kept only for an hour. If it returns within that hour, `conditions` delays it
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from math import inf
 from typing import Final
 
@@ -73,6 +73,19 @@ def step_in_daily_message(comparison: Comparison, held: Step, present: Mapping[s
     else:
         step = ending(held.fault, comparison.now_ms)
     return step._replace(noted_row=held.noted_row)
+
+
+def with_released_faults(comparison: Comparison, steps: Sequence[Step], present: Mapping[str, Sighting]) -> list[Step]:
+    """A held-back fault begins when another fault of its job ends. That end alone would say that the job is well."""
+    jobs_with_an_end = {step.fault.job for step in steps if step.move is Move.ENDS}
+
+    def released(step: Step) -> Step:
+        if step.move is not Move.IS_HELD_BACK or step.fault.job not in jobs_with_an_end:
+            return step
+        due = _due_sighting(comparison, comparison.state.faults.by_key[step.fault.key], present)
+        return step if due is None else beginning(due)._replace(noted_row=step.noted_row, timer=step.timer)
+
+    return [released(step) for step in steps]
 
 
 def _step_of_open_fault(comparison: Comparison, row: ReportedFault, present: Mapping[str, Sighting]) -> Step:

@@ -235,7 +235,7 @@ class Incidents(chaos.Chaos):
         assert len(listed) == len(plan.open_times), "the plan lists a time twice"
         for customer in self._checker.customers:
             customer.advance(job.now())
-        check_plan(self._checker.customers, listed, plan.succeeded, days, self._count_case)
+        check_plan(self._checker.customers, self._checker.catch_up.of, listed, plan.succeeded, days, self._count_case)
         return plan, listed
 
     def _command(self, days, *, people):

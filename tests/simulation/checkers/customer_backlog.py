@@ -103,6 +103,10 @@ class Backlog:
         new = present.instant_on(time.day)
         return new if new != instant and present.includes(new) else None
 
+    def may_be_missing(self, instant):
+        """Whether a fault may count this time under the key."""
+        return bool(self.window_ms) and (instant in self.missing or instant in self.doubtful)
+
     def expired(self, at):
         """The waiting times that the leader must give up."""
         if self.window_ms and self._customer.subscription.is_paused:

@@ -174,10 +174,13 @@ class CustomerChecker:
         assert time is not None, f"{event} was never due for {customer}"
         assert not time.subscription.is_paused, f"{event} is for a time during a pause of {customer}"
         assert customer.outcomes[event.instant] != "Overlap", f"{event} is for a time that Forbid skipped"
-        assert time.state in ("Missed", "Failed"), f"{event} is for a time that is {time.state}"
+        backlog = self.catch_up.of(customer)
+        is_stopped_but_missing = time.state == "Cancelled" and backlog.may_be_missing(time.instant)
+        assert time.state in ("Missed", "Failed") or is_stopped_but_missing, (
+            f"{event} is for a time that is {time.state}"
+        )
         assert event.after_failure == bool(time.runs), f"{event} is for a time with the runs {time.runs}"
         assert customer.still_wants(time), f"{event} is outside the bounds of {customer}"
-        backlog = self.catch_up.of(customer)
         if _is_by_schedule(record) and backlog.waiting:
             self.catch_up.check_make_up(customer, event.instant, record.at)
         elif _is_by_schedule(record):

@@ -14,16 +14,18 @@ def reason_to_leave_out(customer, time):
     return "skipped by Forbid" if customer.outcomes.get(time.instant) == "Overlap" else ""
 
 
-def planned_state(customer, time):
-    """The state that a plan must give this time. None stands for not listing it."""
+def planned_states(customer, time, backlog):
+    """The states that a plan may give this time. None stands for not listing it."""
     if reason_to_leave_out(customer, time) or time.state == "Succeeded":
-        return None
-    if time.state == "Failed" and time.deciding_run.input_at <= customer.input_changed_at:
-        return "Missed"
-    return time.state
+        return {None}
+    is_stopped_but_missing = time.state == "Cancelled" and backlog.may_be_missing(time.instant)
+    if time.state != "Failed" and not is_stopped_but_missing:
+        return {time.state}
+    as_failure = "Missed" if time.deciding_run.input_at <= customer.input_changed_at else "Failed"
+    return {as_failure, time.state} if is_stopped_but_missing and time.instant in backlog.doubtful else {as_failure}
 
 
-def check_plan(customers, listed, succeeded, days, count_case):
+def check_plan(customers, backlog_of, listed, succeeded, days, count_case):
     """`listed` has the state of each time in the plan, by alias and instant. `succeeded` is the plan's count."""
     unexpected = dict(listed)
     successes = 0
@@ -32,8 +34,8 @@ def check_plan(customers, listed, succeeded, days, count_case):
             if time.day not in days:
                 continue
             state = unexpected.pop((customer.alias, time.instant), None)
-            expected = planned_state(customer, time)
-            assert state == expected, f"the plan has {time} of {customer} as {state}, not {expected}"
+            expected = planned_states(customer, time, backlog_of(customer))
+            assert state in expected, f"the plan has {time} of {customer} as {state}, not {expected}"
             reason = reason_to_leave_out(customer, time)
             successes += not reason and time.state == "Succeeded"
             count_case(f"planned as {state or 'Succeeded'}" if state or not reason else f"left out: {reason}")

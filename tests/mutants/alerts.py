@@ -125,6 +125,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (f"{URGENCY}[hourly_job_fails_three_times_a_day-0]",),
     ),
     Mutant(
+        "alerts-failure-with-catch-up-waits-for-the-next-time",
+        "core/machine/alerts/holding.py",
+        "= not window_ms(state, schedule)",
+        "= True",
+        (f"{RETURNING}::test_it_is_sent_at_once_with_catch_up_since_the_next_time_does_not_replace_it",),
+    ),
+    Mutant(
         "alerts-schedule-in-two-hours-is-due-soon",
         "core/machine/alerts/holding.py",
         "now_ms + HOLD_MS",

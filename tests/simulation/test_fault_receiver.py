@@ -78,6 +78,13 @@ def test_failure_of_the_rare_schedule_may_return_at_once():
     assert broken_rules(scene, [*payloads, returned]) == []
 
 
+def test_failure_of_an_hourly_schedule_with_catch_up_may_return_at_once():
+    scene = AlertScene([HOURLY], {"dump": replace(JOB, catch_up_seconds=HOUR)})
+    payloads = fail_and_recover(scene)
+    [returned] = fail_after(scene, minutes=5)
+    assert broken_rules(scene, [*payloads, returned]) == []
+
+
 def test_failure_of_a_rare_follow_up_may_return_at_once():
     scene = AlertScene({"starter": [NIGHTLY]}, {"starter": replace(JOB, on_success=("dump",)), "dump": JOB})
     payloads = fail_and_recover(scene)

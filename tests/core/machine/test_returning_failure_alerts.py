@@ -12,10 +12,11 @@ LOOK = 11
 STARTERS = [replace(JOB, on_success=("dump",)), replace(JOB, group_of=("dump",))]
 
 
-def returned(*expressions, starter=None):
+def returned(*expressions, starter=None, job=JOB):
     """A fault of `dump` has ended, and at 01:02 the scheduled runs fail. `starter` is the job with the schedules."""
     plans = [plan(each) for each in expressions]
-    scene = AlertScene({"starter": plans}, {"starter": starter, "dump": JOB}) if starter else AlertScene(plans)
+    jobs = {"starter": starter, "dump": job} if starter else {"dump": job}
+    scene = AlertScene({"starter" if starter else "dump": plans}, jobs)
     scene.fail_once()
     scene.succeed_once()
     assert len(scene.wait(HOUR)) == 2
@@ -33,6 +34,11 @@ def begun(received):
 @pytest.mark.parametrize("expressions", [["0 1 * * *"], ["0 1,3 * * *"], ["0 1 * * *", "0 * * * *"]])
 def test_it_is_sent_at_once_if_a_schedule_is_not_due_within_the_hour(expressions):
     assert summaries(returned(*expressions).wait(LOOK)) == BEGAN
+
+
+def test_it_is_sent_at_once_with_catch_up_since_the_next_time_does_not_replace_it():
+    scene = returned("0 * * * *", job=replace(JOB, catch_up_seconds=HOUR))
+    assert summaries(scene.wait(LOOK)) == BEGAN
 
 
 @pytest.mark.parametrize("expression", ["0 * * * *", "0 1,2 * * *"])

@@ -5,6 +5,7 @@ That needs a scheduled failure for which waiting would not help. Take a job with
     the nightly run fails                               at once, since that schedule is not due within the hour
     the hourly run fails, or a triggered one            not at once
     the hourly run fails, and its schedule is removed   at once, since no schedule starts the job within the hour
+    the hourly run fails, with `CatchUpSeconds`         at once, since the next run does not replace it
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ class PromptReturns:
     def _is_waiting_useless(self, job: str, at_ms: int) -> bool:
         for schedule in self._unpaused_schedules({job}):
             failures = self._checker.work.failures(schedule) - self._ended_failures
-            if failures and not self._is_due_soon(schedule, at_ms):
+            if failures and (self._checker.window_ms(schedule) or not self._is_due_soon(schedule, at_ms)):
                 return True
         starting = self._unpaused_schedules(self._with_starters({job}))
         is_rarely_started = bool(starting) and not any(self._is_due_soon(each, at_ms) for each in starting)

@@ -56,7 +56,7 @@ class ScheduleChecker:
         self.fired: set[tuple[schedules.ScheduleId, int]] = set()
         self.made_up: set[tuple[schedules.ScheduleId, int]] = set()
         self.resets = 0
-        self.work = ScheduledWork()
+        self.work = ScheduledWork(self.window_ms)
         self._were_due: dict[schedules.ScheduleId, set[int]] = defaultdict(set)  # also before an edit, outside pauses
         self._finishing: set[RunId] = set()
         self._enqueued: dict[RunId, RunEnqueued] = {}
@@ -167,7 +167,7 @@ class ScheduleChecker:
             case schedules.ScheduleAdded(schedule):
                 self._added_as[schedule] = event
 
-    def _window_ms(self, schedule: schedules.ScheduleId) -> int:
+    def window_ms(self, schedule: schedules.ScheduleId) -> int:
         """How late `CatchUpSeconds` lets the leader make up a time; 0 if the key does not apply."""
         added = self._added_as[schedule]
         seconds = self._catch_up_seconds.get(added.job)
@@ -286,7 +286,7 @@ class ScheduleChecker:
         is_exclusive = expected.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
         assert not (is_exclusive and expected.runs), f"{event} starts beside an earlier run"
         assert not expected.paused, f"{event} starts while its schedule is paused"
-        window_ms = self._window_ms(event.schedule)
+        window_ms = self.window_ms(event.schedule)
         if window_ms:  # `CatchUpChecker` knows which time is next
             assert at - event.instant <= window_ms, f"{event} is beyond the window"
             return
@@ -310,7 +310,7 @@ class ScheduleChecker:
         if not expected.paused:  # a pause also skips what was due just before it
             self._were_due[event.schedule].update(instants)
         late_ms = at - event.last
-        window_ms = self._window_ms(event.schedule)
+        window_ms = self.window_ms(event.schedule)
         if event.reason in (schedules.SkipReason.DEADLINE, schedules.SkipReason.NO_LEADER):
             too_late = late_ms > 1000 * expected.plan.starting_deadline_seconds
             stays_behind = window_ms and event.count > 1 and at - event.first <= max(window_ms, MAX_GAP_MS)

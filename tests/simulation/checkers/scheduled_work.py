@@ -11,6 +11,7 @@ Take a nightly schedule:
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable
 
 import msgspec
 
@@ -27,15 +28,19 @@ class TimeWork(msgspec.Struct):
     under_way: set[RunId] = set()
     """The runs that have not ended, and that nobody has stopped."""
     failures: set[RunId] = set()
-    """The runs that have failed since the last success for this time or a later one."""
+    """The runs that have failed since a success last settled this time."""
     has_succeeded: bool = False
     """Whether a run has succeeded since the work was last requested. A caller may also retry a success."""
 
 
 class ScheduledWork:
-    """`times` has the times of each schedule that have had a run, by their instants."""
+    """`times` has the times of each schedule that have had a run, by their instants.
 
-    def __init__(self) -> None:
+    `window_ms` is not 0 while `CatchUpSeconds` applies to a schedule. A success then settles only its own time.
+    """
+
+    def __init__(self, window_ms: Callable[[ScheduleId], int]) -> None:
+        self._window_ms = window_ms
         self.times: dict[ScheduleId, dict[int, TimeWork]] = defaultdict(dict)
         self._schedule_of: dict[RunId, ScheduleId] = {}
         self._time_of: dict[RunId, TimeWork] = {}
@@ -78,9 +83,11 @@ class ScheduledWork:
         time = self._time_of[run]
         time.under_way.discard(run)
         time.has_succeeded = True
-        times = self.times[self._schedule_of[run]]
+        schedule = self._schedule_of[run]
+        times = self.times[schedule]
         if times.get(time.instant) is not time:
             return  # a clock reset has voided this time
+        settles_earlier_times = not self._window_ms(schedule)
         for other in times.values():
-            if other.instant <= time.instant:
+            if other is time or (settles_earlier_times and other.instant < time.instant):
                 other.failures.clear()

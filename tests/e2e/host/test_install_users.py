@@ -228,6 +228,7 @@ def test_restores_by_the_manual(host, alice):
     try:
         assert "warning" not in alice.sh(on_new_machine)
         assert "tidy" in alice.sh("slimjobs history")
+        await_mail(host, r"\[new\] backup failed")  # a job that failed before this mail would share its subject
         assert_works_and_is_separated(host, alice, "slimjobs")
     finally:
         host.sh("hostname guest; userdel other; groupdel other || true")

@@ -1,5 +1,8 @@
 """Judges the rule that only work that was done is "Resolved"."""
 
+import re
+from datetime import datetime
+
 from tests.simulation.months.verdicts import Fault
 
 
@@ -11,6 +14,9 @@ def wrong_outcome(entry, judge, at_beginning, last_end):
     """
     name, is_resolved = entry["Job"], entry["Outcome"] == "Resolved"
     found = at_beginning.findings[entry["Kind"]] if at_beginning else []
+    if entry["Kind"] == "ScheduleSkipped":
+        others = _other_schedules(entry, judge)
+        found = [each for each in found if each.piece.work not in others]
     needed = {each.piece for each in found if each.piece and each.fault is Fault.REQUIRED}
     possible = {each.piece for each in found if each.piece}
     failed = []
@@ -30,6 +36,15 @@ def wrong_outcome(entry, judge, at_beginning, last_end):
         if is_only_failure or all(piece.time for piece in possible):
             return f"successes have done {possible}"
     return None if entry["Remedy"] or judge.job.removed_at <= judge.now else "it has no command"
+
+
+def _other_schedules(entry, judge):
+    """Each schedule's skip is a fault of its own. Returns the names of those that were not due at this entry's time."""
+    named = re.search(r"its run for (\S+)", entry["Text"])
+    time = named and datetime.fromisoformat(named[1]).timestamp()
+    schedules = judge.job.schedules
+    due = {each.name for each in schedules if time in each.times(judge.now)}
+    return {each.name for each in schedules} - due if due else set()
 
 
 def _may_have_ended_otherwise(judge, since):

@@ -72,10 +72,14 @@ class Backlog:
             self.missing[instant] = "Skipped"
         is_long_gap = not self.catches_up(instants, at)
         too_old = {each for each in instants if is_long_gap or at - each > self.window_ms}
-        self.waiting.update(instants)
+        self.waiting.update(set(instants) - self._retried_in_advance())
         if too_old:
             self.give_up(too_old | self.expired(at), "after a long gap" if is_long_gap else "beyond the window")
         self._fit_list()
+
+    def _retried_in_advance(self):
+        """These times have a run already. After a clock reset, a caller can retry the run of a later time."""
+        return {run.time.instant for run in self._customer.unfinished.values() if run.is_in_advance}
 
     def take_over(self, instant):
         """This time has fired, was skipped or is made up. It stands for the other times of its day."""

@@ -218,7 +218,10 @@ class CustomerChecker:
         customer = self._owners[event.retry_of]
         is_missing = original.time.instant in self.catch_up.of(customer).missing
         need = original.need if event.requeues else "Needed" if is_missing else "Doubtful"
-        self._own(customer, Run(event.run, original.time, original.input_at, is_by_schedule, need))
+        run = Run(event.run, original.time, original.input_at, is_by_schedule, need)
+        is_void = original.time.instant not in customer.times
+        run.is_in_advance = original.is_in_advance if event.requeues else is_void
+        self._own(customer, run)
 
     def _own(self, customer, run):
         self._owners[run.id] = customer

@@ -93,4 +93,5 @@ class FaultChecker:
 def _has_unfinished_run(customer, instant):
     """After `cluster reset-clock`, the times that the wrong clock had passed are due again, and need new runs."""
     time = customer.times.get(instant)
-    return any(run.time is time and not run.is_stopping for run in customer.unfinished.values())
+    runs = (run for run in customer.unfinished.values() if not run.is_stopping)
+    return any(run.time is time or (run.is_in_advance and run.time.instant == instant) for run in runs)

@@ -144,6 +144,8 @@ class Run:
     """Whether its failure leaves its time missing (see `customer_backlog`): Needed, Doubtful or Dropped."""
     state: str = "Unfinished"
     is_stopping: bool = False
+    is_in_advance: bool = False
+    """It was accepted after a clock reset had voided its time, so it counts for that time when it is due again."""
 
 
 @dataclass(eq=False)
@@ -224,3 +226,5 @@ class Customer:
         self.made_up = [(instant, run) for instant, run in self.made_up if instant <= at]
         if self.waiting not in self.times:
             self.waiting = None
+        for run in self.unfinished.values():
+            run.is_in_advance = False

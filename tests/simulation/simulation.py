@@ -20,6 +20,7 @@ from slimjobs.core.machine.inputs import PeersExpected, Token
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft import Index
 from slimjobs.projections.state import queued_numbers
@@ -140,6 +141,14 @@ class Simulation(Chaos):
         self.start_deadlines.read(record)
         self.late_stops.read(record)
         self.run_operator.checker.read(record)
+        if not self.faults_active:
+            for event in record.events:
+                if isinstance(event, RunEnqueued):  # such as the next try of a run that has failed
+                    self._allow_for_stuck_run(event.run, event.definition)
+
+    def _allow_for_stuck_run(self, run: RunId, definition: int) -> None:
+        """With one slot, the waits for start deadlines add up."""
+        self.timeout_seconds += stuck_seconds(run, self.world.consistency.state.versions[definition].definition)
 
     def _draw(self, rng: Random) -> None:
         election_seconds = rng.choice(ELECTION_SECONDS)
@@ -317,9 +326,8 @@ class Simulation(Chaos):
         self.world.discovery_changed()
         if self.has_schedules:
             self.world.timeline.after(SCHEDULES_KEPT_NS, self._end_schedules)
-        state = self.world.consistency.state
-        for run, packed in state.queued.items():  # with one slot, these waits add up
-            self.timeout_seconds += stuck_seconds(run, state.versions[queued_numbers(packed).definition].definition)
+        for run, packed in self.world.consistency.state.queued.items():
+            self._allow_for_stuck_run(run, queued_numbers(packed).definition)
         super()._end_faults()
 
     # Without faults every instant fires in time. Then all schedules are removed, so that everything can settle.

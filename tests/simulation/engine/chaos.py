@@ -33,6 +33,8 @@ NAMES: Final = ("node-0", "node-1", "node-2")
 DEFINITIONS: Final[Mapping[str, Definition]] = {"fib": definition(cap=2), "web": definition(cap=1)}
 FAULTS_SECONDS: Final = (5, 15, 25)
 TIMEOUT_SECONDS: Final = 120
+MAX_TIMEOUT_SECONDS: Final = 7200
+"""New runs can extend the timeout, so a service that never stops creating them needs this limit."""
 EXPECTED_OUTCOMES: Final = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
 
 
@@ -228,8 +230,10 @@ class Chaos:
             self.world.boot(host.name)
 
     def _wait_until_settled(self) -> None:
-        for _ in range(self.timeout_seconds):
+        waited = 0
+        while waited < min(self.timeout_seconds, MAX_TIMEOUT_SECONDS):
             self.world.run_for(1)
+            waited += 1
             if not self.unsettled():
                 return
         raise AssertionError(f"the cluster does not settle: {self.unsettled()}")

@@ -8,7 +8,7 @@ name: slimjobs
 
 services:
   slimfaas:
-    image: slimjobs:0.10.0
+    image: slimjobs:0.11.0
     build:
       context: ../..
       dockerfile: deploy/Dockerfile

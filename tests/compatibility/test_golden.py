@@ -41,6 +41,7 @@ RELEASED_LEVELS = {
     7: "a2d8066acba8871d22dbf29d6c86a5125176e33f939438eaa5e7c5f4f08de8f2",
     8: "e4ac84ccd5f567d68cc33d010a64842ce9f111b9caaa6c2591e5dc2ca7abcbd4",
     9: "e337fba1bed8a7ced9dec212d26f716d1eb0b69481e4fbf2747f3e3e63ca86e3",
+    10: "390c664f1784da6f5d724434b9887f2eddc8bc899f15107da63a218c48045768",
 }
 """The SHA-256 of all lines of each released level. A release adds its level here."""
 

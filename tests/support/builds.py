@@ -43,6 +43,7 @@ SIXTH_CODE = ReleasedCode("0.6.0", "93083becd54cb77c0e93028384a76b86150e589a", 6
 SEVENTH_CODE = ReleasedCode("0.7.0", "caa8f197a8ffc5b83b3aa4a7815638161bfba8f9", 7)
 EIGHTH_CODE = ReleasedCode("0.8.0", "25b16921c7eb8428542ddafc724771185b0e3c7e", 8)
 NINTH_CODE = ReleasedCode("0.9.0", "d76666611a75335d195d6c010cc57784a7caa80a", 9)
+TENTH_CODE = ReleasedCode("0.10.0", "c00a661de7046d6adfce104c4d2ff7b780da58f1", 10)
 RELEASED_CODE = (
     FIRST_CODE,
     SECOND_CODE,
@@ -53,6 +54,7 @@ RELEASED_CODE = (
     SEVENTH_CODE,
     EIGHTH_CODE,
     NINTH_CODE,
+    TENTH_CODE,
 )
 LAST_CODE = RELEASED_CODE[-1]
 TIERED_CODE = (*(pytest.param(each, marks=pytest.mark.release_check) for each in RELEASED_CODE[:-1]), LAST_CODE)

@@ -8,7 +8,7 @@ import shlex
 from typing import Final
 
 from slimjobs.core.configuration.shell.pipefail import needs_pipefail
-from slimjobs.core.json.characters import visible
+from slimjobs.core.visible_text import visible
 
 MAX_CHARACTERS: Final = 200
 

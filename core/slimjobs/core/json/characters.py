@@ -1,4 +1,4 @@
-"""Converts text files to UTF-8, and spells out invisible or misleading characters for error messages."""
+"""Converts text files to UTF-8, and names the characters that often cause a syntax error."""
 
 from __future__ import annotations
 
@@ -7,12 +7,9 @@ import re
 from codecs import BOM_UTF8
 from typing import Final
 
-# Compiled on first use: few texts need them.
-_NOT_PLAIN: Final = "[^ -~]"
-_LOOKALIKE: Final = "[\u00ab\u00b4\u00b5\u00bb\u2010-\u201f\u2032\u2033\u2212\u2217\ufe00-\ufe0f\uff01-\uff5e]"
-_GREEK_OR_CYRILLIC: Final = range(0x370, 0x500)
+from slimjobs.core.visible_text import visible
+
 _CLOSING_QUOTE: Final = "([\u201c\u201d\u00bb])\\s*+(?:[,:\\]}]|$)"
-_NAMES: Final = {"\t": "TAB", "\n": "LINE FEED", "\r": "CARRIAGE RETURN", "\ufeff": "BYTE ORDER MARK"}
 
 TYPOGRAPHIC_QUOTES: Final = "\u00ab\u00bb\u2018\u2019\u201a\u201c\u201d\u201e"
 
@@ -35,24 +32,6 @@ def to_utf8(content: bytes) -> bytes:
     except UnicodeDecodeError as error:
         name = encoding[:6].upper()
         raise EncodingError(f"the text begins as {name}, but is not valid {name} at byte {error.start}") from None
-
-
-def visible(text: str) -> str:
-    """The text with `<U+200B ZERO WIDTH SPACE>` for each character that is invisible or looks like an ASCII one."""
-
-    def spell(match: re.Match[str]) -> str:
-        character, around = match[0], text[max(match.start() - 1, 0) : match.end() + 1]
-        is_among_latin = ord(character) in _GREEK_OR_CYRILLIC and re.search("[A-Za-z]", around)
-        if character.isprintable() and not is_among_latin and not re.match(_LOOKALIKE, character):
-            return character
-        if "\ud800" <= character <= "\udfff":
-            return f"\\u{ord(character):04x}"
-        import unicodedata
-
-        name = _NAMES.get(character) or unicodedata.name(character, "")
-        return f"<U+{ord(character):04X}{name and ' '}{name}>"
-
-    return text if text.isascii() and text.isprintable() else re.sub(_NOT_PLAIN, spell, text)
 
 
 def syntax_hint(text: str, at: int) -> str:

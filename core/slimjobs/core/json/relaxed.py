@@ -16,8 +16,9 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.json import credentials, tree
-from slimjobs.core.json.characters import TYPOGRAPHIC_QUOTES, EncodingError, syntax_hint, to_utf8, visible
+from slimjobs.core.json.characters import TYPOGRAPHIC_QUOTES, EncodingError, syntax_hint, to_utf8
 from slimjobs.core.json.offsets import Offsets, OffsetTable
+from slimjobs.core.visible_text import visible
 
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
 MAX_DEPTH: Final = 64  # a pod template nests about fifteen deep

@@ -11,9 +11,10 @@ from contextlib import suppress
 from typing import Final, NoReturn
 
 from slimjobs.core.json import tree
-from slimjobs.core.json.characters import EncodingError, syntax_hint, to_utf8, visible
+from slimjobs.core.json.characters import EncodingError, syntax_hint, to_utf8
 from slimjobs.core.json.comments import without_comments, without_trailing_commas
 from slimjobs.core.json.sizes import MAX_ERROR_BYTES, count_contents, error_bytes
+from slimjobs.core.visible_text import visible
 
 # A value takes up to 100 bytes when parsed, and only two as text: a megabyte of zeros would become 50.
 MAX_VALUES: Final = 150_000

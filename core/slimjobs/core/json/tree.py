@@ -13,7 +13,7 @@ from typing import ClassVar, Final
 
 import msgspec
 
-from slimjobs.core.json.characters import visible
+from slimjobs.core.visible_text import visible
 
 MAX_NUMBER_CHARACTERS: Final = 40
 MAX_INT64: Final = 2**63 - 1

@@ -15,10 +15,10 @@ import msgspec
 import yaml
 
 from slimjobs.core.json import tree
-from slimjobs.core.json.characters import visible
 from slimjobs.core.json.offsets import Offsets, OffsetTable
 from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_DEPTH, RelaxedDocument, StopParsing
 from slimjobs.core.json.yaml_scalars import NULLS, kubectl_value
+from slimjobs.core.visible_text import visible
 
 MIN_VALUE_SIZE: Final = 16
 """When an alias is expanded, each value counts as at least this many characters.

@@ -12,7 +12,7 @@ from slimjobs.core.configuration.cron import Timetable, parse_cron
 from slimjobs.core.configuration.cron.bounds import is_after_end
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.severity import InputWarning
-from slimjobs.core.json.characters import visible
+from slimjobs.core.visible_text import visible
 from slimjobs.eventlog.events.schedules import Plan
 
 

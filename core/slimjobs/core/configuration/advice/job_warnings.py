@@ -23,8 +23,8 @@ from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
 from slimjobs.core.configuration.severity import InputWarning, Severity, strict_warning
-from slimjobs.core.json.characters import visible
 from slimjobs.core.json.relaxed import shortened
+from slimjobs.core.visible_text import visible
 from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, Rights
 from slimjobs.projections.runs.effective import effective

@@ -17,7 +17,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from slimjobs.core.configuration.nearest import is_typo
-from slimjobs.core.json.characters import visible
+from slimjobs.core.visible_text import visible
 
 MAX_CHARACTERS: Final = 256
 

@@ -22,8 +22,8 @@ from slimjobs.core.configuration.settings.host import Environment
 from slimjobs.core.configuration.settings.logs_url import LogsUrl
 from slimjobs.core.configuration.settings.setting_types import Network, Peer, RunnerAddress, SettingType, T
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
-from slimjobs.core.json.characters import visible
 from slimjobs.core.json.relaxed import shortened
+from slimjobs.core.visible_text import visible
 from slimjobs.eventlog.events.roles import Role
 
 RECORD_BYTES: Final = 4 << 20

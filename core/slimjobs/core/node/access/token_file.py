@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator
 from itertools import zip_longest
 from typing import Final, NamedTuple
 
-from slimjobs.core.json.characters import visible
+from slimjobs.core.visible_text import visible
 from slimjobs.eventlog.events.names import MAX_JOB_NAME
 from slimjobs.eventlog.events.roles import Role
 

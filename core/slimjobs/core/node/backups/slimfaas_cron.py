@@ -13,8 +13,8 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import FIELDS, CronExpression, parse_cron
-from slimjobs.core.json.characters import visible
 from slimjobs.core.node.backups.document import BackupHead, ConvertedBackup
+from slimjobs.core.visible_text import visible
 
 MAX_WARNINGS: Final = 100
 

@@ -20,9 +20,9 @@ from slimjobs.core.configuration.document.texts import (
     is_yaml_name,
     reserve_nothing,
 )
-from slimjobs.core.json.characters import visible
 from slimjobs.core.json.relaxed import MAX_CHARACTERS
 from slimjobs.core.text_files import TextFileError, read_regular_text_file, read_text_argument, read_text_file
+from slimjobs.core.visible_text import visible
 
 MAX_BYTES: Final = 4 * MAX_CHARACTERS  # a character takes up to four bytes in UTF-8
 _MAX_SEARCHED_ENTRIES: Final = 1000  # of each folder, for advice

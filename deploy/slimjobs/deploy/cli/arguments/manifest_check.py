@@ -19,7 +19,6 @@ from slimjobs.core.configuration.nearest import is_typo, nearest
 from slimjobs.core.configuration.settings.earlier_variables import EARLIER_CONFIGURATION, read_earlier_variables
 from slimjobs.core.configuration.settings.settings import PREFIXES, read_settings, unknown_settings, value_problems
 from slimjobs.core.configuration.severity import InputWarning, strict_warning
-from slimjobs.core.json.characters import visible
 from slimjobs.core.node.host import detect_environment
 from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_problems import (
     CronJobError,
@@ -28,6 +27,7 @@ from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_problems import (
 )
 from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import CronJob, read_cron_job
 from slimjobs.core.ports import FoundDefinition
+from slimjobs.core.visible_text import visible
 from slimjobs.deploy.cli.arguments.manifests import ManifestError, ManifestValue, read_manifest
 
 VARIABLE: Final = "SlimFaas__JobsConfiguration"

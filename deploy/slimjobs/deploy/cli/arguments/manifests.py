@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 
 import yaml
 
-from slimjobs.core.json.characters import visible
 from slimjobs.core.json.yaml_scalars import NULLS, kubectl_scalar
+from slimjobs.core.visible_text import visible
 
 MAX_VALUES: Final = 1_000_000
 """The most values in one document, with its aliases expanded. Ten lines of aliases can expand to billions."""

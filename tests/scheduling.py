@@ -28,7 +28,7 @@ FIRST = (
     "e2e/dashboard/*",
     "e2e/test_memory_*",
     "compatibility/test_mixed_versions.py",
-    "compatibility/test_piped_output.py",
+    "compatibility/test_released_output.py",
     "deploy/test_manual.py",
     "deploy/server/test_small_disk.py",
     "simulation/*",

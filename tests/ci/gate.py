@@ -24,7 +24,7 @@ GATE = (
     "compatibility/test_released_interface.py",
     "compatibility/test_released_settings.py",
     "compatibility/test_released_signed_archives.py",
-    "compatibility/test_piped_output.py",
+    "compatibility/test_released_output.py",
     "compatibility/test_mixed_versions.py::test_rolling_upgrade_and_rollback_lose_nothing",
     # The real parts: the control plane, the browser, a container, mail, the wheel, and a node in 76 MiB.
     "e2e/test_any_cluster.py::test_run_becomes_job_with_readable_output",

@@ -14,7 +14,6 @@ from contextlib import redirect_stdout
 from pathlib import Path
 from unittest import mock
 
-from slimjobs.client import Client
 from slimjobs.deploy import entry
 from slimjobs.testing import Simulation
 
@@ -179,8 +178,7 @@ def roles(sh, service):
     for role in ("read", "trigger", "operate"):
         sh.section = f"role {role}"
         with mock.patch.dict(os.environ, SLIMJOBS_TOKEN=service.tokens[role]):
-            for line in ("status", "list", "diff jobs.json", "run --wait report", "history --limit 3", "changes"):
-                sh(line)
+            sh.both("status", "list", "diff jobs.json", "run --wait report", "history --limit 3", "changes")
 
 
 def stored_data(sh, _):
@@ -195,7 +193,7 @@ def stored_data(sh, _):
             sh.both(f"history {source}", f"changes {source}")
             sh.both(f"replay --at {{end}} {source}", f"schedule audit --to {{end}} {source}", end=end)
         for job in latest:
-            sh(f"show {job} {directory}")
+            sh.both(f"show {job} {directory}")
         for job in jobs_with_output:
             sh(f"logs {job} {directory}")
             sh(f"result {job} {directory}")
@@ -204,7 +202,7 @@ def stored_data(sh, _):
         [newest] = json.loads(sh(f"history --json --limit 1 --archive {archive}"))
         for number, run in enumerate((latest[min(latest)], newest)):
             sh(f"audit prove {archive} {{Job}}/{{Id}} --output {folder}/proof-{number}.json", **run)
-            sh(f"audit verify {folder}/proof-{number}.json --key {key}")
+            sh.both(f"audit verify {folder}/proof-{number}.json --key {key}")
     sh("log verify --directory missing")
 
 
@@ -224,10 +222,9 @@ def repeated_work(sh, service):
     service.job("index", exit_codes=[1, 0])
     sh("run --wait --concurrency-key page index old")
     sh("run --wait --concurrency-key page index new")
-    sh("retry index --failed --dry-run")
-    sh("retry index --failed --dry-run --include-retried")
+    sh.both("retry index --failed --dry-run", "retry index --failed --dry-run --include-retried")
     moved = sh("schedule add --time-zone Asia/Tokyo report '15 12 * * *'").split()[0]
-    sh("schedule run {moved} --from 2024-03-01 --to 2024-03-01 --dry-run", moved=moved)
+    sh.both("schedule run {moved} --from 2024-03-01 --to 2024-03-01 --dry-run", moved=moved)
     sh("schedule remove {moved}", moved=moved)
 
 
@@ -275,11 +272,11 @@ def outage(sh, service):
     sh("run --wait broken")
     sh("run --wait export")
     service.advance(2 * DAY)
-    sh("status")
+    sh.both("status")
     service.outage(DAY)
     service.advance(60)
     sh.section = "after the outage"
-    sh("status")
+    sh.both("status")
     sh.both("dismiss nightly", "dismiss nothing", "status")
 
 
@@ -292,7 +289,14 @@ def restore(sh, _):
     sh.both("restore varied/schedules.json --dry-run", "restore varied/schedules.json")
 
 
-# A correction that draws another id shifts all later ids, so its section belongs at the end.
+def single_dismissals(sh, service):
+    service.job("part", exit_codes=[1])
+    run = json.loads(sh("run --wait --json --param CITY=paris part"))["Id"]
+    service.advance(DAY)
+    sh.both("dismiss part/{run}", "dismiss part/lyon --reason OPS-143", "status", run=run)
+
+
+# A change that draws another id shifts all later ids, so its section belongs at the end.
 SECTIONS = (
     runs,
     groups,
@@ -314,31 +318,11 @@ SECTIONS = (
     aliases,
     starts_and_ends,
     make_up_of_a_job,
+    single_dismissals,
 )
 
 
-def switch_keys_on():
-    """Let the commands of 0.9.0 generate idempotency keys, as later ones do.
-
-    Each key is an event of the log. Without them, the two builds would count other indexes, and draw other ids.
-    """
-    initialize, request = Client.__init__, Client.request
-
-    def with_keys(self, *arguments, **settings):
-        initialize(self, *arguments, **{**settings, "generate_keys": True})
-
-    def with_key_for_extra_run(self, method, path, body=None, headers=None):
-        if method == "POST" and path.startswith("/job-schedules/") and path.endswith("/run"):
-            headers = {"Idempotency-Key": f"slimjobs-retry-{os.urandom(16).hex()}"}
-        return request(self, method, path, body, headers)
-
-    Client.__init__ = with_keys
-    Client.request = with_key_for_extra_run
-
-
 def main():
-    if "--switch-keys-on" in sys.argv:
-        switch_keys_on()
     for name, text in (ITEMS | CONFIGURATIONS | CRONTABS).items():
         Path(name).write_text(text, "utf-8")
     shell, tokens = Shell(), {role: role for role in ("read", "trigger", "operate")}

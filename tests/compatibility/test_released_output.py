@@ -1,7 +1,7 @@
-"""The last release and this version give the same exit codes and piped stdout in `command_scenario`.
+"""What scripts read from the commands of `command_scenario` is the same in the last release and in this version.
 
-JSON objects may gain keys. Any other difference must correct a wrong result, and be listed in `CORRECTIONS`. Empty that
-list after a release.
+That is the exit code, JSON, CSV, a job's own output, a lone id, and the silence of a command that succeeds. JSON
+objects may gain keys. Sentences and tables are for people, and may change.
 """
 
 import json
@@ -10,11 +10,11 @@ import re
 import subprocess
 import sys
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
 from slimjobs.core.version import VERSION
+from tests.compatibility.intended_breaks import INTENDED_BREAKS, assert_only_intended
 from tests.compatibility.releases import LAST_RELEASE, RELEASE_OF, differences
 from tests.support.builds import CURRENT, LAST_CODE, SIXTH_CODE, extract_release
 from tests.support.processes import environment
@@ -25,17 +25,10 @@ pytestmark = [pytest.mark.slow, pytest.mark.dated]
 STORED = {"varied": RELEASE_OF[SIXTH_CODE], "last": LAST_RELEASE}
 """The data that the scenario reads. The fixtures after 0.6.0 have only what was new in their release."""
 
+PRINTS_DATA = re.compile(r"^(logs|result|try|audit keygen) | --(json|csv|logs)\b")
+"""The command lines whose whole stdout is data."""
 
-class Correction(NamedTuple):
-    """What the release got wrong, and this version's exit code and a part of its stdout."""
-
-    wrong_result: str
-    code: int
-    text: str
-
-
-CORRECTIONS: dict[str, Correction] = {}
-"""By the name of the step, such as "role trigger: diff jobs.json"."""
+LONE_ID = re.compile(r"[\w.-]+/[a-z2-7]{16}\n")
 
 NOT_COMPARED = {
     "serve": "it runs until it is stopped, and prints only log messages",
@@ -52,8 +45,8 @@ NOT_COMPARED = {
 
 VARYING = [
     ("", r"\b[0-9a-f]{8}-[0-9]+\b(?=[\",])"),  # the id of a request
-    ("--version|cluster status", r"\d+\.\d+\.\d+ *"),  # with its padding, since versions differ in length
-    ("cluster status", r'\b([0-9a-f]{12}|[0-9a-f]{64})\b|(?<="EventLevel": )\d+'),  # the state's hash covers its level
+    ("cluster status", r"\d+\.\d+\.\d+"),  # the version
+    ("cluster status", r'\b[0-9a-f]{64}\b|(?<="EventLevel": )\d+'),  # the state's hash covers its level
     ("cluster backup", r'(?<="Bytes": )\d+'),
     ("cluster recover|^archives:", r"\b[0-9a-f]{16}\b"),  # the id of a new cluster or archive
     ("audit keygen", r"\+[0-9a-f]{8}\+\S{44}"),
@@ -66,9 +59,8 @@ def run_scenario(build, version, directory):
         release.unpack(release.expected["signed"]["signed.tgz"]["log"], directory / folder / "stored")
         release.unpack("signed.tgz", directory / folder / "signed")
     roots = os.pathsep.join(str(portion.parent) for portion in build.tree.glob("*/slimjobs"))
-    options = ["--switch-keys-on"] if version == "0.9.0" else []
     subprocess.run(
-        [sys.executable, "-P", Path(__file__).with_name("command_scenario.py"), *options],
+        [sys.executable, "-P", Path(__file__).with_name("command_scenario.py")],
         cwd=directory,
         env=environment({"TZ": "Europe/Paris", "PYTHONPATH": roots, "PYTHONDONTWRITEBYTECODE": None}),
         stdin=subprocess.DEVNULL,
@@ -79,7 +71,8 @@ def run_scenario(build, version, directory):
     assert imported
     assert [file for file in imported if not Path(file).is_relative_to(build.tree)] == []
     results = json.loads((directory / "results.json").read_text())
-    assert f" {version} " in results["cluster: cluster status"][1], "the service is of another build"
+    [member] = json.loads(results["cluster: cluster status --json"][1])["Members"]
+    assert member["Version"] == version, "the service is of another build"
     return results
 
 
@@ -94,8 +87,11 @@ def current(tmp_path_factory):
     return run_scenario(CURRENT, VERSION, tmp_path_factory.mktemp("current"))
 
 
-def comparable(step, results):
-    code, stdout = results[step]
+def command_line(step):
+    return step.partition(": ")[2]
+
+
+def comparable(step, code, stdout):
     for steps, pattern in VARYING:
         if re.search(steps, step):
             stdout = re.sub(pattern, "0", stdout)
@@ -110,27 +106,41 @@ def json_or_text(line):
 
 
 def changes(step, released, current):
-    return differences(comparable(step, released), comparable(step, current))
+    """What a script would notice in this step. Each result is an exit code and a stdout."""
+    code, stdout = released
+    expected = comparable(step, code, stdout)
+    is_silent_success = code == 0 and not stdout
+    if not (PRINTS_DATA.search(command_line(step)) or LONE_ID.fullmatch(stdout) or is_silent_success):
+        del expected["lines"]
+    return differences(expected, comparable(step, *current))
 
 
-def test_exit_codes_and_piped_output_are_those_of_the_last_release(released, current):
+@pytest.mark.parametrize(
+    ("line", "released", "current", "is_break"),
+    [
+        ("status", (1, "report failed\n"), (1, "report: its last run failed\n"), False),
+        ("status", (1, "report failed\n"), (0, "report failed\n"), True),
+        ("status --json", (0, '{"Queued": 1}\n'), (0, '{"Queued": 1, "Running": 0}\n'), False),
+        ("status --json", (0, '{"Queued": 1}\n'), (0, '{"Waiting": 1}\n'), True),
+        ("history --csv", (0, "Id,Job\n"), (0, "Job,Id\n"), True),
+        ("logs report", (0, "one\n"), (0, "1: one\n"), True),
+        ("run report", (0, "report/cmlhv2gz3tvtom4b\n"), (0, "report/cmlhv2gz3tvtom4b is queued\n"), True),
+        ("cluster backup full.backup", (0, ""), (0, "done\n"), True),
+    ],
+)
+def test_comparison_notices_only_what_scripts_read(line, released, current, is_break):
+    assert bool(changes(f"section: {line}", released, current)) is is_break
+
+
+def test_scripts_read_the_same_as_from_the_last_release(released, current):
     assert list(current) == list(released)
-    compared = (step for step in released if step not in CORRECTIONS)
-    found = [f"{step}: {each}" for step in compared for each in changes(step, released, current)[:3]]
-    assert not found, "\n".join(found)
-
-
-@pytest.mark.parametrize("step", CORRECTIONS)
-def test_each_allowed_difference_is_its_correction(released, current, step):
-    (code, stdout), correction = current[step], CORRECTIONS[step]
-    assert changes(step, released, current), "nothing differs, so remove it from the list"
-    assert code == correction.code, correction.wrong_result
-    assert correction.text in stdout, correction.wrong_result
+    found = {step: changes(step, released[step], current[step]) for step in released}
+    assert_only_intended("output", {step: changed[:3] for step, changed in found.items() if changed})
 
 
 def test_every_released_command_succeeds_in_the_scenario_or_has_a_reason(released):
-    names = LAST_RELEASE.load("commands.json")
+    names = LAST_RELEASE.load("commands.json").keys() - INTENDED_BREAKS["commands"].keys()
     commands = {name.removeprefix("slimjobs ") for name in names if not any(f"{name} " in other for other in names)}
-    lines = [step.partition(": ")[2] for step, (code, _) in released.items() if code == 0 and step not in CORRECTIONS]
+    lines = [command_line(step) for step, (code, _) in released.items() if code == 0]
     covered = {command for command in commands for line in lines if f"{line} ".startswith(f"{command} ")}
     assert commands - covered == set(NOT_COMPARED)

@@ -12,7 +12,7 @@ import pytest
 
 from slimjobs.client import RequestRefused
 from slimjobs.deploy.cli import main
-from tests.support.builds import FIRST_CODE, LAST_CODE, extract_release
+from tests.support.builds import LAST_CODE, extract_release
 from tests.support.nodes import node
 from tests.support.ports import free_port
 
@@ -175,9 +175,8 @@ def test_role_is_offered_only_what_it_may_see(served, shell, suggested, monkeypa
     assert "the ids cannot be looked up" in shell("slimjobs schedule pause fine", 2).err
 
 
-@pytest.mark.parametrize("release", [FIRST_CODE, LAST_CODE], ids=str)
-def test_older_node_gets_commands_that_work(tmp_path, shell, suggested, monkeypatch, release):
-    build = extract_release(tmp_path / "release", release=release)
+def test_older_node_gets_commands_that_work(tmp_path, shell, suggested, monkeypatch):
+    build = extract_release(tmp_path / "release", release=LAST_CODE)
     with node(tmp_path / "data", {"older": FAILING}, build=build) as older:
         monkeypatch.setenv("SLIMJOBS_URL", older.ready().url)
         run_id = older.trigger("older")

@@ -67,15 +67,6 @@ def test_show_prints_masked_progress_only_on_a_terminal(tmp_path, held, monkeypa
         assert "40%" not in command(f"show {run} --json").out
 
 
-def test_show_works_at_a_node_without_the_route(tmp_path, held, monkeypatch, capfd):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "release", release=SIXTH_CODE)) as served:
-        run = served.trigger("script", held.argument, "echo 40%; hold")
-        served.until_status("script", run, "Running")
-        monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
-        shown = in_process(served.url, monkeypatch, capfd)(f"show {run}")
-        assert (f"script/{run}" in shown.out, "progress:" in shown.out, shown.err) == (True, False, "")
-
-
 @pytest.mark.parametrize("release", [None, SIXTH_CODE], ids=["current", "0.6.0"])
 def test_tqdm_at_a_shared_runner_that_hangs_and_dies(tmp_path, release):
     settings = {"SlimFaas__JobsConfiguration": configuration({"bar": {"Command": [sys.executable, "-c", LONG_BAR]}})}

@@ -120,7 +120,7 @@ def read_json(service: client.Client, path: str, on_headers: OnHeaders | None = 
 
 def warn_if_restricted(service: client.Client) -> None:
     """After a search that found nothing, say if it could not see all jobs or all runs."""
-    with suppress(client.ClientError):  # 0.1.0 lacks the route, and a proxy may forbid it
+    with suppress(client.ClientError):  # a proxy may forbid the route
         if restriction := restriction_of(service.request("GET", "/whoami").body):
             print_warning(restriction)
 

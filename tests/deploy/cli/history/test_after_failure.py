@@ -10,7 +10,6 @@ from slimjobs.client import Client
 from slimjobs.client.blocking.transport import HttpTransport
 from slimjobs.core.audit.archive import selection
 from slimjobs.core.audit.archive.stores import DirectoryStore
-from slimjobs.deploy.cli.reports.after_failure import what_followed
 from slimjobs.eventlog.events import cluster, runs
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Record
@@ -20,7 +19,6 @@ from tests.core.audit.archive.support.archives import KEY, run_id
 from tests.core.audit.archive.support.days import DAY_MS, MIDNIGHT
 from tests.core.audit.archive.support.indexes import IndexedArchive
 from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
-from tests.support.builds import EIGHTH_CODE, SEVENTH_CODE, extract_release
 from tests.support.nodes import node, slimjobs
 
 pytestmark = pytest.mark.slow
@@ -197,56 +195,6 @@ def test_gap_is_named_only_for_earlier_failures_and_the_log_orders_one_milliseco
     rows, warnings = ask(f"history --failed --archive {tmp_path}/jobs")
     assert [(followed(row)[1], "NotChecked" in row) for row in rows] == [(None, False), ("kept", False), ("kept", True)]
     assert f"{DOUBT} for 1 of these runs: the history lacks the time from " in warnings
-
-
-def test_older_node_does_not_seem_to_say_that_nothing_followed(tmp_path):
-    build = extract_release(tmp_path / "released", release=SEVENTH_CODE)
-    with node(tmp_path / "data", {"pay": FAILING}, build=build) as served:
-        served.ready().client.wait(served.client.trigger("pay"))
-        served.client.dismiss("pay")
-        for line in ("history --failed", "show pay"):
-            assert "the node is older than 0.8.0" in ask(f"{line} --url {served.url}")[1]
-        served.settle()
-        assert followed(ask(f"show pay --directory {served.directory}")[0]) == (None, "")
-
-
-def test_node_of_release_eight_does_not_seem_to_vouch_for_a_dismissal():
-    nothing = {"SucceededRetry": None, "Dismissal": None}
-    assert "NotChecked" not in what_followed(nothing)
-    for recorded in ({**nothing, "Dismissal": {"At": 1}}, {**nothing, "ScheduledTimestamp": 1}):
-        seen = what_followed(recorded)
-        assert seen["DismissedWhileOpen"] is None
-        assert seen["MadeUpBy"] is None
-        assert "older than 0.9.0" in seen["NotChecked"]
-
-
-def test_node_of_release_nine_does_not_seem_to_say_that_nobody_dealt_with_a_failure():
-    nothing = {"SucceededRetry": None, "MadeUpBy": None, "Dismissal": None, "DismissedWhileOpen": None}
-    assert "NotChecked" not in what_followed(nothing)
-    assert "NotChecked" not in what_followed({**nothing, "Dismissal": {"At": 1}, "DismissedWhileOpen": True})
-    for more in ({"Dismissal": {"At": 1}, "DismissedWhileOpen": False}, {"ScheduledTimestamp": 1}):
-        assert "older than 0.10.0" in what_followed(nothing | more)["NotChecked"]
-
-
-def test_release_eight_works_as_the_node_and_as_the_command_line(tmp_path):
-    build = extract_release(tmp_path / "released", release=EIGHTH_CODE)
-    with node(tmp_path / "data", {"pay": FAILING}, build=build) as served:
-        served.ready().client.wait(served.client.trigger("pay"))
-        served.client.dismiss("pay", reason="why")
-        [row], warnings = ask(f"history --failed --url {served.url}")
-        assert followed(row) == (None, "why")
-        assert row["DismissedWhileOpen"] is None
-        assert "the node is older than 0.9.0" in warnings
-        before = build.run("history", "--failed", "--json", "--url", served.url)
-        served.settle()
-        assert ask(f"show pay --directory {served.directory}")[0]["DismissedWhileOpen"] is True
-    with node(tmp_path / "data", {"pay": FAILING}) as served:
-        [row], _ = ask(f"history --failed --url {served.ready().url}")
-        assert row["DismissedWhileOpen"] is True
-        after = build.run("history", "--failed", "--json", "--url", served.url)
-        assert json.loads(after.stdout) == json.loads(before.stdout)
-        assert build.run("show", "pay", "--url", served.url).returncode == 0
-        assert build.run("retry", "--failed", "--dry-run", "--url", served.url).stdout == "1 run would be retried\n"
 
 
 def test_show_and_bulk_retry_know_a_make_up_and_a_late_dismissal(monkeypatch, capfd):

@@ -4,9 +4,7 @@ import json
 
 import pytest
 
-from tests.compatibility.releases import RELEASES
 from tests.http.support.roles import token_of, write_tokens
-from tests.support.builds import extract_release
 from tests.support.nodes import node, slimjobs
 
 pytestmark = pytest.mark.slow
@@ -29,20 +27,6 @@ def test_cancellation_and_deletion_are_listed_for_administrators(tmp_path):
         assert (nobody.returncode, nobody.stdout, nobody.stderr) == (0, "", "no events of this caller found\n")
         empty = slimjobs("events", "--caller", "", "--url", served.url)
         assert (empty.returncode, empty.stdout) == (2, "")
-
-
-def lacks_filter(release):
-    document = release.load("openapi.json")
-    return "caller" not in (each["name"] for each in document["paths"]["/events"]["get"]["parameters"])
-
-
-@pytest.mark.parametrize("release", [*filter(lacks_filter, RELEASES)], ids=str)
-def test_older_node_is_reported(tmp_path, release):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "released", release=release.code)) as served:
-        for options in ([], ["--follow"]):
-            refused = slimjobs("events", "--caller", "bob", *options, "--url", served.url)
-            assert (refused.returncode, refused.stdout) == (1, "")
-            assert "too old to filter events by caller" in refused.stderr
 
 
 def test_dropped_beginning_is_named_with_its_time(tmp_path):

@@ -18,7 +18,6 @@ import pytest
 from slimjobs.deploy.cli.arguments.options import TimeParameter
 from tests.compatibility.releases import FIRST_RELEASE, Archive
 from tests.deploy.cli.support.commands import slimjobs_in_process
-from tests.support.builds import extract_release
 from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, node, slimjobs
 from tests.support.processes import copy_while_paused, environment
 
@@ -166,13 +165,12 @@ def test_service_and_directory_print_the_same(past):
 
 
 @pytest.mark.slow
-def test_explain_prefers_a_local_log(past, tmp_path):
-    unusable_url = {"SLIMJOBS_URL": "no url", "SlimData__Directory": str(past.node.directory)}
-    no_log = {"SLIMJOBS_URL": past.node.url, "SlimData__Directory": str(tmp_path)}
+def test_explain_asks_the_service_although_a_local_log_exists(past, tmp_path):
     other = Archive(FIRST_RELEASE, "stopped.tar.gz").unpack(tmp_path / "other") / "slimfaas-0"
-    for settings in (unusable_url, no_log, {**no_log, "SlimData__Directory": str(other)}):
-        assert "RunFailed" in slimjobs("explain", past.failed, **settings).stdout
-    assert f"at {other} has no run" in slimjobs("explain", past.failed, SlimData__Directory=str(other)).stderr
+    asked = slimjobs("explain", past.failed, SLIMJOBS_URL=past.node.url, SlimData__Directory=str(other))
+    assert "RunFailed" in asked.stdout
+    unusable = slimjobs("explain", past.failed, SLIMJOBS_URL="no url", SlimData__Directory=str(past.node.directory))
+    assert unusable.returncode == 2
 
 
 @pytest.mark.slow
@@ -310,24 +308,3 @@ def test_bad_usage_exits_with_2(command, arguments, message):
 def test_duration_means_before_now():
     before = int(time.time() * 1000)
     assert before <= TimeParameter().convert("1d2h30m", None, None) + 95_400_000 <= time.time() * 1000
-
-
-@pytest.mark.slow
-def test_released_server_is_too_old_only_for_the_history(tmp_path):
-    release, directory = extract_release(tmp_path / "release"), tmp_path / "data"
-    jobs = JOBS | {"report": JOBS["report"] | {"TtlSecondsAfterFinished": 3600}}
-    with node(directory, jobs, build=release) as old:
-        queued, deleted = f"asleep/{old.trigger('asleep')}", f"report/{old.trigger('report')}"
-        old.until_status(*deleted.split("/"), "Failed")
-        old.client.request("DELETE", f"/job/{deleted}")
-        assert "RunEnqueued" in slimjobs("show", queued, "--url", old.url).stdout
-        for name in ("show", "logs"):
-            result = slimjobs(name, deleted, "--url", old.url)
-            assert (result.returncode, result.stderr[-11:]) == (1, "(HTTP 404)\n")
-        for arguments in (["history", "--json"], ["history", "--csv"], ["changes"], ["explain", queued]):
-            result = slimjobs(*arguments, "--url", old.url)
-            assert (result.returncode, result.stdout) == (1, "")
-            assert "too old" in result.stderr
-        assert "exit code 3" in slimjobs("history", "--failed", "--directory", str(directory)).stdout
-        old.stop()
-    assert not list(directory.glob("history*"))

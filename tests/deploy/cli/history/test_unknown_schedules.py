@@ -11,7 +11,7 @@ from slimjobs.testing import Simulation
 from tests.client.support.proxy import recording_proxy
 from tests.client.support.relay import foreign
 from tests.deploy.cli.support.commands import slimjobs_in_process
-from tests.support.builds import LAST_CODE, SECOND_CODE, SEVENTH_CODE, extract_release
+from tests.support.builds import LAST_CODE, extract_release
 from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
@@ -159,9 +159,8 @@ def test_roles_are_told_only_what_they_can_know():
         )
 
 
-@pytest.mark.parametrize("release", [SECOND_CODE, SEVENTH_CODE, LAST_CODE], ids=str)
-def test_older_node_tells_an_unknown_id_from_a_known_one(tmp_path, release):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=release)) as old:
+def test_previous_release_tells_an_unknown_id_from_a_known_one(tmp_path):
+    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=LAST_CODE)) as old:
         client = old.ready().client
         idle, removed = (
             client.request("POST", "/job-schedules/billing", {"Schedule": YEARLY, "Args": [text]}).body["Id"]

@@ -9,10 +9,8 @@ from pathlib import Path
 import pytest
 
 from slimjobs.client import InvalidArgument, RequestInvalid, WaitTimeout
-from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.eventlog.utc import utc_offset_millis
 from tests.deploy.cli.support.commands import in_process
-from tests.support.builds import SEVENTH_CODE, extract_release
 from tests.support.jobs import HeldJob, held_command
 from tests.support.nodes import SLIMJOBS, TIMEOUT_SECONDS, configuration, node
 from tests.support.processes import environment
@@ -114,19 +112,6 @@ def test_debounced_due_time_is_given_once(served, command):
     due = served.client.get(out.strip()).raw["NotBeforeTimestamp"]
     [warning] = err.splitlines()
     assert f"is due at {utc_offset_millis(due)}, before its NotBefore" in warning
-
-
-@pytest.mark.slow
-def test_debounced_due_time_is_given_if_an_older_node_does_not_warn(tmp_path, monkeypatch, capfd):
-    older = node(tmp_path / "data", DEFINITIONS)
-    older.build = extract_release(tmp_path / "released", release=SEVENTH_CODE)
-    with older:
-        command = in_process(older.ready().url, monkeypatch, capfd)
-        command("run --concurrency-key ticket --in 1h close")
-        out, err = command("run --concurrency-key ticket --in 2d close")
-        due = older.client.get(out.strip()).raw["NotBeforeTimestamp"]
-    [note] = err.splitlines()
-    assert f"is due at {local_time(due, dated=True)}, earlier than asked" in note
 
 
 def test_parameters_of_runs_and_schedules(command):

@@ -8,7 +8,6 @@ import pytest
 
 from slimjobs.client.blocking.transport import HttpTransport
 from tests.deploy.cli.support.commands import in_process
-from tests.support.builds import FIFTH_CODE, extract_release
 from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
@@ -82,11 +81,6 @@ def test_requeued_run_gives_its_last_try_even_if_that_failed(served, command, tm
 
 def test_retried_group_has_each_item_once(served, command, tmp_path):
     check_retried_group(served, command, tmp_path)
-
-
-def test_older_node_is_asked_for_each_item(tmp_path, monkeypatch, capfd):
-    with node(tmp_path / "data", DEFINITIONS, build=extract_release(tmp_path / "code", release=FIFTH_CODE)) as older:
-        check_retried_group(older.ready(), in_process(older.url, monkeypatch, capfd), tmp_path)
 
 
 def check_retried_group(served, command, tmp_path):

@@ -9,7 +9,7 @@ import pytest
 
 from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
-from tests.support.builds import EIGHTH_CODE, FIRST_CODE, NINTH_CODE, extract_release
+from tests.support.builds import LAST_CODE, extract_release
 from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
@@ -110,16 +110,6 @@ def test_moving_a_schedule_back_gets_no_warning(simulation):
     assert slimjobs_in_process("schedule", "set", "report/acme", "0 9 * * *", SLIMJOBS_URL=simulation.url).stderr == ""
 
 
-@pytest.mark.parametrize("release", [pytest.param(FIRST_CODE, marks=pytest.mark.release_check), EIGHTH_CODE])
-def test_older_node_adds_no_schedule_without_its_bounds(tmp_path, monkeypatch, capfd, release):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=release)) as old:
-        run = in_process(old.ready().url, monkeypatch, capfd)
-        for command in ("add report", "set report/trial"):
-            for option in ("--not-before", "--not-after"):
-                assert "too old" in run(f"schedule {command} @daily {option} 2030-01-01", code=1).err
-        assert old.get("/job-schedules/report") == []
-
-
 def test_service_normalizes_a_spaced_offset_from_every_source():
     written = {
         "Schedule": "0 8 * * *",
@@ -137,7 +127,7 @@ def test_service_normalizes_a_spaced_offset_from_every_source():
 
 
 def test_command_sends_a_bound_that_the_previous_release_reads(tmp_path):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=NINTH_CODE)) as served:
+    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=LAST_CODE)) as served:
         arguments = "schedule", "set", "--json", "--not-after", "2400-03-11 08:00:00 UTC", "report/trial", "@daily"
         done = slimjobs_in_process(*arguments, SLIMJOBS_URL=served.ready().url)
     assert json.loads(done.stdout)["NotAfter"] == "2400-03-11T08:00:00Z"

@@ -7,8 +7,6 @@ import pytest
 from slimjobs.client import Client
 from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
-from tests.support.builds import EIGHTH_CODE, NINTH_CODE, extract_release
-from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
 
@@ -89,17 +87,3 @@ def test_ignored_token_is_reported_although_nothing_changes(simulation, expressi
     assert done.returncode == exit_code
     assert done.stderr.count("ignored the token") == 1
     assert ADVICE not in done.stderr
-
-
-@pytest.mark.parametrize("release", [EIGHTH_CODE, NINTH_CODE], ids=str)
-def test_repetition_is_silent_at_an_older_node(release, tmp_path):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "released", release=release)) as old:
-        old.ready()
-        setting = ("set", "report/acme", "*/90 0 29 2 *")
-        assert "*/90" in schedule(old, *setting).stderr
-        assert schedule(old, *setting).stderr == ""
-
-        assert old.request("POST", "/queues/report/pause", {}).status == 200
-        schedule(old, "run", "report/acme")
-        assert "still queued" in schedule(old, "pause", "report/acme").stderr
-        assert schedule(old, "pause", "report/acme").stderr == ""

@@ -10,7 +10,6 @@ import pytest
 from slimjobs.client import RequestRefused
 from slimjobs.client.blocking.transport import HttpTransport
 from tests.deploy.cli.support.commands import in_process
-from tests.support.builds import CURRENT, EIGHTH_CODE, extract_release
 from tests.support.nodes import SLIMJOBS, node
 from tests.support.processes import environment
 
@@ -92,21 +91,6 @@ def test_pipe_and_json_are_unchanged_and_ask_for_no_runs(served, command, monkey
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     assert tuple(command("status --json")) == ('{"Running": 0, "Queued": 0, "Problems": [], "Jobs": {}}\n', "")
     assert paths == {"/attention", "/whoami"}
-
-
-def test_older_node_gets_the_output_of_its_own_release(tmp_path):
-    released = extract_release(tmp_path / "release", release=EIGHTH_CODE)
-    with node(tmp_path / "data", {"invoice": SUCCEEDS_FOR_ACME}, build=released) as running:
-        older = running.ready()
-        run_for(older, "invoice", "birch", "acme")
-        assert status_in_terminal(older) == ["nothing needs attention", COUNTS]
-        run_for(older, "invoice", "birch")
-        assert len(status_in_terminal(older, 1)) == 3
-        for options in (), ("--json",):
-            now, then = (build.run("status", "--url", older.url, *options) for build in (CURRENT, released))
-            assert now.stdout == then.stdout
-            assert now.stderr == then.stderr
-            assert now.returncode == then.returncode == 1
 
 
 @pytest.mark.parametrize(("hours_ago", "heading"), [(2, "no open faults"), (30, "nothing needs attention")])

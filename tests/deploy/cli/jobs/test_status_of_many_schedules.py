@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from slimjobs.client import AttentionItem, Client, RequestInvalid
+from slimjobs.client import Client
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.testing import AttemptOutcome, Simulation
 from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
@@ -17,7 +17,6 @@ JOB = {"Command": ["report"], "BackoffLimit": 0, "NumberParallelJob": 20, "Visib
 JOBS = {"Configurations": dict.fromkeys(("report", "invoice", "Default"), JOB)}
 TOKENS = {"admin": "admin", "reader": "read invoice"}
 MONDAY = "slimjobs schedule run --from 2030-01-07 --to 2030-01-07"
-ADDED_FIELDS = ("Alias", "SimilarCount", "FailingSchedules", "NewestFailing", "MakeUpCommand")
 
 
 @pytest.fixture
@@ -156,21 +155,6 @@ def test_only_a_terminal_shows_an_outage_whose_times_are_settled(simulation, sta
     assert simulation.client.attention() == []
 
 
-def test_terminal_copes_with_a_node_that_refuses_to_list_outages(simulation, status, monkeypatch):
-    request = Client.request
-
-    def as_older_node(client, method, path, *arguments, **keywords):
-        if "outage=" in path:
-            problem = {"detail": "unknown parameter 'outage'", "status": 400}
-            raise RequestInvalid(400, problem)
-        return request(client, method, path, *arguments, **keywords)
-
-    monkeypatch.setattr(Client, "request", as_older_node)
-    fail_one_after_another(simulation)
-    lines, _ = status(on_terminal=True)
-    assert lines[0] == "report: 5 schedules are failing, the newest is customer-4"
-
-
 def test_counts_are_right_beyond_the_listed_entries_and_no_job_hides_another(simulation, status):
     subscribe(simulation, "invoice", 120)
     subscribe(simulation, "report", 4)
@@ -199,18 +183,6 @@ def test_three_entries_are_not_folded(simulation, status):
     simulation.outage(10 * HOUR)
     lines, _ = status(on_terminal=True)
     assert [line.partition(": its run")[0] for line in lines[:3]] == [f"report: customer-{each}" for each in range(3)]
-
-
-def test_entries_of_an_older_node_are_folded_as_far_as_they_are_listed(simulation, status, monkeypatch):
-    subscribe(simulation, "report", 103)
-    simulation.outage(10 * HOUR)
-    rows = [{key: each.raw[key] for key in each.raw.keys() - ADDED_FIELDS} for each in simulation.client.attention()]
-    monkeypatch.setattr(Client, "attention", lambda _, outage: [AttentionItem(each) for each in rows])
-    lines, _ = status(on_terminal=True)
-    assert lines[0].startswith("3 more schedules were skipped")
-    assert lines[1].startswith("report: 100 schedules were skipped, such as this one: its run for ")
-    assert len(lines) == 3
-    assert status()[1] == []
 
 
 def deploy_required_parameter(simulation):

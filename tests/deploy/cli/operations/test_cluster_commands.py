@@ -91,14 +91,13 @@ async def test_status_shows_incomplete_history(
     assert (result.returncode, message in result.stderr, condition in result.stdout) == (code, True, True)
 
 
-@pytest.mark.slow_after(1)
-@pytest.mark.parametrize(("level", "code"), [(2, 0), (3, 1)])
-async def test_status_waits_for_the_first_report_of_a_history(service, url, level, code):
+async def test_status_waits_for_the_first_report_of_a_history(service, url):
     leader, follower, _ = CLUSTER.members
     members = (leader, msgspec.structs.replace(follower, history=HistoryCondition.UNKNOWN))
-    service.cluster = msgspec.structs.replace(CLUSTER, members=members, event_level=level)
+    service.cluster = msgspec.structs.replace(CLUSTER, members=members)
     result = await run_command(url, "cluster", "status")
-    assert (result.returncode, "of b is not known yet" in result.stderr) == (code, bool(code))
+    assert result.returncode == 1
+    assert "of b is not known yet" in result.stderr
 
 
 @pytest.mark.slow_after(1)

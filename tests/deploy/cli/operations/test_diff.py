@@ -10,6 +10,7 @@ from click.testing import CliRunner
 
 from slimjobs.deploy.cli.operations.diff.command import diff
 from slimjobs.deploy.exits import CommandError
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.support import nodes
 from tests.support.mock_server import MockHandler, MockServer
 from tests.support.ports import free_port
@@ -145,7 +146,7 @@ def test_jobs_of_cron_jobs_and_keys_of_other_versions():
         return {"Name": name, "Source": "Annotation", "Removed": False, "Definition": keys, "Schedules": schedules}
 
     responses = {
-        "/whoami": {"Internal": True},
+        "/whoami": {"Internal": True, "EventLevel": EVENT_LEVEL},
         "/schedule-preview": {"TimeZone": "UTC"},
         "/jobs/status": {"Definitions": [job("default"), job("report")]},
     }

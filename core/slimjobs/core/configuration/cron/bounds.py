@@ -33,10 +33,9 @@ _MILLISECOND: Final = timedelta(milliseconds=1)
 
 
 def normalize_bound(text: str) -> str:
-    """A bound that a user has written, in a form that every release reads. Any other text stays as it is.
+    """A bound that a user has written, in the form that is stored. Any other text stays as it is.
 
-    YAML allows `2030-03-11 08:00:00 +01:00`, and `schedule list` prints `2030-03-11 07:00:00 UTC`. Nodes before 0.10.0
-    read neither, so these must never be stored or sent.
+    YAML allows `2030-03-11 08:00:00 +01:00`, and `schedule list` prints `2030-03-11 07:00:00 UTC`.
     """
     match = re.fullmatch(_SPACED_ZONE, text, re.IGNORECASE | re.ASCII)
     if match is None:

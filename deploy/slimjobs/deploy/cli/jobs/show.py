@@ -100,7 +100,7 @@ def _next_steps(run: JobRun, recorded: Row) -> list[str]:
 def _progress(service: Client, run: JobRun) -> str:
     """The progress of a running run, such as `40% page 200 of 500`. Empty if it is not known."""
     if run.status == "Running":
-        with suppress(ClientError):  # an older node lacks the route, and the history may be unavailable
+        with suppress(ClientError):  # the history may be unavailable
             work = service.status(run.id, progress=True)
             if work.current_id == run.id and work.percent is not None:
                 return f"{work.percent:g}% {work.progress_text or ''}".rstrip()

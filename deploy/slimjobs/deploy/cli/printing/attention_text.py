@@ -1,7 +1,7 @@
 """Puts the size of a trouble into words for `slimjobs status`.
 
 If an outage has skipped 8,000 schedules of a job, `GET /attention` lists 100 of them, and counts the others. A terminal
-shows one line with the 8,000. An older node sends no counts, so there only the listed entries are counted.
+shows one line with the 8,000.
 """
 
 from __future__ import annotations

@@ -131,15 +131,15 @@ class HistorySource(ABC):
         return self.run(run_id)
 
     def runs_with_results(self, run_ids: Sequence[str]) -> Iterator[Row]:
-        """Up to 100 runs as `GET /runs?results` lists them, newest first. An archive and an older node yield none."""
+        """Up to 100 runs as `GET /runs?results` lists them, newest first. An archive yields none."""
         return iter(())
 
     def runs_with_failures(self, run_ids: Sequence[str], tail: int) -> Iterator[Row]:
-        """Up to 100 runs as `GET /runs?tail` lists them. This saves requests, so only a current node yields any."""
+        """Up to 100 runs as `GET /runs?tail` lists them. This saves requests, so only a node yields any."""
         return iter(())
 
     def comparison(self, run_id: str) -> Row | None:
-        """The response of `GET /runs/{id}/comparison`. An archive and an older node have none."""
+        """The response of `GET /runs/{id}/comparison`. An archive has none."""
         return None
 
     def missing_periods(self) -> Sequence[tuple[int, int]]:

@@ -257,10 +257,9 @@ def test_explain_compares_on_a_terminal_or_on_request(log, monkeypatch, capfd):
     assert "Comparison" not in command(f"{explain} {same} --json").out
 
 
-@pytest.mark.parametrize("status", [404, 503])
-def test_explain_works_if_the_node_does_not_compare(log, monkeypatch, capfd, status):
+def test_explain_works_if_the_node_does_not_compare(log, monkeypatch, capfd):
     def refuse(*_):
-        raise RequestRefused(status, {"type": "about:blank"})
+        raise RequestRefused(503, {"type": "about:blank"})
 
     run = ended(log)
     with log.history() as history:
@@ -272,6 +271,5 @@ def test_explain_works_if_the_node_does_not_compare(log, monkeypatch, capfd, sta
     plain = command(explain).out
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     printed = command(explain)
-    assert (printed.out, "not compared" in printed.err) == (plain, status == 503)
-    if status == 404:
-        assert "not compared" in command(f"{explain} --compare").err
+    assert printed.out == plain
+    assert "not compared" in printed.err

@@ -17,7 +17,7 @@ from slimjobs.client import ClientError, RequestRefused
 from slimjobs.client.errors import requested_pause
 from slimjobs.client.transport import with_query
 from slimjobs.core.audit.archive.archiver import Archiver, ArchiverOptions
-from slimjobs.core.audit.archive.errors import ArchiveError, ArchiveUnavailable
+from slimjobs.core.audit.archive.errors import ArchiveUnavailable
 from slimjobs.core.audit.archive.index.files import open_index_store
 from slimjobs.core.audit.archive.keys import read_signing_key
 from slimjobs.core.audit.archive.sources import DirectorySource, RecordSource
@@ -58,23 +58,11 @@ class ServiceSource:
 
     def page(self, first: int, *, accept_gap: bool) -> RecordPage:
         path = with_query("/log/records", {"from": first, "acceptGap": "true" if accept_gap else None})
-        try:
-            page = msgspec.convert(self._client.request("GET", path).body, RecordPage)
-        except RequestRefused as refused:
-            if refused.status != 404:
-                raise
-            advice = "upgrade it, or read its data directory with --directory"
-            raise ArchiveError(f"the server at {self.location} is too old to be archived; {advice}") from None
-        return page
+        return msgspec.convert(self._client.request("GET", path).body, RecordPage)
 
     def snapshot(self, first: int, offset: int) -> SnapshotPage:
         path = with_query("/log/snapshot", {"from": first, "offset": offset})
-        try:
-            return msgspec.convert(self._client.request("GET", path).body, SnapshotPage)
-        except RequestRefused as refused:
-            if refused.status != 404:
-                raise
-            raise ArchiveError(f"the server at {self.location} is too old to send a snapshot after a gap") from None
+        return msgspec.convert(self._client.request("GET", path).body, SnapshotPage)
 
     # Archiving must go on if the cluster cannot record its progress, especially when the cluster's disks are full.
     def report(self, progress: ArchiveAdvanced) -> int:

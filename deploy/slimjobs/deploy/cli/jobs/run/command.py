@@ -156,7 +156,7 @@ def run_job(
         print_stderr(f"{run} is due at {local_time(at, dated=True)}, which has passed")
     elif due is not None:
         due, note = (due, "") if concurrency_key is None else _debounced_time(client, run, due)
-        is_time_printed = any(utc_offset_millis(due) in each for each in warnings)  # an older node does not warn
+        is_time_printed = any(utc_offset_millis(due) in each for each in warnings)  # a replay has no warning
         if not is_time_printed:
             print_stderr(f"{run} is due at {local_time(due, dated=True)}{note}")
     report_new_run(client, run, wait=wait, logs=logs, as_json=as_json)

@@ -13,6 +13,7 @@ import pytest
 
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequest, Trigger
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.machine import raft_driver
 from slimjobs.core.machine.inputs import CommandRequest, EffectEnded, Input, JobObserved, Now, Started, Tick, Token
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.outputs import Observe, StartEffect
@@ -28,6 +29,9 @@ from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.storage.requests import Persist, Persisted
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import State
+from slimjobs.projections.views import RunStatus
+from tests.core.machine.support.requests import trigger
+from tests.core.machine.support.world_steps import status_of
 from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     NAME,
@@ -41,7 +45,7 @@ from tests.core.orchestrators.kubernetes.support.objects import (
     pod_json,
     running,
 )
-from tests.simulation.engine.world import DEFAULT, definition
+from tests.simulation.engine.world import DEFAULT, World, definition
 from tests.support.disk import SimulatedDisk
 
 BATCH_SIZE = 32
@@ -182,3 +186,22 @@ def test_active_runs_take_no_more_than_their_encoded_input() -> None:
     assert (created.job.definition.args, created.job.path) == (wide_args(), "a/path")
     whole = restored.with_input(restored.active[request.run])
     assert {(each.overrides.args, each.path) for each in (whole, whole.events[0].event)} == {(wide_args(), "a/path")}
+
+
+def test_elected_node_does_not_collect_the_runs_that_it_replays(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = World({"fib": definition(cap=2)}, MachineSettings(limits=Limits(finished_jobs=2)))
+    world.request(trigger(*range(1, 41)))
+    world.settle()
+    world.request(trigger(41))  # its object is not created before the crash
+    world.in_flight.clear()
+    monkeypatch.setattr(raft_driver, "APPLY_BATCH_BYTES", 1)  # one entry in each call
+    world.crash()
+    collected = []
+    while not world.machine.is_leader:
+        collected.append(len(world.machine._parts.supervisor._dirty))
+        world.write() if world.disk.pending else world.wake()
+    assert len(collected) > 40
+    assert max(collected) <= 4
+    world.settle()
+    assert status_of(world, 41) is RunStatus.SUCCEEDED
+    assert world.orphans() == []

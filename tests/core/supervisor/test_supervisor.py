@@ -443,3 +443,15 @@ def test_retry_is_not_due_before_first_list(harness: Harness) -> None:
     harness.end(harness.only_effect()[0], ports.Unavailable("?"))
     harness.supervisor.on_elected()
     assert harness.supervisor.next_due_ns() is None
+
+
+def test_leader_without_a_list_forgets_ended_runs(harness: Harness) -> None:
+    harness.supervisor.on_elected()
+    for number in range(100):
+        run = RunId(b"%010d" % number)
+        harness.commit(RunAdmitted(run))
+        harness.commit(RunDeleted(run))
+        assert harness.reconcile() == []
+    assert list(harness.supervisor._dirty) == [RUN]
+    harness.supervisor.observe("c1", ports.Listed((observed(run),)))
+    assert sorted(type(effect).__name__ for _, effect in harness.reconcile()) == ["Delete", "PackedCreate"]

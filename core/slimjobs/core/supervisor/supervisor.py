@@ -119,13 +119,20 @@ class Supervisor:
     def commit(self, record: Record) -> None:
         """Apply a committed record to the desired state."""
         for run in self.desired.commit(record):
-            self._dirty[run] = None
+            self._note_change(run)
             if (progress := self._progress.get(run)) is not None:
                 progress.failures, progress.retry_at_ns = 0, 0
                 self._failing.pop(run, None)
         if type(kept := record.events[0]) is OutputKept:  # always alone in its record
             self.output_reads.finish(kept.run, kept.attempt)
-            self._dirty[kept.run] = None
+            self._note_change(kept.run)
+
+    # Nothing is reconciled before the first list, and a node may replay a long log or wait out an outage until then.
+    # If a forgotten run still has an object, that list shows it.
+    def _note_change(self, run: RunId) -> None:
+        self._dirty[run] = None
+        if not self.cache.listed and self._forget_if_done(run):
+            del self._dirty[run]
 
     def observe(self, cluster: str, observation: ports.Observation, predecessors: tuple[str, ...] = ()) -> None:
         """Apply an observation to the caches. See `ForeignJobs.observe`."""

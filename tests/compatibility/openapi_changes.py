@@ -42,7 +42,7 @@ def breaking_changes(old, new):
         for name in old["components"][section]
         if name not in new["components"].get(section, {})
     ]
-    return missing or sorted(set(_Comparison(old, new).changes()))
+    return missing + sorted(set(_Comparison(old, new).changes()))
 
 
 def _as_set(value):
@@ -189,6 +189,8 @@ class _Comparison:
             yield changed
 
     def _named_schema(self, reference, is_request):
+        if reference.rpartition("/")[2] not in self._new["components"]["schemas"]:
+            return []  # `breaking_changes` reports the removal
         key = reference, is_request
         if key not in self._named_results:
             self._named_results[key] = []  # ends the recursion of a schema that refers to itself

@@ -1,4 +1,4 @@
-"""An HTTP client that was written against the OpenAPI document of a release."""
+"""An HTTP client that was written against the OpenAPI document of the last release."""
 
 import json
 import re
@@ -6,23 +6,43 @@ from urllib.parse import urlencode
 
 import jsonschema_rs
 
+from slimjobs.http.openapi.document import document as current_document
+from tests.compatibility.intended_breaks import INTENDED_BREAKS
 from tests.compatibility.openapi_changes import operations, resolve
+from tests.compatibility.releases import LAST_RELEASE
 
 
-def validate_notifications(release, bodies):
-    """Check the bodies as a receiver would that knows only the `webhooks` of this release's document."""
-    document = release.load("openapi.json")
+def document_of_clients():
+    """The released document. If a break in it is intended, clients take its upgrade step, and follow the new one."""
+    return json.loads(current_document()) if INTENDED_BREAKS["openapi"] else LAST_RELEASE.load("openapi.json")
+
+
+def request_parts(document):
+    """Every operation, parameter and key of a request body."""
+    parts = set()
+    for key, operation in operations(document).items():
+        parts |= {key, *((*key, each["name"]) for each in operation.get("parameters", []))}
+        if "requestBody" in operation:
+            schema = operation["requestBody"]["content"]["application/json"]["schema"]
+            properties = resolve(document, schema.get("items", schema)).get("properties", ())
+            parts |= {(*key, "body", name) for name in properties}
+    return parts
+
+
+def validate_notifications(bodies):
+    """Check the bodies as a receiver would that knows only the `webhooks` of the document."""
+    document = document_of_clients()
     for body in bodies:
         schema = document["webhooks"][body["type"]]["post"]["requestBody"]["content"]["application/json"]["schema"]
         jsonschema_rs.validate({**schema, "components": document["components"]}, body)
 
 
 class ReleasedClient:
-    """A client that knows only a release's OpenAPI document. It checks each response and records what it used."""
+    """A client that knows only the OpenAPI document. It checks each response and records what it used."""
 
-    def __init__(self, node, release):
+    def __init__(self, node):
         self.node = node
-        self._document = release.load("openapi.json")
+        self._document = document_of_clients()
         self._operations = operations(self._document)
         self._used = set()
 
@@ -38,15 +58,8 @@ class ReleasedClient:
         return response
 
     def unused(self):
-        """The operations, parameters and keys of request bodies that no call has used."""
-        everything = set()
-        for key, operation in self._operations.items():
-            everything |= {key, *((*key, each["name"]) for each in operation.get("parameters", []))}
-            if "requestBody" in operation:
-                schema = operation["requestBody"]["content"]["application/json"]["schema"]
-                properties = resolve(self._document, schema.get("items", schema)).get("properties", ())
-                everything |= {(*key, "body", name) for name in properties}
-        return everything - self._used
+        """The released parts of requests that still exist, and that no call has used."""
+        return (request_parts(LAST_RELEASE.load("openapi.json")) & request_parts(self._document)) - self._used
 
     def _send(self, method, template, parameters, body):
         operation = self._operations[method, template]

@@ -5,6 +5,7 @@ Tests that use only these two do not change when internal modules move. So they 
 
 import hashlib
 import json
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from tests.compatibility.releases import differences
 from tests.support.builds import CURRENT, Build
+from tests.support.clocks import shifted_clock
 from tests.support.clusters import Cluster
 from tests.support.mock_server import MockHandler, MockServer
 from tests.support.nodes import DEFAULT_SETTINGS, Node
@@ -74,6 +76,12 @@ def open_archive(archive, root, *, build=CURRENT, **settings):
     settings = PRODUCT_DEFAULTS | archive.release.token_settings | settings
     with Cluster(root, settings, names=archive.nodes, build=build) as cluster:
         yield cluster.start().ready()
+
+
+def clock_after(archive):
+    """Variables that set a node's clock to ten minutes after the last event, when keys and signed times are valid."""
+    last_ms = max(events[-1]["At"] for events in archive.expected["events"].values())
+    return shifted_clock(last_ms / 1000 + 600 - time.time())
 
 
 def until_healthy(node):

@@ -4,8 +4,8 @@ To add a release, put its folder into `released/` and record its checksums there
 
     sha256sum COMMIT/* > COMMIT.sha256
 
-Then add it to `RELEASED_CODE` in `tests/support/builds.py`. The `test_released_*` modules now run against it, and name
-the routes, flags and settings that no test uses yet. Most cases of the release before it leave the gate.
+Then add it to `RELEASED_CODE` in `tests/support/builds.py`. The `test_released_*` modules check the stored data of
+every release, and the interface of the last one. "After a release" in docs/development/releasing.md has all the steps.
 """
 
 import json
@@ -20,6 +20,8 @@ import pytest
 from tests.support.builds import LAST_CODE, RELEASED_CODE
 
 RELEASED = Path(__file__).parent / "released"
+INTERFACE_LISTS = {"commands.json", "metrics.json", "openapi.json", "python.json", "settings.json"}
+"""Only the last release has these files."""
 
 
 @dataclass(frozen=True)
@@ -114,8 +116,8 @@ def gate_marks(release):
     return [] if release == LAST_RELEASE else [pytest.mark.slow, pytest.mark.older_release]
 
 
-def release_cases(releases=RELEASES):
-    return [pytest.param(release, id=str(release), marks=gate_marks(release)) for release in releases]
+def release_cases():
+    return [pytest.param(release, id=str(release), marks=gate_marks(release)) for release in RELEASES]
 
 
 def expectations(section, *, always_in_gate=None):

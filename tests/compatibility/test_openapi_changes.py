@@ -8,7 +8,7 @@ import pytest
 
 from slimjobs.http.openapi.document import document
 from tests.compatibility.openapi_changes import _accepts_more, breaking_changes
-from tests.compatibility.releases import FIRST_RELEASE
+from tests.compatibility.releases import LAST_RELEASE
 
 REMOVED = object()
 SCHEMAS = ("components", "schemas")
@@ -21,14 +21,14 @@ IMAGE = (*SCHEMAS, "Schedule", "properties", "Image")
 
 
 def changes_after(path, value):
-    edited = parent = FIRST_RELEASE.load("openapi.json")
+    edited = parent = LAST_RELEASE.load("openapi.json")
     for key in path[:-1]:
         parent = parent[key]
     if value is REMOVED:
         del parent[path[-1]]
     else:
         parent[path[-1]] = value
-    return breaking_changes(FIRST_RELEASE.load("openapi.json"), edited)
+    return breaking_changes(LAST_RELEASE.load("openapi.json"), edited)
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def test_breaking_change_is_reported(path, value, reported):
         ((*SCHEMAS, "TriggerAsked", "properties", "New"), {"type": "integer"}),
         ((*SCHEMAS, "Visibility", "enum"), ["Public", "Private", "New"]),
         ((*SCHEMAS, "ScheduleAsked", "required"), []),
-        ((*ARGS, "default"), REMOVED),
+        ((*ARGS, "default"), None),
         (PAUSED, BOOLEAN_OR_NULL | {"description": "Default: `false`."}),
         (IMAGE, {"type": "string"}),
         ((*SCHEMAS, "ScheduleAsked", "properties", "Schedule"), {"anyOf": [{"type": "string"}, {"type": "null"}]}),
@@ -87,6 +87,13 @@ def test_breaking_change_is_reported(path, value, reported):
 )
 def test_growth_is_allowed(path, value):
     assert changes_after(path, value) == []
+
+
+def test_removed_schema_hides_no_other_break():
+    old, new = json.loads(document()), json.loads(document())
+    del new["components"]["schemas"]["Made"]
+    del new["webhooks"]["job.overdue"]
+    assert breaking_changes(old, new) == ["components.schemas.Made: removed", "webhook job.overdue: removed"]
 
 
 def test_notification_may_not_shrink():
@@ -112,7 +119,7 @@ def test_notification_keeps_its_name_headers_and_responses():
 
 def test_request_pattern_may_gain_an_alternative():
     path = (*ARGS, "anyOf", 0, "items", "pattern")
-    old = reduce(getitem, path, FIRST_RELEASE.load("openapi.json"))
+    old = reduce(getitem, path, LAST_RELEASE.load("openapi.json"))
     assert changes_after(path, f"{old}|^a$") == []
     assert changes_after(path, f"{old}a") != []
 

@@ -19,13 +19,6 @@ from tests.compatibility.public_output import public_output
 REPOSITORY = Path(__file__).parents[2]
 ROOTS = ("eventlog", "projections", "core", "http", "deploy")
 
-RELEASED_SCHEMA_NAMES = """
-Alive Cluster ConcurrencyPolicy Definition DefinitionStatus Error Fire FireOutcome Fires Head LineAsked Made
-MadeOfBatch MemberRemoved MemberRole MemberRow Paused Problem Resources ResourcesAsked RestartPolicy Run RunEvent
-RunRow RunStatus Schedule ScheduleAsked SchedulesRestored Source Status TransferAsked TransferTold TriggerAsked
-Variable VariableAsked Visibility Why WhyKind
-"""
-
 RENAMING = """
 import builtins, json, sys
 
@@ -88,10 +81,6 @@ def test_event_types_have_distinct_names():
 def test_schema_names_are_distinct_and_used():
     assert len(set(SCHEMA_NAMES.values())) == len(SCHEMA_NAMES)
     assert [name for name in SCHEMA_NAMES.values() if f'"{REF_TEMPLATE}{name}"'.encode() not in document()] == []
-
-
-def test_released_schema_names_remain():
-    assert set(RELEASED_SCHEMA_NAMES.split()) <= json.loads(document())["components"]["schemas"].keys()
 
 
 def test_schema_without_name_is_rejected():

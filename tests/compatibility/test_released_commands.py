@@ -1,4 +1,4 @@
-"""Every command of a released version still works, with every flag.
+"""Every command of the last release still works, with every flag.
 
 Each command has an exercise: a function that runs it and checks the result. The test records the flags that the
 exercise used, and fails if the release lists another. The flags of `serve` are in `test_released_settings`.
@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.compatibility.intended_breaks import INTENDED_BREAKS, assert_only_intended
 from tests.compatibility.public_surface import (
     PRODUCT_DEFAULTS,
     jobs_needing_attention,
@@ -31,8 +32,8 @@ from tests.compatibility.public_surface import (
 from tests.compatibility.releases import (
     FIRST_RELEASE,
     FOURTH_RELEASE,
+    LAST_RELEASE,
     RELEASE_OF,
-    RELEASES,
     SECOND_RELEASE,
     THIRD_RELEASE,
     Archive,
@@ -77,13 +78,16 @@ JOBS = {
         "listed": {"Command": ["true"], "DependsOn": ["absent"]},  # only for `list`, which compares all its runs
     }
 }
-COMMANDS = sorted({name for release in RELEASES for name in release.load("commands.json")})
+RELEASED_FLAGS = {
+    name: {flag.rstrip("=") for flag in command["flags"]}
+    for name, command in LAST_RELEASE.load("commands.json").items()
+}
+KEPT_FLAGS = {
+    name: {flag for flag in flags if f"{name} {flag}" not in INTENDED_BREAKS["commands"]}
+    for name, flags in RELEASED_FLAGS.items()
+    if name not in INTENDED_BREAKS["commands"]
+}
 EXERCISES = {}
-
-
-def released_flags(name):
-    listed = [release.load("commands.json").get(name, {"flags": []}) for release in RELEASES]
-    return {flag.rstrip("=") for command in listed for flag in command["flags"]}
 
 
 def exercise(*names):
@@ -675,7 +679,10 @@ def schedule_pause_or_resume(command, node):
 
 @exercise("schedule run")
 def schedule_run(command, node, tmp_path):
-    node.until_status("lines", command.json(add_schedule(node), "--url", node.url)["Id"], "Succeeded")
+    now = [add_schedule(node), "--key", "extra", "--url", node.url]
+    run_id = command.json(*now)["Id"]
+    node.until_status("lines", run_id, "Succeeded")
+    assert command.json(*now)["Id"] == run_id
     run_id = command.json(add_schedule(node), "--for", "2024-02-29", "--url", node.url)["Id"]
     assert node.get(f"/runs/{run_id}")["ScheduledTimestamp"] == 1709164800000
     period = [add_schedule(node), "--from", "2020-02-01", "--to", "2020-03-31", "--url", node.url]
@@ -822,16 +829,27 @@ def cluster_backup(command, node, tmp_path):
     assert run_json("show", run_id, "--directory", tmp_path / "restored")["Status"] == "Succeeded"
 
 
-@pytest.mark.parametrize("name", COMMANDS)
-def test_command_has_help(name):
-    command = Command(name)
-    assert command.run("--help").startswith(f"Usage: {name} ")
-    assert command.run("-h").startswith(f"Usage: {name} ")
+def flags_in_help(name):
+    """The flags that the command's help lists, or None if there is no such command."""
+    long_form, short_form = (Command(name).run_in_process(flag) for flag in ("--help", "-h"))
+    if long_form.returncode != 0 or not long_form.stdout.startswith(f"Usage: {name} "):
+        return None
+    assert short_form.stdout == long_form.stdout
+    first_column = re.findall(r"(?m)^  (-\S+(?: \S+)*)", long_form.stdout)
+    return set(re.findall(r"(?<!\S)--?\w[\w-]*", " ".join(first_column)))
 
 
-@pytest.mark.parametrize("name", [name for name in COMMANDS if name != "slimjobs serve"])
+def test_every_command_and_flag_is_in_the_help():
+    gone = []
+    for name, released in RELEASED_FLAGS.items():
+        flags = flags_in_help(name)
+        gone += [name] if flags is None else [f"{name} {flag}" for flag in released - flags]
+    assert_only_intended("commands", gone)
+
+
+@pytest.mark.parametrize("name", [name for name in KEPT_FLAGS if name != "slimjobs serve"])
 def test_command_works_with_every_flag(name, request):
     function, command = EXERCISES[name], Command(name)
     _, *fixtures = inspect.signature(function).parameters
     function(command, *map(request.getfixturevalue, fixtures))
-    assert released_flags(name) - command.used == {"--help", "-h"}
+    assert KEPT_FLAGS[name] - command.used == {"--help", "-h"}

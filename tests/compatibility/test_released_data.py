@@ -13,6 +13,7 @@ from tests.compatibility.public_surface import (
     assert_history,
     assert_prints,
     assert_responses,
+    clock_after,
     json_lines,
     observed,
     open_archive,
@@ -24,6 +25,8 @@ from tests.compatibility.public_surface import (
 )
 from tests.compatibility.releases import (
     ARCHIVES,
+    INTERFACE_LISTS,
+    LAST_RELEASE,
     RELEASED,
     RELEASES,
     Archive,
@@ -45,6 +48,13 @@ CHECKED = {
     "signed": {"log", "run", "verify", "verify_proof", "commands"},  # in test_released_signed_archives
 }
 OPTIONAL_IN_STEPS = {"body", "hides", "headers", "only", "source"}
+CHECKED_IN_ITEMS = {
+    "answers": {"get", "holds", "only", "digest"},
+    "commands": {"argv", "prints"},
+    "continued": CHECKED["continued"] | OPTIONAL_IN_STEPS,
+    "keys": {"path", "body", "headers", "status", "answer"},
+    "notifications": {"id", "body"},
+}
 
 
 def cases(archives, *mark_functions):
@@ -122,17 +132,17 @@ def needs_no_input(definition):
     return definition["Command"] and not definition.get("Parameters")
 
 
-def clock_after(archive):
-    """Variables that set a node's clock to ten minutes after the last event, when keys and signed times are valid."""
-    last_ms = max(events[-1]["At"] for events in archive.expected["events"].values())
-    return shifted_clock(last_ms / 1000 + 600 - time.time())
-
-
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_fixtures_are_unchanged(release):
     recorded = dict(line.split()[::-1] for line in (RELEASED / f"{release}.sha256").read_text().splitlines())
     files = release.folder.iterdir()
     assert {f"{release}/{file.name}": hashlib.sha256(file.read_bytes()).hexdigest() for file in files} == recorded
+
+
+@pytest.mark.parametrize("release", RELEASES, ids=str)
+def test_only_the_last_release_lists_its_interface(release):
+    lists = INTERFACE_LISTS & {file.name for file in release.folder.iterdir()}
+    assert lists == (INTERFACE_LISTS if release == LAST_RELEASE else set())
 
 
 def test_no_release_is_removed():
@@ -146,6 +156,7 @@ def test_every_archive_has_expectations(release):
     described = {*expected["archives"], *expected.get("installations", ())}
     assert {file.name for file in release.folder.glob("*.tar.gz")} == described
     assert {file.name for file in release.folder.glob("*.tgz")} == set(expected.get("signed", ()))
+    assert {file.name for file in release.folder.glob("*.backup")} == set(expected.get("full_backups", ()))
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=str)
@@ -154,6 +165,8 @@ def test_every_kind_of_expectation_is_checked(release):
         for name, expected in files.items():
             keys = set().union(*expected) - OPTIONAL_IN_STEPS if isinstance(expected, list) else set(expected)
             assert keys == CHECKED[section], (section, name)
+            for key in CHECKED_IN_ITEMS.keys() & keys:
+                assert set().union(*expected[key]) <= CHECKED_IN_ITEMS[key], (section, name, key)
 
 
 @pytest.mark.parametrize(
@@ -226,13 +239,18 @@ def test_released_delays_pauses_and_notifications_are_kept(release, name, expect
             bodies = {each["id"]: each["body"] for each in expected["notifications"]}
             cluster.until(lambda: bodies.keys() <= received.keys(), "the pending notifications")
             assert differences(bodies, received) == []
-    if "webhooks" in release.load("openapi.json"):
-        validate_notifications(release, [received[each] for each in bodies])
+    validate_notifications([received[each] for each in bodies])
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("hold_level", ["false", "true"])
-@pytest.mark.parametrize("archive", cases(ARCHIVES, by_age))
+@pytest.mark.parametrize(
+    ("archive", "hold_level"),
+    [
+        *(pytest.param(each, "false", marks=by_age(each)) for each in ARCHIVES),
+        *((each, "true") for each in ARCHIVES if each.release == LAST_RELEASE),  # an older level cannot be held
+    ],
+    ids=str,
+)
 def test_released_data_survives_a_new_snapshot_and_a_restart(archive, hold_level, tmp_path):
     archive.unpack(tmp_path)
     expected = archive.expected
@@ -310,7 +328,7 @@ def test_released_full_backup_is_recovered_whole(release, name, expected, tmp_pa
     (tmp_path / "jobs.json").write_text(json.dumps(expected["configuration"]))
     with open_archive(archive, tmp_path, **clock) as cluster:
         node = cluster[node_name]
-        assert_responses(node, release.expected["histories"][archive.name]["answers"])
+        assert_history(cluster, node, archive.history)
         assert_responses_and_keys(cluster, archive.expected | {"keys": expected["keys"]})
         run_to_success(node, expected["new_run_of"])
         cluster.stop()

@@ -10,13 +10,11 @@ import pytest
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.next_level import build_above
 from tests.compatibility.public_surface import assert_history, assert_prints, open_archive, single_node
-from tests.compatibility.releases import ARCHIVES, RELEASE_OF, Archive, expectations, release_cases
-from tests.support.builds import CURRENT, FIFTH_CODE, NINTH_CODE, RELEASED_CODE, extract_release
+from tests.compatibility.releases import ARCHIVES, LAST_RELEASE, Archive, expectations
+from tests.support.builds import CURRENT, FIFTH_CODE, NINTH_CODE, extract_release
 from tests.support.nodes import Node, configuration
 
 pytestmark = pytest.mark.slow
-
-RELEASES_WITH_HISTORY = [RELEASE_OF[code] for code in RELEASED_CODE[1:]]
 
 
 def assert_serves_history(build, archive, root, expected, level, **settings):
@@ -50,16 +48,15 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
     assert_prints(commands, "--directory", directory)
 
 
-@pytest.mark.parametrize("release", release_cases(RELEASES_WITH_HISTORY))
-def test_history_survives_a_rollback_and_a_refused_one(release, tmp_path):
+def test_history_survives_a_rollback_and_a_refused_one(tmp_path):
     """A single node has no peer from which it could copy rows that it has lost."""
-    archive = Archive(release, "killed.tar.gz")
-    expected = release.expected["histories"][archive.name]
-    root, level = archive.unpack(tmp_path / "data"), release.code.event_level
-    old = extract_release(tmp_path / "released", release=release.code)
+    archive = Archive(LAST_RELEASE, "killed.tar.gz")
+    expected = archive.history
+    root, level = archive.unpack(tmp_path / "data"), LAST_RELEASE.code.event_level
+    old = extract_release(tmp_path / "released", release=LAST_RELEASE.code)
     new, new_level = build_above(level, tmp_path / "next-level")
 
-    assert_serves_history(CURRENT, archive, root, expected, level, SlimData__HoldEventLevel="true")
+    assert_serves_history(new, archive, root, expected, level, SlimData__HoldEventLevel="true")
     assert_serves_history(old, archive, root, expected, level)
     assert_serves_history(new, archive, root, expected, new_level)
 
@@ -70,14 +67,14 @@ def test_history_survives_a_rollback_and_a_refused_one(release, tmp_path):
 
 
 @pytest.mark.older_release
-def test_release_goes_on_with_a_store_that_has_got_the_name_index(tmp_path):
+def test_older_store_gets_the_name_index_in_place(tmp_path):
     old, directory, ids = extract_release(tmp_path / "released", release=FIFTH_CODE), tmp_path / "data", []
 
     def run_new_version(build):
         """Returns the names of the store's indexes, after it has been checked."""
         jobs = configuration({"report": {"Command": ["true", str(len(ids))]}})
         settings = {"SlimData__Directory": directory, "SlimFaas__JobsConfiguration": jobs}
-        with Node({**settings, "SlimData__HoldEventLevel": "true" if ids else None}, build=build) as node:
+        with Node(settings, build=build) as node:
             ids.insert(0, node.trigger("report"))
             node.until_status("report", ids[0], "Succeeded")
             assert [run["Id"] for job in node.get("/jobs/recent") for run in job["Runs"]] == ids
@@ -91,17 +88,17 @@ def test_release_goes_on_with_a_store_that_has_got_the_name_index(tmp_path):
             return [row[1] for row in store.execute("PRAGMA index_list(definitions)")]
 
     assert run_new_version(old) == []
-    assert [run_new_version(build) for build in (CURRENT, old, CURRENT)] == [["definitions_by_name"]] * 3
+    assert [run_new_version(build) for build in (CURRENT, CURRENT)] == [["definitions_by_name"]] * 2
 
 
-def test_edits_and_retries_during_a_rollback_are_linked_afterwards(tmp_path):
+@pytest.mark.older_release
+def test_edits_and_retries_in_an_older_store_are_linked(tmp_path):
     old = extract_release(tmp_path / "released", release=NINTH_CODE)
     ids, runs = [], []
-    for number, build in enumerate((old, CURRENT, old, CURRENT)):
+    for number, build in enumerate((old, old, CURRENT, CURRENT)):
         schedule = {"Schedule": "@yearly", "Args": [str(number)]}
         settings = {
             "SlimData__Directory": tmp_path / "data",
-            "SlimData__HoldEventLevel": "true" if number else None,
             "SlimFaas__JobsConfiguration": json.dumps(
                 {"Configurations": {"report": {"Command": ["true"]}}, "Schedules": {"report": [schedule]}}
             ),

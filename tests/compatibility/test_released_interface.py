@@ -1,4 +1,4 @@
-"""The routes, fields and metrics of a released version still work.
+"""The routes, fields and metrics of the last release still work.
 
 Commands, settings and Python names have their own `test_released_*` modules.
 """
@@ -10,21 +10,23 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from tests.compatibility.intended_breaks import assert_only_intended
 from tests.compatibility.openapi_changes import breaking_changes
 from tests.compatibility.openapi_client import ReleasedClient
 from tests.compatibility.public_surface import (
+    clock_after,
     forbidding_server,
     jobs_needing_attention,
     json_lines,
     metrics,
+    open_archive,
     run_to_success,
     single_node,
     until_healthy,
 )
-from tests.compatibility.releases import FIRST_RELEASE, THIRD_RELEASE, differences, release_cases
+from tests.compatibility.releases import FIRST_RELEASE, LAST_RELEASE, RELEASE_OF, THIRD_RELEASE, Archive, differences
 from tests.support.api_server import write_kubeconfig
-
-pytestmark = pytest.mark.parametrize("release", release_cases())
+from tests.support.builds import TENTH_CODE
 
 GREET = {
     "Command": ["echo"],
@@ -68,6 +70,7 @@ SCHEDULE = {
     "Paused": True,
 }
 DAY_MS = 86_400_000
+WITH_OUTAGE = Archive(RELEASE_OF[TENTH_CODE], "stopped.tar.gz")
 
 
 def next_cursor(page):
@@ -507,102 +510,158 @@ def use_searches(client):
         client.call("DELETE", "/job-schedules/{name}/{id}", 204, {"name": "greet", "id": alias})
 
 
+def use_single_dismissals(client):
+    node, reason = client.node, {"Reason": "OPS-143"}
+    run = node.trigger("noisy")
+    node.until_status("noisy", run, "Failed")
+    client.call("POST", "/runs/{id}/dismiss", 200, {"id": run}, reason)
+    assert differences(reason, node.get(f"/runs/{run}")["Dismissal"]) == []
+
+    template, schedule = "/job-schedules/{name}/{id}", {"name": "noisy", "id": "leap"}
+    client.call("PUT", template, 201, schedule, {"Schedule": "0 0 29 2 *"})
+    run = client.call("POST", f"{template}/run", 202, {**schedule, "for": "2024-02-29T00:00Z"}).body["Id"]
+    node.until_status("noisy", run, "Failed")
+    client.call("POST", f"{template}/dismiss", 200, schedule, reason)
+    assert differences(reason, node.get(f"/runs/{run}")["Dismissal"]) == []
+
+
+def use_former_schedules(client):
+    template, schedule = "/job-schedules/{name}/{id}", {"name": "yearly", "id": "moved"}
+    client.call("PUT", template, 201, schedule, {"Schedule": "0 0 29 2 *"})
+    former = {"for": "2024-03-01T03:00+01:00", "formerSchedule": "0 3 * * *", "formerTimeZone": "Europe/Paris"}
+    run = client.call("POST", f"{template}/run", 202, schedule | former).body["Id"]
+    assert client.node.get(f"/runs/{run}")["ScheduledTimestamp"] == 1709258400000
+
+
+def use_room_in_queues(client):
+    """Only shown to be accepted: the queues of this node are far from their limits."""
+    template, schedule = "/job-schedules/{name}/{id}", {"name": "yearly", "id": "roomy"}
+    client.call("PUT", template, 201, schedule, {"Schedule": "0 0 29 2 *"})
+    make_up = {**schedule, "for": "2024-02-29T00:00Z", "leaveRoom": "true"}
+    run = client.call("POST", f"{template}/run", 202, make_up).body["Id"]
+    client.node.until_status("yearly", run, "Succeeded")
+    client.call("POST", "/runs/{id}/retry", 202, {"id": run, "leaveRoom": "true"})
+
+
+def use_skips(client):
+    """Needs the node of `WITH_OUTAGE`."""
+    skips = {"job": "report", "from": 1, "consistency": "stale"}
+    whole = client.call("GET", "/skips", 200, skips)
+    first, second, *_ = whole.body
+    client.call("GET", "/skips", 304, {**skips, "If-None-Match": whole.headers["ETag"]})
+    page = client.call("GET", "/skips", 200, {**skips, "limit": 1})
+    assert page.body == [first]
+    assert client.call("GET", "/skips", 200, {**skips, "continue": next_cursor(page)}).body[0] == second
+    of_first = client.call("GET", "/skips", 200, {**skips, "schedule": first["Schedule"]}).body
+    assert {skip["Schedule"] for skip in of_first} == {first["Schedule"]}
+    assert first["Schedule"] in client.call("GET", "/skips", 200, {**skips, "format": "csv"}).text
+    assert "Outage" in [entry["Kind"] for entry in client.call("GET", "/attention", 200, {"outage": "true"}).body]
+
+
 USES = (
-    (9, use_searches),
-    (3, use_conditional_reads),
-    (3, use_groups_and_keys),
-    (3, use_pools),
-    (1, use_runs),
-    (1, use_events),
-    (1, use_schedules),
-    (1, use_cluster),
-    (2, use_trigger_options),
-    (2, use_queues),
-    (2, use_schedule_options),
-    (2, use_history),
-    (2, use_run_actions),
-    (2, use_archives),
-    (2, use_dashboard_and_clock),
-    (3, use_backups),
-    (4, use_hooks_and_retries),
-    (4, use_stored_output),
-    (4, use_lists_for_audits),
-    (5, use_attention_and_comparisons),
-    (6, use_outcomes_and_dismissals),
-    (7, use_work_statuses),
-    (7, use_dismissals_with_a_result),
-    (8, use_aliases),
-    (8, use_filters_by_parameter_and_caller),
-    (8, use_dismissals_with_a_reason),
-    (9, use_starts_and_ends),
-    (9, use_make_ups_of_failed_times),
-    (9, use_lists_of_failures),
-    (9, use_known_states),
+    use_searches,
+    use_conditional_reads,
+    use_groups_and_keys,
+    use_pools,
+    use_runs,
+    use_events,
+    use_schedules,
+    use_cluster,
+    use_trigger_options,
+    use_queues,
+    use_schedule_options,
+    use_history,
+    use_run_actions,
+    use_archives,
+    use_dashboard_and_clock,
+    use_backups,
+    use_hooks_and_retries,
+    use_stored_output,
+    use_lists_for_audits,
+    use_attention_and_comparisons,
+    use_outcomes_and_dismissals,
+    use_work_statuses,
+    use_dismissals_with_a_result,
+    use_aliases,
+    use_filters_by_parameter_and_caller,
+    use_dismissals_with_a_reason,
+    use_starts_and_ends,
+    use_make_ups_of_failed_times,
+    use_lists_of_failures,
+    use_known_states,
+    use_single_dismissals,
+    use_former_schedules,
+    use_room_in_queues,
 )
-"""In the order in which they run, each with the event level of the first release that has its routes."""
+"""In the order in which they run."""
 
 
-@pytest.fixture(scope="module")
-def shared_node(tmp_path_factory):
-    """For tests that do not depend on the node's history."""
-    with single_node(tmp_path_factory.mktemp("shared"), SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
-        yield node.ready()
+def test_openapi_document_only_grows(tmp_path):
+    with single_node(tmp_path / "node") as node:
+        served = node.ready().get("/openapi.json")
+    assert_only_intended("openapi", breaking_changes(LAST_RELEASE.load("openapi.json"), served))
 
 
-def assert_metrics(release, source, families):
-    expected = {name: metric for name, metric in release.load("metrics.json").items() if metric["in"] == source}
-    assert expected.keys() - families.keys() == set()
-    for name, metric in expected.items():
-        assert families[name].type == metric["kind"], name
-        assert families[name].samples, name
-        assert all(sample.labels.keys() >= set(metric["labels"]) for sample in families[name].samples), name
-
-
-def test_openapi_document_only_grows(release, shared_node):
-    released = release.load("openapi.json")
-    subscription = released["components"]["schemas"].get("Subscription", {"required": []})
-    if "OutputLines" in subscription["required"]:  # a mistake in the document: every release has left out a 0
-        subscription["required"].remove("OutputLines")
-    assert breaking_changes(released, shared_node.get("/openapi.json")) == []
-
-
-@pytest.mark.slow_after(1)
-def test_every_route_works_with_every_parameter_and_field(release, tmp_path):
+def test_every_route_works_with_every_parameter_and_field(tmp_path):
     with single_node(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
-        client = ReleasedClient(node.ready(), release)
-        for first_level, use in USES:
-            if release.code.event_level >= first_level:
-                use(client)
+        client = ReleasedClient(node.ready())
+        for use in USES:
+            use(client)
+    with open_archive(WITH_OUTAGE, WITH_OUTAGE.unpack(tmp_path / "outage"), **clock_after(WITH_OUTAGE)) as cluster:
+        [client.node] = cluster
+        use_skips(client)
     assert client.unused() == set()
 
 
-def test_metrics_keep_their_kinds_and_labels(release, shared_node):
-    assert {metric["in"] for metric in release.load("metrics.json").values()} == {"page", "documents"}
-    run_to_success(shared_node, "greet")
-    assert shared_node.request("POST", "/job-schedules/yearly", SCHEDULE).status == 201
-    families = metrics(shared_node)
-    assert_metrics(release, "page", families)
-    outcomes = families["slimfaas_jobs_outcomes_total"].samples
-    assert ("greet", "Succeeded") in {
-        (each.labels["definition"], each.labels["outcome"]) for each in outcomes if each.value
+def metrics_of_plain_node(directory):
+    with single_node(directory, SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
+        run_to_success(node.ready(), "greet")
+        assert node.request("POST", "/job-schedules/yearly", SCHEDULE).status == 201
+        return metrics(node)
+
+
+def metrics_with_optional_parts(directory):
+    """The metrics of a node with Kubernetes, a webhook, a pool, an archive and a job that catches up."""
+    jobs = {
+        "Configurations": {"told": {"Image": "example/app:1", "Notify": ["ops"], "CatchUpSeconds": 86_400}},
+        "Schedules": {"told": [{"Schedule": "0 0 29 2 *"}]},
+        "Webhooks": {"ops": {"UrlVariable": "OPS_URL"}},
+        "Pools": {"all": {"Slots": 5}},
     }
-
-
-@pytest.mark.slow
-def test_metrics_of_kubernetes_webhooks_and_archives_keep_their_kinds_and_labels(release, tmp_path):
-    job = {"Image": "example/app:1", "Notify": ["ops"]}
-    jobs = {"Configurations": {"told": job}, "Webhooks": {"ops": {"UrlVariable": "OPS_URL"}}}
-    jobs["Pools"] = {"all": {"Slots": 5}}
     with forbidding_server() as (url, _):
-        kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", url)
+        kubeconfig = write_kubeconfig(directory.with_name("kubeconfig"), url)
         settings = {
             "SlimFaas__JobsConfiguration": json.dumps(jobs),
             "OPS_URL": url,
             "SlimFaas__TrustedNetworks": "127.0.0.0/8",
         }
-        with single_node(tmp_path / "node", KUBECONFIG=kubeconfig, **settings) as node:
+        with single_node(directory, KUBECONFIG=kubeconfig, **settings) as node:
             until_healthy(node)
             node.until(lambda: "slimfaas_jobs_kubernetes_request_seconds" in metrics(node), "a request to Kubernetes")
             report = ("PUT", "/archives/9f86d081884c7d65", {"Through": 1})
             node.until(lambda: node.request(*report).status == 200, "an archive's report to be accepted")
-            assert_metrics(release, "documents", metrics(node))
+            return metrics(node)
+
+
+def keeps_kind_and_labels(released, family):
+    if family is None or family.type != released["kind"] or not family.samples:
+        return False
+    return all(sample.labels.keys() >= set(released["labels"]) for sample in family.samples)
+
+
+@pytest.mark.slow
+def test_metrics_keep_their_kinds_and_labels(tmp_path):
+    families = {
+        "page": metrics_of_plain_node(tmp_path / "plain"),
+        "documents": metrics_with_optional_parts(tmp_path / "optional"),
+    }
+    broken = [
+        name
+        for name, released in LAST_RELEASE.load("metrics.json").items()
+        if not keeps_kind_and_labels(released, families[released["in"]].get(name))
+    ]
+    assert_only_intended("metrics", broken)
+    outcomes = families["page"]["slimfaas_jobs_outcomes_total"].samples
+    assert ("greet", "Succeeded") in {
+        (each.labels["definition"], each.labels["outcome"]) for each in outcomes if each.value
+    }

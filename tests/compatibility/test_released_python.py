@@ -1,133 +1,114 @@
-"""The Python names that a released version exported can be imported from the same modules, and work."""
+"""The Python names that the last release documents keep their bases, members and parameters.
+
+Its `python.json` lists them by module. A parameter is `[name, kind, has_default]`.
+"""
 
 import importlib
 import inspect
-import json
-import subprocess
-import sys
-from datetime import UTC, datetime
+from contextlib import nullcontext
+from typing import get_args, get_type_hints, is_typeddict
 
 import pytest
-import trio
 
-from slimjobs.core.configuration import cron
-from slimjobs.core.orchestrators import ports, process, shared
-from slimjobs.eventlog import raft
-from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive
+from slimjobs.testing import Simulation
+from tests.compatibility.intended_breaks import assert_only_intended
+from tests.compatibility.releases import LAST_RELEASE
 
 
-def unix_ms(*fields):
-    return int(datetime(*fields, tzinfo=UTC).timestamp() * 1000)
+def parameters(function):
+    """The parameters in the form of `python.json`. `**options: Unpack[Options]` counts as the keys of `Options`."""
+    found = []
+    for each in inspect.signature(function).parameters.values():
+        if each.kind is each.VAR_KEYWORD:
+            [options] = get_args(get_type_hints(function)[each.name])
+            found += [[key, "KEYWORD_ONLY", key in options.__optional_keys__] for key in get_type_hints(options)]
+        elif each.name != "self":
+            found.append([each.name, each.kind.name, each.default is not each.empty])
+    return found
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=str)
-def test_every_name_can_be_imported(release):
-    missing = [
-        f"{module}.{name}"
-        for module, names in release.python_names.items()
-        for name in names
-        if not hasattr(importlib.import_module(module), name)
-    ]
-    assert missing == []
+def accepts_released_calls(released, function):
+    """Whether the old parameters keep their names, kinds, positions and defaults, and new ones are optional."""
+    current = parameters(function)
+    by_name = {name: (kind, has_default) for name, kind, has_default in current}
+    for position, (name, kind, had_default) in enumerate(released):
+        if by_name.pop(name, None) not in {(kind, had_default), (kind, True)}:
+            return False
+        if kind != "KEYWORD_ONLY" and current[position][0] != name:
+            return False
+    return all(has_default for _, has_default in by_name.values())
 
 
-def test_main_runs_the_command_line():
-    program = "from slimjobs.deploy.entry import main; main()"
-    result = subprocess.run([sys.executable, "-c", program, "--version"], capture_output=True, text=True, check=True)
-    assert result.stdout.startswith("slimjobs, version ")
+def lost_attributes(kind, released):
+    if not released["attributes"]:
+        return []
+    examples = {"status": 404, "problem": {}, "raw": {}, "is_write": True, "configuration": {}}
+    required = [name for name, _, has_default in parameters(kind) if not has_default]
+    instance = kind(**{name: examples.get(name, "text") for name in required})
+    with instance if isinstance(instance, Simulation) else nullcontext():
+        return [name for name in released["attributes"] if not hasattr(instance, name)]
 
 
-def test_cron_names_compute_instants():
-    expression = cron.parse_cron("30 6 * * MON-FRI")
-    assert isinstance(expression, cron.CronExpression)
-    timetable = cron.Timetable(expression, "Europe/Paris")
-    friday, monday = unix_ms(2026, 1, 2, 5, 30), unix_ms(2026, 1, 5, 5, 30)
-    assert timetable.next_after(friday) == monday
-    assert timetable.latest(monday + 1, friday) == monday
-    assert timetable.count(friday, monday) == 2
-    assert list(timetable.upto(friday - 1, monday)) == [friday, monday]
-    assert [field.name for field in cron.FIELDS][:2] == ["minute", "hour"]
-    assert cron.MACROS["@daily"] == "0 0 * * *"
+def breaks(name, kind, released):
+    """Yields the name of each part of this class that breaks a program, and the reason."""
+    assert released.keys() <= {"bases", "members", "parameters", "attributes", "awaited"}, "no test checks this key"
+    if kind is None:
+        yield name, "is gone"
+        return
+    bases = {base.__name__ for base in getattr(kind, "__mro__", ())}
+    if "OSError" in bases:
+        bases |= {"EnvironmentError", "IOError"}  # its aliases
+    if not bases.issuperset(released["bases"]):
+        yield name, "has lost a base"
+    if released["parameters"] is not None and not accepts_released_calls(released["parameters"], kind):
+        yield name, "refuses a released call"
+
+    present = get_type_hints(kind) if is_typeddict(kind) else dir(kind)
+    for member, listed in released["members"].items():
+        value = getattr(kind, member, None)
+        was_awaited = member in released.get("awaited", ())
+        if member not in present:
+            yield f"{name}.{member}", "is gone"
+        elif listed is not None and not accepts_released_calls(listed, value):
+            yield f"{name}.{member}", "refuses a released call"
+        elif not member.startswith("__") and inspect.iscoroutinefunction(value) != was_awaited:
+            yield f"{name}.{member}", "changed between blocking and async"
+    for attribute in lost_attributes(kind, released):
+        yield f"{name}.{attribute}", "is gone"
 
 
-def test_cron_names_reject_bad_input():
-    with pytest.raises(cron.CronError, match="61"):
-        cron.parse_cron("61 * * * *")
-    assert (cron.is_time_zone("Europe/Paris"), cron.is_time_zone("Nowhere")) == (True, False)
-    assert cron.time_zone_complaint("Europe/Paris") is None
-    assert "Nowhere" in cron.time_zone_complaint("Nowhere")
+def test_documented_names_keep_their_forms():
+    found = {}
+    for module, names in LAST_RELEASE.python_names.items():
+        for name, released in names.items():
+            found.update(breaks(f"{module}.{name}", getattr(importlib.import_module(module), name, None), released))
+    assert_only_intended("python", found)
 
 
-def test_raft_names_replicate_an_entry_and_a_membership():
-    ids = tuple(map(raft.NodeId, (1, 2, 3)))
-    membership, options = raft.Membership(voters=ids), raft.Options(election_ticks=10, heartbeat_ticks=1)
-    nodes = {
-        id_: raft.Raft(raft.Start(id=id_, seed=id_, membership=membership, hard_state=raft.HardState()), options)
-        for id_ in ids
-    }
-    committed = {id_: [] for id_ in ids}
+class Example:
+    def __init__(self, url):
+        self.url = url
 
-    def exchange_messages():
-        while outputs := [(id_, ready) for id_, node in nodes.items() if (ready := node.ready())]:
-            for id_, ready in outputs:
-                assert isinstance(ready, raft.Ready)
-                committed[id_] += ready.committed_entries
-                if ready.needs_disk:
-                    nodes[id_].persisted(ready.ticket)
-                for message in ready.messages:
-                    assert isinstance(message, raft.Message)
-                    if message.to in nodes:
-                        nodes[message.to].step(message)
-
-    leader = nodes[1]
-    leader.campaign()
-    exchange_messages()
-    assert leader.role is raft.Role.LEADER
-    index = leader.propose([(raft.EntryKind.RECORD, b"payload")])
-    leader.change_membership(raft.MembershipChange(raft.ChangeKind.ADD_LEARNER, raft.NodeId(4)))
-    exchange_messages()
-    leader.tick()
-    exchange_messages()
-
-    grown = raft.Membership(voters=ids, learners=(4,))
-    for *_, record, configuration in committed.values():
-        assert record == raft.Entry(raft.Index(index), raft.Term(1), raft.EntryKind.RECORD, b"payload")
-        assert configuration.payload == raft.encode_membership(grown)
-        assert raft.decode_membership(configuration.payload) == grown
-    offer = raft.SnapshotOffer(sender=1, to=2, term=1, index=index, snapshot_term=1, membership=grown)
-    assert isinstance(offer, raft.Message)
+    def wait(self, run, *, timeout=None): ...
 
 
-async def test_process_runner_opens_a_released_directory(tmp_path):
-    directory = Archive(FIRST_RELEASE, "stopped.tar.gz").unpack(tmp_path) / "slimfaas-0" / "runner"
-    stored = json.loads((directory / "objects" / "greet-slimfaas-job-h7ymikj5eoprilm4.json").read_text())["object"]
-    settings = process.RunnerSettings(backoff_seconds=1, grace_seconds=1, max_output_bytes=1024)
-    async with process.open_runner(directory, settings) as runner:
-        assert isinstance(runner, process.ProcessRunner)
-        chunks = runner.output(stored["name"], stored["uid"], None, None, False)
-        assert b"".join([chunk async for chunk in chunks]).decode() == "grüße a b\n"
+URL = ["url", "POSITIONAL_OR_KEYWORD", False]
+RUN = ["run", "POSITIONAL_OR_KEYWORD", False]
+EXAMPLE = {"bases": [], "parameters": [URL], "members": {"wait": [RUN]}, "attributes": ["url"]}
 
 
-async def test_process_runner_raises_damaged_object(tmp_path):
-    (tmp_path / "objects").mkdir()
-    (tmp_path / "objects" / "torn.json").write_text("{")
-    with pytest.raises(process.DamagedObject):
-        async with process.open_runner(tmp_path, process.RunnerSettings()):
-            pass
-
-
-@pytest.mark.parametrize("name", ["Orchestrator", "ProcessRunner", "RemoteRunner"])
-def test_orchestrators_keep_their_methods(name):
-    kind = next(getattr(module, name) for module in (ports, process, shared) if hasattr(module, name))
-    inspect.signature(kind.carry_out).bind("self", effect=None)
-    inspect.signature(kind.observe).bind("self")
-    inspect.signature(kind.output).bind("self", name="", uid="", attempt=None, tail_lines=None, follow=False)
-
-
-def test_shared_runner_functions_keep_their_parameters():
-    """The type of an address was not exported, so these cannot be called with exported names alone."""
-    for function in (shared.listening, shared.open_remote, shared.shown):
-        inspect.signature(function).bind(address=None)
-    inspect.signature(shared.serve_runner).bind(runner=None, listening=None)
-    assert issubclass(shared.AddressTaken, Exception)
-    assert issubclass(shared.Listening, trio.abc.Listener)
+@pytest.mark.parametrize(
+    ("released", "broken"),
+    [
+        ({}, []),
+        ({"bases": ["Exception"]}, ["Example"]),
+        ({"parameters": []}, ["Example"]),
+        ({"members": {"cancel": None}}, ["Example.cancel"]),
+        ({"members": {"wait": [URL]}}, ["Example.wait"]),
+        ({"members": {"wait": [["run", "POSITIONAL_OR_KEYWORD", True]]}}, ["Example.wait"]),
+        ({"awaited": ["wait"]}, ["Example.wait"]),
+        ({"attributes": ["token"]}, ["Example.token"]),
+    ],
+)
+def test_comparison_names_what_is_broken(released, broken):
+    assert [name for name, _ in breaks("Example", Example, EXAMPLE | released)] == broken

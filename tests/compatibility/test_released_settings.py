@@ -1,4 +1,4 @@
-"""Every setting of a released version still has its effect, as an environment variable and as a flag of `serve`."""
+"""Every setting of the last release still has its effect, as an environment variable and as a flag of `serve`."""
 
 import json
 import re
@@ -12,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.compatibility.intended_breaks import INTENDED_BREAKS, assert_only_intended
+from tests.compatibility.next_level import build_above
 from tests.compatibility.public_surface import (
     PRODUCT_DEFAULTS,
     forbidding_server,
@@ -23,9 +25,10 @@ from tests.compatibility.public_surface import (
     single_node,
     webhook_receiver,
 )
-from tests.compatibility.releases import FIRST_RELEASE, RELEASES, Archive
+from tests.compatibility.releases import LAST_RELEASE, Archive
 from tests.compatibility.runner_limits import RUNNER_JOBS, assert_runner_limits
 from tests.support.api_server import write_kubeconfig
+from tests.support.builds import CURRENT, LAST_CODE
 from tests.support.clocks import shifted_clock
 from tests.support.clusters import Cluster
 from tests.support.http_requests import try_request
@@ -86,7 +89,7 @@ class SettingsForm:
         self.given = set()
 
     @contextmanager
-    def serve(self, name="node", environment=None, **settings):
+    def serve(self, name="node", environment=None, build=CURRENT, **settings):
         """A `Node` that listens at the given address, and knows all these settings. Its `log` has its stdout."""
         settings = {
             key: value for key, value in (own_settings(self.root / name) | settings).items() if value is not None
@@ -95,7 +98,7 @@ class SettingsForm:
         flags = [f"{flag_of(setting)}={value}" for setting, value in settings.items()] if self._as_flags else []
         variables = PRODUCT_DEFAULTS | (environment or {}) | ({} if self._as_flags else settings)
         host, port = settings["SlimFaas__HttpHost"], settings["SlimFaas__HttpPort"]
-        with Node(variables, "serve", *flags, log=self.root / f"{name}.stdout", cwd=self.root) as node:
+        with Node(variables, "serve", *flags, log=self.root / f"{name}.stdout", cwd=self.root, build=build) as node:
             if "SlimFaas__HttpTlsKey" not in settings:
                 node.until(lambda: try_request(port, "GET", "/health", host=host).status == 200, "the node is healthy")
             yield node
@@ -227,11 +230,12 @@ def output(form):
 
 @scenario("SlimData__HoldEventLevel")
 def held_level(form):
-    archive = Archive(FIRST_RELEASE, "stopped.tar.gz")
-    archive.unpack(form.root)
-    with form.serve(archive.nodes[0], SlimData__HoldEventLevel="true") as node:
+    build, _ = build_above(LAST_CODE.event_level, form.root / "next-level")
+    archive = Archive(LAST_RELEASE, "stopped.tar.gz")
+    jobs = {"SlimFaas__JobsConfigurationFile": archive.unpack(form.root) / "jobs.json", **LAST_RELEASE.token_settings}
+    with form.serve(archive.nodes[0], jobs, build, SlimData__HoldEventLevel="true") as node:
         run_to_success(node.ready(), archive.expected["new_run_of"])
-        assert node.get("/cluster")["EventLevel"] == 1
+        assert node.get("/cluster")["EventLevel"] == LAST_CODE.event_level
 
 
 @scenario("SlimFaas__HttpHost", "SlimFaas__HttpPort", "SlimData__Directory", "SlimData__Name")
@@ -436,15 +440,16 @@ def test_settings_have_their_effect(function, settings, as_flags, tmp_path):
     assert settings <= form.given
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=str)
-def test_every_setting_and_flag_has_a_scenario(release):
+def test_every_setting_and_flag_has_a_scenario():
+    """A setting that no test here shows to work counts as broken."""
     covered = {setting for each in SCENARIOS for setting in each.values[1]}
-    listed = release.load("settings.json")
+    listed = LAST_RELEASE.load("settings.json")
     of_clients_and_jobs = {*CLIENT_VARIABLES, CA_VARIABLE, *JOB_VARIABLES, *CONTEXT_VARIABLES, PARENT_VARIABLE}
     without_flags = {*of_clients_and_jobs, FIRST_TRY_VARIABLE, RESULT_VARIABLE, *RECEIVER_VARIABLES, *EARLIER_VARIABLES}
-    assert {*listed["in_help"], *listed["in_documents"]} - covered - without_flags == set()
-    flags = {flag.rstrip("=") for flag in release.load("commands.json")["slimjobs serve"]["flags"]}
-    assert flags - set(map(flag_of, covered)) == {"--help", "-h"}
+    assert_only_intended("settings", {*listed["in_help"], *listed["in_documents"]} - covered - without_flags)
+    flags = {flag.rstrip("=") for flag in LAST_RELEASE.load("commands.json")["slimjobs serve"]["flags"]}
+    kept = {flag for flag in flags if f"slimjobs serve {flag}" not in INTENDED_BREAKS["commands"]}
+    assert kept - set(map(flag_of, covered)) == {"--help", "-h"}
 
 
 @pytest.mark.slow

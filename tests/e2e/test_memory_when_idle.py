@@ -14,16 +14,31 @@ from tests.e2e.support.limited_pods import limited_node, limited_pods
 from tests.support.processes import until
 
 RECORDED_MIB = {
-    ("x86_64", 3, 11): {"processes": 41.5, "kubernetes": 40.0},
+    "Python 3.11 of debian 12 on x86_64": {"processes": 41.5, "kubernetes": 40.0},
 }
-"""The anonymous memory of a leader's pod, by processor and version of Python. With processes, it includes the guard."""
+"""The anonymous memory of a leader's pod, by build of Python. With processes, it includes the guard.
+
+A figure holds only for its build: the same version needs 0.4 MiB more when pyenv has compiled it. `.ci/run` uses
+Debian's.
+"""
 
 MAX_GROWTH_MIB = 1
-PLATFORM = (platform.machine(), *sys.version_info[:2])
+
+
+def build_of_python():
+    if sys.base_prefix == "/usr":
+        system = platform.freedesktop_os_release()
+        origin = f"{system['ID']} {system.get('VERSION_ID', 'unversioned')}"
+    else:
+        origin = sys.base_prefix
+    return f"Python {sys.version_info.major}.{sys.version_info.minor} of {origin} on {platform.machine()}"
+
+
+BUILD = build_of_python()
 
 pytestmark = [
     pytest.mark.real_start,
-    pytest.mark.skipif(PLATFORM not in RECORDED_MIB, reason=f"no figure is recorded for {PLATFORM}"),
+    pytest.mark.skipif(BUILD not in RECORDED_MIB, reason=f"no figure is recorded for {BUILD}"),
 ]
 
 
@@ -31,7 +46,7 @@ def check_size(node, orchestrator):
     node.settle()
     for path in ("/metrics", "/attention"):  # monitoring reads these from every node, which then keeps their code
         assert node.request("GET", path).status == 200
-    limit = RECORDED_MIB[PLATFORM][orchestrator] + MAX_GROWTH_MIB
+    limit = RECORDED_MIB[BUILD][orchestrator] + MAX_GROWTH_MIB
     size = f"the node has {node.cgroup.anonymous_mib:.1f} MiB"
     # The node returns its free heap only every few seconds.
     until(lambda: node.cgroup.anonymous_mib < limit, f"{size}, and shrinks below {limit:.1f} MiB", pause=0.1)

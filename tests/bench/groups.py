@@ -14,6 +14,7 @@ from slimjobs.core.decide.runs.group_ends import next_group_step
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunBound, RunSucceeded
 from slimjobs.projections.fold import apply_events
 from tests.bench.bulk import SETTLE_SECONDS
@@ -39,7 +40,7 @@ def microseconds_per_end(size):
     It is the mean of `ITEMS` items, which are all enqueued first, so the queue is as long for every size of group.
     """
     log, limits, spent = LogBuilder(), Limits(), 0.0
-    log.append((LevelRaised(3),))
+    log.append((LevelRaised(EVENT_LEVEL),))
     log.configure({"fib": FIB, "batch": Definition(group_of=("fib",), number_parallel_job=ITEMS)})
     state = log.state
 

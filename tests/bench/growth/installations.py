@@ -23,7 +23,7 @@ from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.utc import HOUR_MS
 from tests.core.decide.support.log_builder import LogBuilder, run_of
 from tests.core.node.history.support.month import NODE, write_log
-from tests.support.builds import FIFTH_CODE, Build
+from tests.support.builds import LAST_CODE, Build
 from tests.support.nodes import Node
 
 VERSIONS: Final = 10
@@ -35,8 +35,8 @@ RUNS_PER_RECORD: Final = 20
 POOL_SLOTS: Final = 8
 SETTLE_SECONDS: Final = 900
 
-LEVEL: Final = FIFTH_CODE.event_level
-"""The event level of the logs, with which release 0.5.0 can be measured too."""
+LEVEL: Final = LAST_CODE.event_level
+"""The event level of the logs, with which the last release can be measured too."""
 
 
 def job_names(jobs: int) -> list[str]:

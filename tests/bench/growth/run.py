@@ -2,7 +2,7 @@
 
     python -m tests.bench.growth.run [--release] [--smaller N] [PART ...]
 
-`--release` measures release 0.5.0 instead of the working tree. `--smaller` divides both sizes.
+`--release` measures the last release instead of the working tree. `--smaller` divides both sizes.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from tests.bench.growth import readers, walls
 from tests.bench.growth.costs import Costs
 from tests.bench.table import Row, at_most, print_table
-from tests.support.builds import CURRENT, FIFTH_CODE, Build, extract_release
+from tests.support.builds import CURRENT, LAST_CODE, Build, extract_release
 
 TITLE: Final = "Everyday operations at ten times the size"
 MAX_RATIO: Final = 15
@@ -64,5 +64,5 @@ if __name__ == "__main__":
     if unknown := set(given.parts) - set(PARTS):
         parser.error(f"no such part: {', '.join(sorted(unknown))}; there are {', '.join(PARTS)}")
     with tempfile.TemporaryDirectory() as tree:
-        code = extract_release(Path(tree), release=FIFTH_CODE) if given.release else CURRENT
+        code = extract_release(Path(tree), release=LAST_CODE) if given.release else CURRENT
         print_table(TITLE, main(given.parts or PARTS, code, given.smaller))

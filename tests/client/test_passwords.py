@@ -11,7 +11,7 @@ from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.nodes import node
 from tests.support.ports import free_port
 
-NO_ROUTE = refuse_with(from_node(404, {"type": "about:blank"}))
+NO_ROUTE = refuse_with(from_node(404, {"type": "about:blank", "detail": "This path does not exist."}))
 
 
 @pytest.fixture(scope="module")

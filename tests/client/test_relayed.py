@@ -1,7 +1,6 @@
-"""Both clients and the commands behind a relay that falls silent or refuses. Nodes of releases must work too."""
+"""Both clients and the commands behind a relay that falls silent or refuses. The last release must work too."""
 
 import socket
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import timedelta
@@ -12,7 +11,7 @@ from slimjobs.client import LimitReached, UnexpectedServer
 from tests.client.support.proxy import recording_proxy
 from tests.client.support.relay import PASS, foreign, freeze_after, refuse_with, relay
 from tests.deploy.cli.support.commands import slimjobs_in_process
-from tests.support.builds import CURRENT, FIRST_CODE, LAST_CODE, extract_release
+from tests.support.builds import CURRENT, LAST_CODE, extract_release
 from tests.support.jobs import ENDLESS, held_command
 from tests.support.nodes import node, slimjobs
 from tests.timing import HANG_SECONDS
@@ -28,7 +27,7 @@ THROTTLED = refuse_with(foreign(429))
 AFTER_FIRST_LINE = freeze_after(b'K","Position":"6"}\n')  # the K is the line feed, in base64
 
 
-@pytest.fixture(scope="module", params=["current", LAST_CODE, FIRST_CODE], ids=str)
+@pytest.fixture(scope="module", params=["current", LAST_CODE], ids=str)
 def served(request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("relayed")
     build = CURRENT if request.param == "current" else extract_release(folder / "tree", release=request.param)
@@ -51,7 +50,7 @@ def running_run(served, held):
 
 
 def test_followed_output_outlasts_silence(connect, served, held, impatient):
-    """The first connection freezes before its head. The second freezes after a line, if the node has heartbeats."""
+    """The first connection freezes before its head. The second freezes after a line."""
     run = running_run(served, held)
     with relay(served, PASS, freeze_after(b""), AFTER_FIRST_LINE) as proxy:
         output = connect(proxy.url).follow_logs(run, on_gap=pytest.fail)
@@ -60,20 +59,6 @@ def test_followed_output_outlasts_silence(connect, served, held, impatient):
         assert b"".join(output) == b"last\n"
 
 
-@pytest.mark.parametrize("served", [FIRST_CODE], ids=str, indirect=True)
-def test_output_without_heartbeats_may_be_silent(connect, served, held, impatient):
-    retries = []
-    output = connect(served.url, on_retry=retries.append).follow_logs(running_run(served, held))
-    assert next(output) == b"first\n"
-    retries.clear()
-    with ThreadPoolExecutor() as pool:
-        rest = pool.submit(b"".join, output)
-        time.sleep(3)  # the silence under test
-        held.release()
-        assert (rest.result(HANG_SECONDS), retries) == (b"last\n", [])
-
-
-@pytest.mark.parametrize("served", ["current", LAST_CODE], ids=str, indirect=True)
 def test_command_prints_each_line_once(served, impatient):
     with relay(served, *[AFTER_FIRST_LINE] * 99) as proxy:
         result = slimjobs_in_process("run", "--url", proxy.url, "--logs", "greet")

@@ -10,12 +10,10 @@ from slimjobs.client import (
     NotFound,
     RequestInvalid,
     ResponseLost,
-    ServerTooOld,
 )
 from slimjobs.eventlog.events.aliases import ALIAS_RULE
 from tests.client.support.proxy import recording_proxy
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
-from tests.support.builds import SEVENTH_CODE, extract_release
 from tests.support.jobs import ENDLESS
 from tests.support.nodes import node
 
@@ -253,24 +251,3 @@ def test_removal_stays_unknown_unless_the_schedule_is_gone(connect, client, serv
     with relay(served, refuse_with(b""), refuse_with(later)) as lossy, pytest.raises(ResponseLost) as raised:
         connect(lossy.url).remove_schedule("report", "stays")
     assert raised.value.outcome_unknown
-
-
-@pytest.mark.slow
-def test_node_of_0_7_0_refuses_what_it_lacks_and_changes_nothing(connect, tmp_path):
-    with node(tmp_path / "data", JOBS, build=extract_release(tmp_path / "tree", release=SEVENTH_CODE)) as old:
-        client = connect(old.url)
-        added = client.request("POST", "/job-schedules/waits", {"Schedule": LEAP_DAY}).body["Id"]
-        for alias in ("customer-17", added):
-            with pytest.raises(ServerTooOld, match="too old to set a schedule"):
-                client.set_schedule("waits", alias, LEAP_NOON)
-        run = client.run_schedule("waits", added)
-        with pytest.raises(RequestInvalid, match="unknown parameter 'param'"):
-            client.cancel_runs(job="waits", parameters={"CUSTOMER": 17})
-        with pytest.raises(RequestInvalid, match="unknown parameter 'param'"):
-            aliases(client, "waits", parameters={"CUSTOMER": 17})
-        assert not client.get(run).has_ended
-        client.delete(run)
-        client.pause_schedule("waits", added)
-        [listed] = client.schedules("waits")
-        assert (listed.id, listed.alias, listed.cron, listed.paused) == (added, None, LEAP_DAY, True)
-        client.remove_schedule("waits", added)

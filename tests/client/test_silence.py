@@ -37,9 +37,9 @@ async def test_output_without_a_head_is_asked_for_again(serve, clock):
     [
         ([1, LINES, FIRST, *[15, b"{}\n"] * 4, LAST], 0.5),
         ([LINES, FIRST, 99, LAST], 100),
-        ([stream_head("text/plain"), 3600, b"first\n", 3600, b"last\n"], 30),
+        ([stream_head("text/plain"), 30, b"first\n", 30, b"last\n"], 30),
     ],
-    ids=["heartbeats", "long-timeout", "node-without-heartbeats"],
+    ids=["heartbeats", "long-timeout", "proxy-that-drops-accept"],
 )
 async def test_quiet_job_keeps_its_connection(serve, clock, output, seconds):
     assert await followed(await serve(ENDED, output), timeout=seconds, on_retry=pytest.fail) == b"first\nlast\n"

@@ -7,14 +7,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from slimjobs.client import Client, Conflict, InvalidArgument, NotFound, RunRef, ServerTooOld, WaitTimeout
+from slimjobs.client import Client, Conflict, InvalidArgument, NotFound, RunRef, WaitTimeout
 from slimjobs.client.blocking.pool import MAX_TURNS
 from slimjobs.client.blocking.waiters import MAX_IDS, OWN_POLLS
 from slimjobs.client.transport import INDEX_HEADER
 from slimjobs.testing import Simulation
 from tests.client.support.proxy import recording_proxy
 from tests.client.support.relay import foreign, problem
-from tests.support.builds import SIXTH_CODE, extract_release
 from tests.support.jobs import held_command
 from tests.support.nodes import node
 from tests.support.processes import until
@@ -244,16 +243,14 @@ def test_list_that_is_too_large_is_split(sharing, served, proxy, pool, refusal, 
 
 
 @pytest.mark.slow
-def test_each_caller_polls_alone_at_an_older_node(connect, tmp_path, pool):
-    build = extract_release(tmp_path / "tree", release=SIXTH_CODE)
-    with node(tmp_path / "data", JOBS, build=build) as old, recording_proxy(old) as proxy:
-        client, runs = connect(proxy.url), delayed(old, 12)
+def test_each_caller_polls_alone_if_a_proxy_forbids_the_shared_poll(connect, tmp_path, pool):
+    with node(tmp_path / "data", JOBS) as served, recording_proxy(served) as proxy:
+        proxy.replace = lambda request: foreign(403) if request.listed_ids else None
+        client, runs = connect(proxy.url), delayed(served, 12)
         waits = [pool.submit(client.wait, run, HANG_SECONDS) for run in runs]
         long_polls = {f"/job/{run}?wait=10.000" for run in runs}
         until(lambda: long_polls <= {each.target for each in proxy.requests}, "each has its own long poll")
-        start_and_check(old, runs, waits)
-        with pytest.raises(ServerTooOld):
-            client.status(runs[0].id)
+        start_and_check(served, runs, waits)
 
 
 @pytest.mark.slow

@@ -2,7 +2,7 @@
 
 import pytest
 
-from slimjobs.client import RequestInvalid
+from slimjobs.client import ServerTooOld
 from slimjobs.testing import Simulation
 
 pytestmark = pytest.mark.slow
@@ -90,7 +90,7 @@ def test_export_has_the_filter_and_bulk_actions_refuse_it():
         assert failed.id in exported
         assert succeeded.id not in exported
         for action in ("retry", "cancel", "delete"):
-            with pytest.raises(RequestInvalid, match="unknown parameter 'unresolved'"):
+            with pytest.raises(ServerTooOld, match="the parameter 'unresolved'"):
                 client.request("POST", f"/runs/{action}?job=work&unresolved=all")
 
 

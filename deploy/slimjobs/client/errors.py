@@ -106,7 +106,7 @@ class UnexpectedServer(ClientError):
 
 
 class ServerTooOld(ClientError):
-    """The server's version lacks the route. `feature` ends the message: "the server is too old to FEATURE"."""
+    """The server lacks the route or a query parameter. `feature` ends the message: "too old to FEATURE"."""
 
     def __init__(self, url: str, feature: str) -> None:
         super().__init__(url, feature)
@@ -164,7 +164,7 @@ class RequestRefused(ClientError):
         return "\n  ".join((f"{detail or self.title} (HTTP {self.status})".strip(), *lines))
 
 
-# Every release sends an error only as a pointer and a text. These two decide whether the pointer is printed as well.
+# A node sends an error only as a pointer and a text. These two decide whether the pointer is printed as well.
 def _text_lacks_subject(error: InvalidField) -> bool:
     return error.detail.startswith("must ")
 

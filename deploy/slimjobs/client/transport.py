@@ -127,16 +127,29 @@ def parse_json(url: str, status: int, data: bytes, is_write: bool) -> Any:
         raise errors.UnexpectedServer(url, status, is_write) from None
 
 
-def problem_error(url: str, status: int, headers: Message, data: bytes, is_write: bool) -> errors.ClientError:
+def problem_error(url: str, request: OutgoingRequest, status: int, headers: Message, data: bytes) -> errors.ClientError:
     """The error for a problem document. Gateways send these too, with members of their own."""
     try:
         refused = errors.refusal(status, json.loads(data), headers)
+        unknown = _unknown_part(request, refused)
     except (ValueError, TypeError, AttributeError):
-        return errors.UnexpectedServer(url, status, is_write, headers)
+        return errors.UnexpectedServer(url, status, request.is_write, headers)
+    if unknown:
+        return errors.ServerTooOld(url, f"know {unknown}")
     is_from_node = INDEX_HEADER in headers or refused.problem.get("type", "").startswith(errors.PROBLEM_URN)
     if status == http.HTTPStatus.TOO_MANY_REQUESTS and not is_from_node:
         refused.is_temporary = True
     return refused
+
+
+def _unknown_part(request: OutgoingRequest, refused: errors.RequestRefused) -> str | None:
+    """The route or the query parameter that the node does not know. These refusals have no type of their own."""
+    if refused.status in (404, 405) and refused.detail.startswith("This path does not "):
+        return f"{request.method} {request.path.partition('?')[0]}"
+    for error in refused.errors:
+        if error.detail.startswith("unknown parameter '"):
+            return f"the {error.detail.removeprefix('unknown ')}"
+    return None
 
 
 def checked_headers(headers: Mapping[str, Text] | None) -> Mapping[str, str]:

@@ -293,7 +293,7 @@ class AsyncHttpTransport:
         try:
             with nullcontext() if request.is_long_poll else order.expect_response(node):
                 yield
-        except errors.RequestRefused:
+        except (errors.RequestRefused, errors.ServerTooOld):
             order.record_response(node, is_success=False)
             raise
         order.record_response(node, is_success=True)
@@ -308,7 +308,7 @@ class AsyncHttpTransport:
         if is_unknown or order.may_be_frozen(node):
             seconds = min(self._connect_seconds(request), self.probe_seconds or math.inf)
             probe = OutgoingRequest("GET", "/health", None, {}, seconds, False)
-            with suppress(errors.RequestRefused, errors.UnexpectedServer):
+            with suppress(errors.RequestRefused, errors.ServerTooOld, errors.UnexpectedServer):
                 response = await self._send(node, probe, None)
                 await response.connection.aclose()
 
@@ -359,7 +359,7 @@ class AsyncHttpTransport:
         if "Authorization" in sent and INDEX_HEADER in headers:
             self._check_token(headers)
         if status >= 400 and headers.get_content_type() == "application/problem+json":
-            raise problem_error(url, status, headers, await response.read_all(), request.is_write)
+            raise problem_error(url, request, status, headers, await response.read_all())
         if status >= 400 or INDEX_HEADER not in headers:
             raise errors.UnexpectedServer(url, status, request.is_write, headers)
         self.is_simulation = SIMULATION_HEADER in headers

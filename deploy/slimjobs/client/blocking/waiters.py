@@ -182,7 +182,7 @@ class Waiters:
             oldest_first = list(self._sharing)
         if error.is_temporary:
             self._release(oldest_first[:READS_PER_FAILURE])
-        elif len(batch) == 1:  # a node before 0.7.0, or a proxy that forbids the route
+        elif len(batch) == 1:  # a proxy forbids the route
             self._unsupported_until = runtime.now() + UNSUPPORTED_SECONDS
             self._release(oldest_first)
 

@@ -4,7 +4,7 @@
 The run exists whatever happens to the service, so by default both outlast any outage.
 
 A run may start between a read and the next poll. So each poll names the state that was last read, and the node responds
-at once if that is outdated. Below event level 9 a node may ignore this, and show the change at the end of the poll.
+at once if that is outdated.
 """
 
 from __future__ import annotations

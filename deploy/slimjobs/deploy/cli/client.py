@@ -175,7 +175,7 @@ def command_error(error: client.ClientError) -> CommandError:
         case client.UnexpectedServer():
             message += "; check --url"
         case client.ServerTooOld():
-            message += "; upgrade it"
+            message += "; upgrade it, or check --url"
         case client.AccessDenied():
             message += _token_advice()
         case client.RequestRefused():

@@ -117,7 +117,7 @@ def test_link_to_a_private_run_opens_after_signing_in(page, served):
 
 
 @pytest.mark.usefixtures("failing_requests")
-def test_older_node_still_lists_its_runs(page, served):
+def test_runs_are_listed_if_their_errors_are_refused(page, served):
     keep_signed_in(page, TOKENS["admin"])
     page.route(re.compile("tail="), lambda route: route.continue_(url=route.request.url.replace("tail=", "unknown=")))
     visit(page, f"{served.url}/#runs")

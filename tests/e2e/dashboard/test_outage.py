@@ -73,15 +73,6 @@ def test_first_screen_says_when_the_service_was_down_and_what_did_not_run(page, 
     assert_accessible(page)
 
 
-@pytest.mark.usefixtures("failing_requests")
-def test_faults_are_listed_if_an_older_node_refuses_to_list_the_outage(page, morning):
-    refusal = {"detail": "The request is invalid: unknown parameter 'outage'"}
-    page.route(re.compile("outage=true"), lambda route: route.fulfill(status=400, json=refusal))
-    visit_at_its_time(page, morning)
-    expect(lines(page).locator("a.job")).to_have_text(["db-dump", "renew-certificates"])
-    expect(lines(page)).to_have_count(2)
-
-
 def test_job_that_catches_up_is_not_green_while_days_are_missing(page):
     with reports(page, "acme", "birch") as simulation:
         simulation.job("report", exit_codes=[1, 1, 1, 0])
@@ -185,7 +176,7 @@ def test_one_failure_is_dismissed_on_its_page_and_the_job_only_by_choice(page):
 @pytest.mark.parametrize(
     ("status", "detail", "expected"),
     [
-        (404, "This path does not exist.", "Nothing was dismissed: an older node has responded"),
+        (404, "This path does not exist.", "This path does not exist."),
         (409, "That needs event level 10.", "That needs event level 10."),
     ],
 )

@@ -11,7 +11,6 @@ from tests.e2e.dashboard.support.browser import NARROW, card, confirm, keep_sign
 from tests.e2e.dashboard.support.cron_jobs import cron_jobs, kinds_by_name
 from tests.e2e.dashboard.support.jobs import SUCCEEDS, post
 from tests.e2e.dashboard.support.past import DAY, START_MS, TOKEN, TRIGGER_TOKEN
-from tests.support.builds import EIGHTH_CODE, extract_release
 from tests.support.nodes import node
 from tests.support.processes import until
 
@@ -201,28 +200,26 @@ def test_refresh_of_a_thousand_failing_jobs_loads_under_300_kb(page, tmp_path):
 
 
 @pytest.mark.usefixtures("failing_requests")
-def test_older_node_is_named_and_the_rows_stay(page, served, tmp_path):
+def test_older_node_is_named_and_the_rows_stay(page, served):
     """During a rolling upgrade, a load balancer sends the page's requests to either release."""
-    with node(tmp_path / "data", build=extract_release(tmp_path / "released", release=EIGHTH_CODE)) as old:
 
-        def ask_older_node(route):
-            url = urlsplit(route.request.url)
-            route.fulfill(response=route.fetch(url=f"{old.url}{url.path}?{url.query}", headers={}))
+    def ask_older_node(route):
+        route.continue_(url=f"{route.request.url}&notInThisRelease=true")
 
-        page.route("**/jobs/overview?*", ask_older_node)
-        visit(page, served.url)
-        expect(page.get_by_role("main")).to_contain_text("An older node has responded")
-        expect(card(page, "Jobs")).to_have_count(0)
-        page.unroute_all(behavior="wait")
-        expect(listed(page)).to_have_count(20)
+    page.route("**/jobs/overview?*", ask_older_node)
+    visit(page, served.url)
+    expect(page.get_by_role("main")).to_contain_text("An older node has responded")
+    expect(card(page, "Jobs")).to_have_count(0)
+    page.unroute_all(behavior="wait")
+    expect(listed(page)).to_have_count(20)
 
-        page.route("**/jobs/overview?*", ask_older_node)
-        page.get_by_label("Find a job").fill("sitemap")
-        expect(page.locator(".notice", has_text="out of date")).to_contain_text("An older node has responded")
-        expect(listed(page)).to_have_count(20)
-        page.unroute_all(behavior="wait")
-        expect(listed(page)).to_have_text([name for name in NAMES if name.startswith("sitemap")])
-        expect(page.locator(".notice", has_text="out of date")).to_have_count(0)
+    page.route("**/jobs/overview?*", ask_older_node)
+    page.get_by_label("Find a job").fill("sitemap")
+    expect(page.locator(".notice", has_text="out of date")).to_contain_text("An older node has responded")
+    expect(listed(page)).to_have_count(20)
+    page.unroute_all(behavior="wait")
+    expect(listed(page)).to_have_text([name for name in NAMES if name.startswith("sitemap")])
+    expect(page.locator(".notice", has_text="out of date")).to_have_count(0)
 
 
 def test_new_user_gets_no_empty_cards(page, tmp_path):

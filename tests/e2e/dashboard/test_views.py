@@ -255,11 +255,8 @@ def test_changes_are_filtered(page, shown):
     expect(page.locator("tbody tr")).to_have_text([re.compile("Queue paused.*reindex.*on-call")])
 
 
-def test_released_urls_work(page, shown):
-    visit(page, f"{shown.node.url}/#/transcode?Queued")
-    expect(page.locator("td .status")).to_have_text(["Queued"] * 3)
-    expect(page.get_by_label("Job")).to_have_value("transcode")
-    page.goto(f"{shown.node.url}/#/runs")
+def test_job_may_have_the_name_of_a_view(page, shown):
+    visit(page, f"{shown.node.url}/#/runs")
     expect(page.locator(".notice")).to_contain_text("This job has no definition of its own")
 
 

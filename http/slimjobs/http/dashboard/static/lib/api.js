@@ -137,9 +137,9 @@ export async function getPage(path, query) {
   return { items: await bodyOf(response), next: next && decodeURIComponent(next), gaps: gapsOf(response) };
 }
 
-export const lacksRoute = (error) =>
+const lacksRoute = (error) =>
   error.status === 405 || (error.status === 404 && error.message.includes("path does not exist"));
-export const lacksParameter = (error) => error.status === 400 && error.message.includes("unknown parameter '");
+const lacksParameter = (error) => error.status === 400 && error.message.includes("unknown parameter '");
 
 const OLDER_NODE =
   "An older node has responded, which cannot show this. That is normal during an upgrade, and the page keeps trying.";

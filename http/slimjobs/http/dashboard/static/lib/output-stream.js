@@ -30,7 +30,7 @@ class OutputStream {
     const { headers } = response;
     this.#response = response;
     this.#signal = signal;
-    /** Kept output and older nodes send plain text, which cannot be resumed. */
+    /** Kept output is plain text, which cannot be resumed. */
     this.hasPositions = Boolean(headers.get("Content-Type")?.startsWith(NDJSON));
     const cause = headers.get("X-SlimFaas-Left-Out-By") ?? (headers.has("X-SlimFaas-Truncated") && "kept");
     /** @type {Summary} */

@@ -33,8 +33,8 @@ export const isDisconnected = (state = service.state) => state === "lost" || sta
 
 export const isExternal = () => !service.caller?.Internal;
 
-/** Whether the viewer's role has this right, to all jobs that it sees. Older nodes know only administrators. */
-export const may = (right) => !isExternal() && Boolean(RIGHTS[service.caller.Role ?? "admin"]?.includes(right));
+/** Whether the viewer's role has this right, to all jobs that it sees. */
+export const may = (right) => !isExternal() && Boolean(RIGHTS[service.caller.Role]?.includes(right));
 
 /** The same for something that external callers may do with a public job too. */
 export const mayUse = (right) => isExternal() || may(right);

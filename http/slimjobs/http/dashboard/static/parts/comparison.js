@@ -71,7 +71,7 @@ function amounts(comparison) {
 }
 
 /**
- * There is no card without an earlier success, or if the node is too old to compare runs.
+ * There is no card without an earlier success, or if the history lacks the run.
  *
  * @param {{value?: Comparison, error?: {status: number, message: string}}} source
  */

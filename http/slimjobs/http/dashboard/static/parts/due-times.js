@@ -49,7 +49,7 @@ export const loadFires = ({ Name: job, Id: id }) =>
   );
 
 /**
- * Due times are worth showing even while the history is unavailable, or if an older node refuses `results`.
+ * Due times are worth showing even while the history is unavailable.
  *
  * @param {string[]} ids at most 200
  * @param {{results?: boolean}} [query]

@@ -63,7 +63,7 @@ async function readErrors(ids, keyOf) {
     page = await getPage("runs", { id: ids.join(), tail: TAIL_LINES });
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    // An older node refuses `tail`. That counts as an empty page.
+    // A refusal counts as an empty page.
     if (!error.isRefusal) return false;
   }
   // A run that the last page lacks is not in the history, or not yet.

@@ -79,7 +79,7 @@ function nameCell(job) {
     const href = runsUrl({ job: ownName(job), status: statuses });
     return total > 0 && h("a", { class: `badge ${tone}`, href }, `${number(total)} ${word}`);
   };
-  const running = counter(job.Occupied - (job.Unstarted ?? 0), "running", "busy", ACTIVE);
+  const running = counter(job.Occupied - job.Unstarted, "running", "busy", ACTIVE);
   const unstarted = counter(job.Unstarted, "not started", "waiting", WITHOUT_ATTEMPT);
   const queued = counter(job.Queued, "queued", "neutral", "Queued");
   return [

@@ -127,8 +127,8 @@ export function jobRowsSource(period) {
   const source = new Source(async () => {
     asked = wanted;
     const rows = await loadPage(asked, axisOf(period));
-    const oldest = [...(rows.overview.Started ?? rows.overview.Active), ...rows.overview.Queue];
-    const unstarted = await explainWaits(rows.overview.Unstarted ?? []);
+    const oldest = [...rows.overview.Started, ...rows.overview.Queue];
+    const unstarted = await explainWaits(rows.overview.Unstarted);
     return { ...rows, unstarted, inputs: await loadInputs(oldest, source.value?.inputs ?? []) };
   });
 

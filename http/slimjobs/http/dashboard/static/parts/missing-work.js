@@ -5,7 +5,7 @@ import { scheduleUrl } from "../lib/urls.js";
 import { ago, link, quiet, status } from "./widgets.js";
 
 /**
- * @typedef {object} Missing as a job of `GET /jobs/overview` has it. An older node sends none
+ * @typedef {object} Missing as a job of `GET /jobs/overview` has it
  * @property {string} Job
  * @property {string} Schedule
  * @property {number} ScheduledTimestamp the latest missing time

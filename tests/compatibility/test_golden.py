@@ -183,7 +183,7 @@ def test_samples_cover_every_snapshot_table():
 def test_golden_line_has_one_sample_and_a_known_level(name):
     labels = [line.label for line in LINES[name]]
     assert len(set(labels)) == len(labels)
-    assert set(labels) <= SAMPLES[name].keys()
+    assert set(labels) - {"Piece"} <= SAMPLES[name].keys()  # only runners up to 0.3.0 sent that
     assert all(1 <= line.level <= EVENT_LEVEL for line in LINES[name])
 
 

@@ -12,11 +12,14 @@ from tests.compatibility.schema import describe
 
 REPOSITORY = Path(__file__).parents[2]
 RELEASED = {int(path.stem.removeprefix("level-")): path for path in Path(__file__).parent.glob("schemas/level-*.txt")}
+NO_LONGER_SENT = ("runner-reply|Piece",)
+"""Types that were never stored, and that no supported release sends."""
 
 
 @pytest.mark.parametrize("level", sorted({1, *RELEASED}))
 def test_schema_without_later_additions_is_the_released_one(level):
     released, present = set(RELEASED[level].read_text().splitlines()), set(describe(level))
+    released = {line for line in released if not line.startswith(NO_LONGER_SENT)}
     assert sorted(released - present) == [], "a released field or type was changed or removed"
     # A snapshot table that the release lacks has no blocks while it is empty, which the golden snapshots show.
     known = {re.match(r"[\w-]+", line)[0] for line in released}

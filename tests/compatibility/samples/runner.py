@@ -20,7 +20,6 @@ from slimjobs.core.orchestrators.shared.protocol import (
     ListPart,
     Next,
     NoOutput,
-    OutputChunk,
     OutputEnd,
     RunnerHello,
 )
@@ -252,7 +251,6 @@ REPLIES = {
     "Unobserved": Unobserved("restarting"),
     "Summary": OutputSummary(OutputGap(9, "disk"), has_times=False),
     "Part": OutputPart(b"output\n", OutputPosition(5, 7), OutputGap(9, "disk")),
-    "Piece": OutputChunk(b"output\n"),
     "End": OutputEnd(),
     "End/found": OutputEnd((StoredObject("uid", 2),)),
     "NoOutput": NoOutput(reason="collected", unknown=True),

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.support.builds import extract_release
+from tests.support.builds import FIFTH_CODE, extract_release
 from tests.support.clusters import Cluster
 from tests.support.nodes import configuration, node, slimjobs
 
@@ -29,7 +29,7 @@ def test_output_of_each_failed_attempt_is_kept(tmp_path, runner):
     settings = {"SlimFaas__JobsConfiguration": configuration({"failing": FAILING}), **QUICK}
     with Cluster(tmp_path, settings, names=["node"], shared_runner=runner != "own") as nodes:
         if runner == "released":
-            nodes.runner.build = extract_release(tmp_path / "released")
+            nodes.runner.build = extract_release(tmp_path / "released", release=FIFTH_CODE)
         [served] = nodes.start().ready()
         run = served.trigger("failing")
         served.until(lambda: len(events(served, f"run={run}&type=OutputKept")) == 2, "both outputs are kept")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.builds import extract_release
+from tests.support.builds import FIFTH_CODE, extract_release
 from tests.support.clusters import Cluster
 from tests.support.jobs import HeldJob
 from tests.support.nodes import configuration, node
@@ -31,7 +31,7 @@ def test_cancel_stops_process_and_keeps_output(tmp_path, runner):
         [service] = nodes
         (nodes.runner or service).settings |= SETTINGS
         if runner == "released":
-            nodes.runner.build = extract_release(tmp_path / "release")
+            nodes.runner.build = extract_release(tmp_path / "release", release=FIFTH_CODE)
         nodes.start().ready()
         run, following = service.trigger("polite"), service.trigger("polite")
         service.until_status("polite", run, "Running")
@@ -43,7 +43,7 @@ def test_cancel_stops_process_and_keeps_output(tmp_path, runner):
         service.until_status("polite", run, "Failed")
         assert not alive(job.pids()[0])
         assert (service.row("polite", run)["Reason"], service.row("polite", run)["Attempts"]) == ("Cancelled", 1)
-        assert output(service, run) == (b"working\n" if runner == "released" else b"working\nstopping\n")
+        assert output(service, run) == b"working\nstopping\n"
         service.until_status("polite", following, "Running")
 
 

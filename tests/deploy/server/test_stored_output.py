@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from slimjobs.client import AccessDenied, Client, NotFound, RequestInvalid, RequestRefused, ServerTooOld
+from slimjobs.client import AccessDenied, Client, NotFound, RequestInvalid, RequestRefused, RunRef
 from slimjobs.client.blocking.output import AttemptOutput
 from slimjobs.client.blocking.watch import RunWatch
 from slimjobs.core.configuration.document.definitions import store_output_days
@@ -229,31 +229,11 @@ def test_check_advises_on_output_that_outlasts_the_history(tmp_path, retention):
 
 
 @pytest.mark.slow
-def test_released_runner_serves_output_with_positions(tmp_path, released):
-    with with_shared_runner(tmp_path, released) as (served, _):
-        warnings = []
-        client = Client(served.url, on_warning=warnings.append)
-        run = client.wait(client.trigger("count", ["10000"])).ref
-        assert client.logs(run, timestamps=True) == CUT
-        assert warnings == [f"{run}: this output has no times", f"{run}: {NOTICE}"]
-        assert get(client, f"/job/{run}/logs?position=40000")[0] == WHOLE[40000:]
-        with pytest.raises(NotFound):
-            client.logs(run := expired(client, "count", "1"))
-        client.delete_logs(run)
-        with pytest.raises(NotFound):
-            client.delete_logs("a" * 16)
-
-
-@pytest.mark.slow
 def test_upgrade_reads_old_files_and_stores_nothing_that_a_job_did_not_want_kept(tmp_path, released):
     settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__JobsConfiguration": configuration(JOBS), **LIMITED}
     with Node(settings, build=released) as old:
-        run = old.client.wait(old.client.trigger("count", ["10000"], overrides={"TtlSecondsAfterFinished": 3600}))
-        with relay(old, PASS, cut_after(b"\n77\n")) as proxy:
-            assert b"".join(Client(proxy.url).follow_logs(run)).decode() == CUT
-        for request in (old.client.delete_logs, lambda run: old.client.logs(run, timestamps=True)):
-            with pytest.raises(ServerTooOld):
-                request(run)
+        run = RunRef("count", old.trigger("count", "10000", TtlSecondsAfterFinished=3600))
+        old.until_status(*run, "Succeeded")
         old.stop()
     with Node(settings) as new:
         client, status = new.client, "/jobs/status?job=secret"

@@ -29,6 +29,7 @@ from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.projections.state import State
+from tests.support.fake_output import OutputFromBytes
 
 FREE_BYTES = 1 << 30
 SETTINGS = MachineSettings()
@@ -79,7 +80,7 @@ class NoSnapshot:
         return requests.SnapshotRefused(self._header.index, "nothing is kept here")
 
 
-class FakeOrchestrator:
+class FakeOrchestrator(OutputFromBytes):
     """An orchestrator in memory. Released objects run until the test ends them. `written` replaces their output.
 
     A stopped object disappears, as on Kubernetes; with `stops_slowly`, it runs until the test ends it.

@@ -18,7 +18,6 @@ from slimjobs.core.node.event_feed.records import RecordPage
 from slimjobs.core.node.history.api import NoHistory
 from slimjobs.core.node.service import Reply
 from slimjobs.core.ports import OutputMissing
-from slimjobs.core.ports.output import output_port
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Source, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch, job_object_name, run_id_text
@@ -26,6 +25,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections import views
 from slimjobs.projections.history.views import HistoryCondition
 from slimjobs.projections.metrics.gauges import Gauges
+from tests.support.fake_output import OutputFromBytes
 
 PRIVATE = "private"
 DEFINITION = Definition(
@@ -74,7 +74,7 @@ CLUSTER = queries.ClusterView(
 )
 
 
-class MemoryService:
+class MemoryService(OutputFromBytes):
     """Every job but `private` is public.
 
     If `refusal` is set, it is the response to everything that is not forbidden and may not be stale.
@@ -195,7 +195,7 @@ class MemoryService:
 
     @property
     def job_output(self):
-        return output_port(self)
+        return self
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool

@@ -16,6 +16,7 @@ import trio
 from slimjobs.core import ports
 from tests.simulation.engine.shared_orchestrator import SharedOrchestrator
 from tests.simulation.programs.trace import ProgramTrace
+from tests.support.fake_output import OutputFromBytes
 
 if TYPE_CHECKING:
     from tests.simulation.programs.process import NodeProcess
@@ -113,7 +114,7 @@ class Request:
         self.done = trio.Event()
 
 
-class OrchestratorClient:
+class OrchestratorClient(OutputFromBytes):
     """Implements `Orchestrator` for one process."""
 
     def __init__(self, server: OrchestratorServer, process: NodeProcess) -> None:

@@ -31,7 +31,7 @@ class StoredObject(msgspec.Struct, frozen=True):
 
 @runtime_checkable
 class RunnerStorage(Protocol):
-    """Implemented by the built-in runners. A shared runner up to release 0.4.0 reports nothing, and finds nothing."""
+    """Implemented by the runners."""
 
     def storage_condition(self) -> StorageCondition:
         """The latest known condition of the disk. For a shared runner, it is known only while this node observes it."""

@@ -107,7 +107,7 @@ async def _run(settings: Settings, address: RunnerAddress, socket_group: int | N
             ):
                 started.set()
                 raise_descriptor_limit(DESCRIPTORS)
-                serving.start_soon(serve_runner, runner, listener)
+                serving.start_soon(serve_runner, runner, listener, runner.abilities)
                 _log.info("ready", runner=shown(address), pid=os.getpid(), directory=str(settings.directory))
                 await stop.wait()
                 serving.cancel_scope.cancel()

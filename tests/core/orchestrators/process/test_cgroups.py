@@ -34,11 +34,10 @@ def group_with(directory, files):
     ("resources", "is_built_in", "expected"),
     [
         (Resources({"memory": "1Mi"}, {}), False, (0, 0)),
-        (Resources({}, {"memory": "64Mi", "cpu": "1500m"}), None, (64 * MIB, 1500)),
+        (Resources({}, {"memory": "64Mi", "cpu": "1500m"}), False, (64 * MIB, 1500)),
         (Resources({}, {"memory": "7Ei", "cpu": "1P"}), False, (1 << 60, 10**9)),
         (BUILT_IN, False, (100 * MIB, 100)),
         (BUILT_IN, True, (0, 0)),
-        (BUILT_IN, None, (0, 0)),
         (Resources({}, {"memory": "50Mi", "cpu": "100m"}), True, (50 * MIB, 0)),
     ],
 )

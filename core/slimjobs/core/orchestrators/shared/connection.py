@@ -17,6 +17,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     IDLE_TIMEOUT_SECONDS,
     MAX_FRAME_BYTES,
     PROTOCOL,
+    ForEffects,
     HelloAccepted,
     HelloRejected,
     Purpose,
@@ -173,6 +174,8 @@ async def dial(address: RunnerAddress, purpose: Purpose) -> ClientConnection:
             raise connection.lost(f"refuses: {reply.reason}")
         if not isinstance(reply, HelloAccepted):
             raise connection.lost("sent an unexpected response to the handshake")
+        if isinstance(purpose, ForEffects) and not reply.runner_id:  # runners send no version
+            raise connection.lost("is older than 0.5.0: upgrade and restart it. Until then, no run starts or stops")
         connection.abilities, connection.runner_id = reply.abilities, reply.runner_id
         on_failure.pop_all()
     return connection

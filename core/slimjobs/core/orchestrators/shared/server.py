@@ -28,14 +28,15 @@ _MAX_HELLO_BYTES: Final = 4096
 _logger: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
 
 
-async def serve_runner(runner: Runner, listening: Listening) -> None:
+async def serve_runner(runner: Runner, listening: Listening, abilities: tuple[str, ...]) -> None:
     """Serve the runner to every client that connects, until cancelled."""
-    await trio.serve_listeners(_Server(runner).serve, [listening])
+    await trio.serve_listeners(_Server(runner, abilities).serve, [listening])
 
 
 class _Server:
-    def __init__(self, runner: Runner) -> None:
+    def __init__(self, runner: Runner, abilities: tuple[str, ...]) -> None:
         self._runner = runner
+        self._abilities = abilities
         self._id = os.urandom(8).hex()
         self._connections = 0
         self._outputs = 0
@@ -67,8 +68,7 @@ class _Server:
         connection.allow_large_frames()
         match hello.purpose:
             case protocol.ForEffects():
-                # A runner that was written against a release lacks the attribute.
-                await connection.send(protocol.HelloAccepted(getattr(self._runner, "abilities", ()), self._id))
+                await connection.send(protocol.HelloAccepted(self._abilities, self._id))
                 await serve_effects(connection, self._runner)
             case protocol.ForObservations():
                 await connection.send(protocol.HelloAccepted())

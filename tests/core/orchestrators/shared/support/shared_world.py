@@ -16,10 +16,13 @@ from slimjobs.core.orchestrators.shared import listening, open_remote, serve_run
 from slimjobs.core.ports import Missing, Outcome, Runner, Scale, ServiceWatch
 from tests.core.orchestrators.process.support.service_world import ServiceWorld, watching_services
 from tests.core.orchestrators.process.support.world import QUICK, World, watched
+from tests.support.fake_output import OutputFromBytes
 
 
-class WithoutServices:
+class WithoutServices(OutputFromBytes):
     """The base of test orchestrators that have no services."""
+
+    abilities = ()
 
     async def scale(self, effect: Scale) -> Outcome:
         return Missing()
@@ -40,7 +43,7 @@ async def served(runner: Runner, address: RunnerAddress) -> AsyncIterator[None]:
     """Serve the runner at this address while the block runs."""
     with listening(address) as listener:
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(serve_runner, runner, listener)
+            nursery.start_soon(serve_runner, runner, listener, runner.abilities)
             yield
             nursery.cancel_scope.cancel()
 

@@ -57,7 +57,7 @@ _DELETED_SUFFIX: Final = ".deleted"
 
 
 def times_path(output: Path) -> Path:
-    """The file for the marks of a live output. Older runners remove it at their start, once its object is gone."""
+    """The file for the marks of a live output."""
     return output.with_name(f"{output.name}-times")
 
 

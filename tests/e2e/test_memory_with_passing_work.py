@@ -131,7 +131,7 @@ def test_thousands_of_small_jobs_start_and_change(tmp_path, record_property, nam
 @pytest.mark.release_check
 def test_start_with_too_many_of_the_smallest_jobs_is_refused_instead_of_killed(tmp_path):
     settings = settings_for(tmp_path)
-    jobs = {f"job-{number}": {"Command": ["true"]} for number in range(7500)}
+    jobs = {f"job-{number}": {"Command": ["true"]} for number in range(8500)}
     (tmp_path / "jobs/jobs.json").write_text(json.dumps({"Configurations": jobs}))
     with limited_node(tmp_path / "data", **settings) as ended:
         assert (ended.exit_code(), "lacks the memory to load" in ended.output) == (2, True)

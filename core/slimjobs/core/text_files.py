@@ -1,32 +1,29 @@
 """The one reader for the small text files that people save: configurations, tokens, secrets, keys and items.
 
-It drops a byte order mark, and converts UTF-16 and UTF-32 to UTF-8. The result is bytes, which may be invalid UTF-8:
-a secret keeps such bytes, and a parser reports their line. A file above the `limit` in bytes is refused, never cut.
+The result is UTF-8 (see `text_encoding`), but may have invalid bytes: a secret keeps them, and a parser reports their
+line. A file with NUL bytes is no text, and is refused. So is a file above the `limit` in bytes, which is never cut.
 All functions block, and raise `TextFileError`.
 """
 
 from __future__ import annotations
 
 import os
-import re
 import stat
 import sys
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import BinaryIO
 
-from slimjobs.core.json.characters import to_utf8
-
-_MARKED_OR_WIDE: Final = re.compile(rb"\A(?:\xef\xbb\xbf|\xff\xfe|(?:\0\0)?\xfe\xff)|\0[\n:]")
-"""Detects a file that needs converting: it has a byte order mark, or a line end or colon in UTF-16.
-
-NUL bytes alone are no sign of UTF-16, because they may separate the entries of a list.
-"""
+from slimjobs.core.text_encoding import to_utf8
 
 
 class TextFileError(Exception):
     """Why a file cannot be read. The message has neither its name nor its content, since both may be secret."""
+
+
+class NotText(TextFileError):
+    """The file has NUL bytes."""
 
 
 def read_text_file(path: str | Path, limit: int) -> bytes:
@@ -61,7 +58,10 @@ def _read(open_file: Callable[[], AbstractContextManager[BinaryIO]], limit: int)
             content = file.read(limit + 1)
         if len(content) > limit:
             raise TextFileError(f"it is larger than the limit of {limit} bytes")
-        return to_utf8(content) if _MARKED_OR_WIDE.search(content) else content
+        content = to_utf8(content)
+        if b"\0" in content:
+            raise NotText("it has NUL bytes, like UTF-16 without a byte order mark; save it as UTF-8 text")
+        return content
     except OSError as error:
         raise TextFileError(error.strerror or str(error)) from error
     except ValueError as error:  # a broken encoding, or a NUL in the path

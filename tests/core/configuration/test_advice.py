@@ -151,12 +151,12 @@ def test_other_meaning_is_not_suggested(word, known):
         ('{"Image\u200b": "a"}', "unknown key 'Image<U+200B ZERO WIDTH SPACE>'; did you mean 'Image'?"),
         ('{"Im\u0430ge": "a"}', "<U+0430 CYRILLIC SMALL LETTER A>"),
         ('{"Visibility": "Public\u00a0"}', "<U+00A0 NO-BREAK SPACE>"),
-        ('{"BackoffLimit": 1\u200b}', "found '1<U+200B ZERO WIDTH SPACE>'"),
+        ('{"BackoffLimit": 1\u200b}', "found <U+200B ZERO WIDTH SPACE>"),
         ('{"Resources": {"Limits": {"cpu": "1\ufeff"}}}', "<U+FEFF BYTE ORDER MARK>"),
         ('{\u201cImage\u201d: "a"}', "replace typographic quotes"),
         ('{"Image": \u201ca: b\u201d}', "replace typographic quotes"),
         ('{"Image": "a\u201d,\n}', "does not end a string"),
-        ('{"Image": None}', "(JSON writes null)"),
+        ('{"Image": None}', "JSON writes null"),
         ('{"Args": ["C:\\data"]}', "a backslash is written \\\\"),
         ('{"PodTemplate": {"a": [1e999]}}', "the number is too large"),
         ('{"PodTemplate": {"a": 9223372036854775808}}', "must not exceed 9223372036854775807"),
@@ -168,7 +168,7 @@ def test_message_names_the_cause(job, message):
     assert message in problem_of(job)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-32"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 def test_configuration_as_editors_save_it(encoding, end):
     keys = '"BackoffLimit": 3.0, "NumberParallelJob": "2", "StopSidecars": "True"'

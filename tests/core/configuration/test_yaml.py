@@ -101,7 +101,7 @@ def test_way_of_saving_changes_nothing(encoding, newline, frame):
         (JOB + "OnSuccess: [jab]", 3, 16, "'jab' is not defined"),
         ("x-a: &a\n  Imge: a\n" + JOB + "<<: *a", 2, 3, "did you mean 'Image'"),
         ("Pools: {}\n---\nPools: {}", 3, 1, "a second document"),
-        ('{"Pools": {} "Schedules": {}}', 1, 14, "expected ','"),
+        ('{"Pools": {} "Schedules": {}}', 1, 14, "Expecting ','"),
         ("# nothing yet\n---\n", 0, 0, BLANK),
     ],
     ids=lambda value: str(value)[-30:],

@@ -51,44 +51,50 @@ def test_comments_and_trailing_commas_are_accepted(text: str, value: object) -> 
 @pytest.mark.parametrize(
     ("text", "path", "line", "column", "words"),
     [
-        ("", "$", 1, 1, "expected a value, found the end of the text"),
-        ('{"a": 1', "$", 1, 8, "expected ',' or '}' for the '{' of line 1, found the end of the text"),
-        ('{"a": 1]', "$", 1, 8, "for the '{' of line 1, found ']'"),
-        ('{\n "a" 1}', "$.a", 2, 6, "expected ':' after the key, found '1'"),
-        ('{"a": 1 "b": 2}', "$", 1, 9, "expected ',' or '}', found '\"'"),
-        ('{"a": }', "$.a", 1, 7, "expected a value, found '}'"),
-        ('{"a"}', "$.a", 1, 5, "expected ':' after the key, found '}'"),
-        ("{a: 1}", "$", 1, 2, "expected a key in double quotes or '}', found 'a'"),
-        ("{'a': 1}", "$", 1, 2, "expected a key in double quotes"),
-        ("{,}", "$", 1, 2, "expected a key in double quotes"),
-        ("{[]: 1}", "$", 1, 2, "expected a key in double quotes"),
-        ("['a']", "$[0]", 1, 2, "double quotes"),
-        ("[1,,2]", "$[1]", 1, 4, "expected a value, found ','"),
-        ("[1 2]", "$", 1, 4, "expected ',' or ']', found '2'"),
-        ("[1] 2", "$", 1, 5, "expected the end of the text, found '2'"),
-        ("[True]", "$[0]", 1, 2, "expected a value, found 'True'"),
-        ("[NaN]", "$[0]", 1, 2, "expected a value, found 'NaN'"),
-        ("[Infinity]", "$[0]", 1, 2, "expected a value"),
-        ("[012]", "$[0]", 1, 2, "expected a value, found '012'"),
-        ("[+1]", "$[0]", 1, 2, "expected a value, found '+1'"),
-        ("[1.]", "$[0]", 1, 2, "expected a value, found '1.'"),
-        ("[.5]", "$[0]", 1, 2, "expected a value"),
-        ("[0x10]", "$[0]", 1, 2, "expected a value"),
-        ('["a\\qb"]', "$[0]", 1, 4, "unknown escape '\\q'"),
-        ('["a\\u12"]', "$[0]", 1, 4, "four hexadecimal digits"),
+        ("", "$", 1, 1, "Expecting value; the text ends too early"),
+        ('{"a": 1', "$.a", 1, 8, "Expecting ',' delimiter; the text ends too early"),
+        ('{"a": 1]', "$.a", 1, 8, "Expecting ',' delimiter"),
+        ('{\n "a" 1}', "$", 2, 6, "Expecting ':' delimiter"),
+        ('{"a": 1 "b": 2}', "$.a", 1, 9, "Expecting ',' delimiter"),
+        ('{"a": }', "$.a", 1, 7, "Expecting value"),
+        ('{"a"}', "$", 1, 5, "Expecting ':' delimiter"),
+        ("{a: 1}", "$", 1, 2, "Expecting property name enclosed in double quotes"),
+        ("{'a': 1}", "$", 1, 2, "not single ones"),
+        ("{,}", "$", 1, 2, "Expecting property name"),
+        ("{[]: 1}", "$", 1, 2, "Expecting property name"),
+        ("['a']", "$[0]", 1, 2, "not single ones"),
+        ("[1,,2]", "$[1]", 1, 4, "Expecting value"),
+        ("[1 2]", "$[0]", 1, 4, "Expecting ',' delimiter"),
+        ("[1] 2", "$", 1, 5, "Extra data"),
+        ("[True]", "$[0]", 1, 2, "JSON writes true"),
+        ("[NaN]", "$[0]", 1, 2, "NaN is not a JSON number"),
+        ("[0, Infinity]", "$[1]", 1, 5, "Infinity is not a JSON number"),
+        ('{"a": -Infinity}', "$.a", 1, 7, "-Infinity is not a JSON number"),
+        ("[012]", "$[0]", 1, 3, "a number with a leading zero needs double quotes"),
+        ("[+1]", "$[0]", 1, 2, "Expecting value"),
+        ("[1.]", "$[0]", 1, 3, "Expecting ',' delimiter"),
+        ("[.5]", "$[0]", 1, 2, "Expecting value"),
+        ("[0x10]", "$[0]", 1, 3, "Expecting ',' delimiter"),
+        ('["a]]\\qb"]', "$[0]", 1, 6, "a backslash is written \\\\"),
+        ('["a\\u12"]', "$[0]", 1, 5, "Invalid \\uXXXX escape"),
         ('["\\ud800"]', "$[0]", 1, 3, "an unpaired surrogate"),
         ('["\\udc00"]', "$[0]", 1, 3, "an unpaired surrogate"),
         ('["\\ud800\\u0041"]', "$[0]", 1, 3, "an unpaired surrogate"),
-        ('["a\tb"]', "$[0]", 1, 4, "must be written as \\u0009"),
-        ('["a\nb"]', "$[0]", 1, 2, "unterminated string"),
-        ('["a', "$[0]", 1, 2, "unterminated string"),
-        ('["a\\', "$[0]", 1, 4, "unknown escape"),
-        ("[1 /* 2]", "$", 1, 4, "unterminated comment"),
-        ("[1 / 2]", "$", 1, 4, "expected ',' or ']', found '/'"),
-        ("[\u00a01]", "$[0]", 1, 2, "found the character <U+00A0 NO-BREAK SPACE>"),
-        ("[:]", "$[0]", 1, 2, "expected a value, found ':'"),
+        ('["\\\\ud800\\uDC00"]', "$[0]", 1, 10, "an unpaired surrogate"),
+        ('{"\\ud800": 1}', "$", 1, 3, "an unpaired surrogate"),
+        ('["a\tb"]', "$[0]", 1, 4, "Invalid control character, found <U+0009 TAB>"),
+        ('["a\nb"]', "$[0]", 1, 4, "a string must end in the line in which it begins"),
+        ('["a', "$[0]", 1, 2, "Unterminated string"),
+        ('["a\\', "$[0]", 1, 2, "Unterminated string"),
+        ("[1 /* 2]", "$[0]", 1, 4, "unterminated comment"),
+        ("[1 / 2]", "$[0]", 1, 4, "Expecting ',' delimiter"),
+        ("[\u00a01]", "$[0]", 1, 2, "found <U+00A0 NO-BREAK SPACE>"),
+        ("[\x001\x00]\x00", "$[0]", 1, 2, "save the text as UTF-8"),
+        ("[:]", "$[0]", 1, 2, "Expecting value"),
+        ("# é\n[/* é😀 */ oops]", "$[0]", 2, 11, "a string needs double quotes"),
         ('{"a": 1, "b": 2,\n  "a": 3}', "$.a", 2, 3, "given twice: already in line 1"),
-        ('{"my key": [{"x": oops}]}', "$['my key'][0].x", 1, 19, "found 'oops'"),
+        ('{"a": 1, "\\u0061": 3}', "$.a", 1, 10, "given twice: already in line 1"),
+        ('{"my key": [{"x": oops}]}', "$['my key'][0].x", 1, 19, "a string needs double quotes"),
     ],
 )
 def test_syntax_error_has_position(text: str, path: str, line: int, column: int, words: str) -> None:
@@ -97,32 +103,25 @@ def test_syntax_error_has_position(text: str, path: str, line: int, column: int,
     assert words in first[3]
 
 
-def test_all_errors_are_found_in_one_pass() -> None:
-    text = '{\n  "a": True,\n  b: 2,\n  "c" 3,\n  "d": [1 2],\n  "e": "\\q",\n  "a": 4\n}'
-    assert [(line, column) for _, line, column, _ in errors_of(text)] == [
-        (2, 8),
-        (3, 3),
-        (4, 7),
-        (5, 11),
-        (6, 9),
-        (7, 3),
-    ]
+def test_first_syntax_error_ends_the_parsing() -> None:
+    text = '{\n  "a": 1,\n  "a": 2,\n  "b": True,\n  c: 3\n}'
+    assert [(line, column) for _, line, column, _ in errors_of(text)] == [(3, 3), (4, 8)]
+    assert isinstance(RelaxedDocument(text).root.value, UnreadableJson)
 
 
-def test_tree_keeps_values_beside_errors() -> None:
-    document = RelaxedDocument('{"good": 1, "bad": oops, "also good": [2]}')
-    assert not isinstance(document.root.value, UnreadableJson)
-    assert to_builtins(document.root.value) == {"good": 1, "bad": None, "also good": [2]}
+def test_equal_strings_are_one_object() -> None:
+    jobs = read('{"a": {"Image": "app:1"}, "b": {"Args": ["app:1"]}}')
+    assert jobs["a"]["Image"] is jobs["b"]["Args"][0]
 
 
 def test_values_and_keys_have_positions() -> None:
-    document = RelaxedDocument('{\n  "é": [10,\n    "x"]\n}')
+    document = RelaxedDocument('{ # é"\n  "é": [10,\n/*é*/"x"]\n}')
     [(_, member)] = document.root.members()
     ten, x = read_array(member, lambda item: item)
     member.error("key", at_key=True)
     for location in (member, ten, x):
         location.error("value")
-    assert [(problem.line, problem.column) for problem in document.problems] == [(2, 3), (2, 8), (2, 9), (3, 5)]
+    assert [(problem.line, problem.column) for problem in document.problems] == [(2, 3), (2, 8), (2, 9), (3, 6)]
     assert (type(ten.value), ten.value) == (JsonNumber, "10")
 
 
@@ -133,13 +132,14 @@ def test_invalid_utf8_has_position() -> None:
 
 def test_depth_is_bounded() -> None:
     assert read("[" * MAX_DEPTH + "]" * MAX_DEPTH)
+    assert "nested deeper" in errors_of("[" * (MAX_DEPTH + 1) + "]" * (MAX_DEPTH + 1))[0][3]
     assert errors_of("[" * 100_000)[0][1:] == (1, MAX_DEPTH + 1, f"nested deeper than {MAX_DEPTH}")
     assert "nested deeper" in errors_of('{"a":' * 100_000)[0][3]
 
 
 def test_size_and_problems_are_bounded() -> None:
     assert "the limit is" in errors_of(" " * (MAX_CHARACTERS + 1))[0][3]
-    assert len(errors_of("[" + "oops," * 1000 + "]")) == MAX_PROBLEMS
+    assert len(errors_of("{" + '"a": 1,' * 1000 + "}")) == MAX_PROBLEMS
 
 
 @pytest.mark.slow

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from slimjobs.core.json.memory_cost import shape_of_json
 from slimjobs.core.json.sizes import count_contents
 
 
@@ -17,4 +18,4 @@ def test_text_in_strings_does_not_count(texts):
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 @pytest.mark.parametrize("template", ["{}", '/* " */ {} /* " */', '# "\n{} # "', '"\n{}\n"', '"\N{BULLET}" {} ""'])
 def test_no_quote_hides_values(template, encoding):
-    assert count_contents(template.format("[[[0,0,0]]]").encode(encoding)).values == 5
+    assert shape_of_json(template.format("[[[0,0,0]]]").encode(encoding)).values == 5

@@ -22,7 +22,7 @@ from slimjobs.http.routes.service.cluster import TRANSFER_BODY
 from slimjobs.http.routes.triggers.trigger_bodies import read_batch, read_trigger
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
-ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
+ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-32"]
 
 
 def test_commented_trigger():
@@ -112,6 +112,8 @@ def test_numbers_may_be_quoted():
         ("[1 /*/ ]", "unterminated comment (column 4)"),
         ("# only a comment", "Expecting value"),
         ("# é\n[/* éé */ oops]", "(line 2, column 11)"),
+        ("[\x00]\x00", "save the text as UTF-8"),
+        ("[True]", "JSON writes true"),
         ("[007]", "a number with a leading zero needs double quotes"),
         ("```json\n{}\n```", "Markdown code block"),
         ("['a']", "use double quotes"),

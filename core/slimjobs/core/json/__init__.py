@@ -2,7 +2,7 @@
 
 Code that reads the `tree` can therefore report every error in a document, each with its location. `strict` parses
 request bodies. `relaxed` parses files that people edit, like the configuration, and `yaml_document` builds the same
-tree from YAML, with `yaml_scalars` and `yaml_tabs`. Both keep the positions in `offsets`. `characters` decodes the
-bytes, and `comments` removes comments. `credentials` keeps secrets out of errors. `memory_cost` estimates the memory
-for JSON or MessagePack before it is decoded. This package is pure.
+tree from YAML, with `yaml_scalars` and `yaml_tabs`. Both keep the positions in `offsets`. `comments` blanks
+comments, and `syntax_errors` words errors. `credentials` keeps secrets out of them. `memory_cost` estimates the
+memory for JSON or MessagePack before it is decoded. This package is pure.
 """

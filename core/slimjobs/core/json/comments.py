@@ -1,7 +1,7 @@
-"""Replaces the comments and trailing commas of a request body with spaces, so that a strict parser can read it.
+"""Replaces comments and trailing commas with spaces, so that a strict parser can read the JSON.
 
-Every byte keeps its offset, so errors keep their positions. The time is linear, and the memory a few copies of the
-body: `relaxed`, which keeps the position of every value, would need several times as much of both.
+Every character of the UTF-8 keeps its offset, so errors keep their positions. The time is linear, and the memory a few
+copies of the text.
 """
 
 from __future__ import annotations
@@ -16,6 +16,9 @@ _COMMENT: Final = rb'(?s)(?:[^"#/]++|%b|/(?![/*])){0,200}(#[^\r\n]*+|//[^\r\n]*+
 _TRAILING_COMMA: Final = rb'(?:[^",\[{]++|%b|[\[{]\s*+,?|,(?!\s*+[\]}])){0,200}(,(?=\s*+[\]}]))?' % _STRING
 _TO_SPACES: Final = bytes(byte if byte in b"\r\n" else ord(" ") for byte in range(256))
 
+CONTINUATION_BYTES: Final = bytes(range(0x80, 0xC0))
+"""The bytes of UTF-8 that begin no character."""
+
 
 def without_comments(body: bytes) -> bytes:
     """Replace `#`, `//` and `/* */` comments with spaces. An unterminated one stays, so that the parser reports it."""
@@ -28,10 +31,10 @@ def without_trailing_commas(body: bytes) -> bytes:
 
 
 def _blank(body: bytes, pattern: bytes) -> bytes:
-    result = bytearray()  # most bodies that get here only have a URL in a string, and need no copy
+    result, copied = bytearray(), 0
     without_escapes = body.replace(rb"\\", b"__").replace(rb"\"", b"__")
     for match in re.finditer(pattern, without_escapes):
         if (found := match[1]) and (not found.startswith(b"/*") or found.endswith(b"*/", 2)):
-            result = result or bytearray(body)
-            result[match.start(1) : match.end()] = found.translate(_TO_SPACES)
-    return bytes(result) or body
+            result += body[copied : match.start(1)] + found.translate(_TO_SPACES, CONTINUATION_BYTES)
+            copied = match.end()
+    return b"".join((result, body[copied:])) if copied else body

@@ -10,8 +10,9 @@ import re
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from slimjobs.core.json.characters import EncodingError, to_utf8
+from slimjobs.core.json.comments import CONTINUATION_BYTES
 from slimjobs.core.json.sizes import count_contents
+from slimjobs.core.text_encoding import EncodingError, to_utf8
 
 VALUE_BYTES: Final = 65
 OBJECT_BYTES: Final = 200
@@ -66,13 +67,12 @@ def cost(shape: Shape) -> int:
 
 def shape_of_json(text: bytes) -> Shape:
     """The shape of JSON or NDJSON, which may be invalid. The parser holds all of it as one string."""
-    contents = count_contents(text)
     with suppress(EncodingError):
         text = to_utf8(text)
+    contents = count_contents(text)
     return Shape(len(text), widening(text), contents.values, contents.objects)
 
 
-_CONTINUATION_BYTES: Final = bytes(range(0x80, 0xC0))
 _WIDTHS: Final = (
     (4, re.compile(rb"[\xf0-\xff]"), re.compile(rb"\\(?:u[dD][89abAB]|U)")),
     (2, re.compile(rb"[\xc4-\xef]"), re.compile(rb"\\u(?!00)")),
@@ -85,7 +85,7 @@ def widening(text: bytes) -> int:
     is_ascii = text.isascii()
     for width, first_byte, escape in _WIDTHS:
         if (not is_ascii and first_byte.search(text)) or escape.search(text):
-            return max(width * len(text.translate(None, _CONTINUATION_BYTES)) - len(text), 0)
+            return max(width * len(text.translate(None, CONTINUATION_BYTES)) - len(text), 0)
     return 0
 
 

@@ -1,23 +1,27 @@
 """Parses the configuration, annotations and backups: JSON with `#`, `//` and `/* */` comments and trailing commas.
 
-Errors have a JSONPath, a line and a column. The parser continues after an error that leaves the structure clear (a
-missing comma, a bad escape, a bare word), so that one pass finds them all. It stops at mismatched brackets.
+The standard `json` reads the values, once `comments` has blanked the rest. It gives no positions and has no limits, so
+`_Locator` then goes through the text that it has accepted. Errors have a JSONPath, a line and a column. A syntax error
+ends the parsing, so only the first one is reported.
 """
 
 from __future__ import annotations
 
 import bisect
+import json
 import re
 from array import array
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
 import msgspec
 
 from slimjobs.core.json import credentials, tree
-from slimjobs.core.json.characters import TYPOGRAPHIC_QUOTES, EncodingError, syntax_hint, to_utf8
+from slimjobs.core.json.comments import without_comments, without_trailing_commas
 from slimjobs.core.json.offsets import Offsets, OffsetTable
+from slimjobs.core.json.syntax_errors import explain
+from slimjobs.core.text_encoding import EncodingError, to_utf8
 from slimjobs.core.visible_text import visible
 
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
@@ -26,19 +30,8 @@ MAX_PROBLEMS: Final = 100  # further ones are only counted
 VALUES_PER_STEP: Final = 500
 
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
-# No group is possessive: Python before 3.11.5 leaves the position moved when such a group fails half-way.
-_SPACE: Final = re.compile(r"(?:[ \t\n\r]++|#[^\n]*+|//[^\n]*+|/\*.*?\*/)*", re.DOTALL)
-_PLAIN_STRING: Final = re.compile(r'"([^"\\\x00-\x1f]*+)"')
-_STRING_CHUNK: Final = re.compile(r'[^"\\\x00-\x1f]*+')
-_SINGLE_QUOTED: Final = re.compile(r"'[^'\n]*+'")
-_TYPOGRAPHIC: Final = f'[{TYPOGRAPHIC_QUOTES}]([^"{TYPOGRAPHIC_QUOTES}\\n]*+)["{TYPOGRAPHIC_QUOTES}]'
-_WORD: Final = re.compile(r"[^\s,:\[\]{}\"'#/]++")
-_NUMBER: Final = re.compile(r"-?(?:0|[1-9][0-9]*+)(?:\.[0-9]++)?(?:[eE][+-]?[0-9]++)?")
-_FOUR_HEX: Final = re.compile(r"[0-9a-fA-F]{4}")
-
-_WORDS: Final = {"true": True, "false": False, "null": None}
-_ESCAPES: Final = {'"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
-_UNREADABLE: Final = tree.UnreadableJson()
+_UNPAIRED_SURROGATE: Final = r"(?i)\\ud[89ab]..(?!\\ud[c-f])|(?<!\\ud[89ab]..)\\ud[c-f].."
+_TOKEN: Final = re.compile(r'(?P<key>"[^"]*+")\s*+:|"[^"]*+"?|[\w.+-]++|[][{},]')
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
@@ -57,7 +50,7 @@ class ConfigurationProblem(msgspec.Struct, frozen=True):
 
 
 class RelaxedDocument(tree.JsonDocument):
-    """A parsed text, or parsed bytes in UTF-8 or UTF-16, and its errors.
+    """A parsed text, or parsed bytes (see `text_encoding`), and its errors.
 
     `on_step` is called after every `VALUES_PER_STEP` values, parsed or read. Nothing else raises.
     """
@@ -67,15 +60,13 @@ class RelaxedDocument(tree.JsonDocument):
     def __init__(self, source: str | bytes, on_step: Callable[[], None] = lambda: None) -> None:
         self.values = 0
         self._on_step = on_step
+        text = error = ""
         try:
-            text, error = (
-                to_utf8(source).decode("utf-8", "surrogateescape") if isinstance(source, bytes) else source,
-                "",
-            )
+            text = to_utf8(source).decode(errors="surrogateescape") if isinstance(source, bytes) else source
         except EncodingError as wrong:
-            text, error = "", str(wrong)
+            error = str(wrong)
         if "\n" not in text:
-            text = text.replace("\r", "\n")  # otherwise the first comment would never end
+            text = text.replace("\r", "\n")  # the line ends of classic Mac OS
         self.problems: list[ConfigurationProblem] = []
         self.advice: list[ConfigurationProblem] = []
         self.unlisted = 0
@@ -84,7 +75,7 @@ class RelaxedDocument(tree.JsonDocument):
         self._newlines = array("I", (match.start() for match in re.finditer("\n", text)))
         self.offset_table = OffsetTable()
         self._offsets = Offsets()
-        self._value: tree.JsonValue = _UNREADABLE
+        self._value: tree.JsonValue = tree.UnreadableJson()
         if error:
             self.report_at((), 0, error)
         elif len(text) > MAX_CHARACTERS:
@@ -96,7 +87,18 @@ class RelaxedDocument(tree.JsonDocument):
                 self._value, self._offsets = self._parse(text)
 
     def _parse(self, text: str) -> tuple[tree.JsonValue, Offsets]:
-        return _Parser(text, self).parse()
+        text = " " + text[1:] if text.startswith("\ufeff") else text  # a variable may have kept its file's mark
+        plain = without_trailing_commas(without_comments(text.encode())).decode()
+        locator = _Locator(self)
+        try:
+            value = _decode(plain)
+        except json.JSONDecodeError as error:
+            locator.scan(plain[: error.pos])
+            raise locator.stop(error.pos, "not JSON: " + "".join(explain(error.msg, text, error.pos))) from None
+        except RecursionError:
+            locator.scan(plain)  # stops at MAX_DEPTH
+            raise
+        return value, locator.scan(plain)
 
     def count_value(self) -> None:
         self.values += 1
@@ -175,241 +177,82 @@ class StopParsing(Exception):
     """Parsing cannot continue. The error is already reported."""
 
 
-class _Parser:
-    """A recursive-descent parser. MAX_DEPTH bounds the recursion."""
+def _decode(text: str) -> tree.JsonValue:
+    """The values of strict JSON. Equal strings become one object, which makes a configuration a sixth smaller."""
+    strings: dict[str, str] = {}
 
-    def __init__(self, text: str, document: RelaxedDocument) -> None:
-        self.text = text
+    def members(pairs: list[tuple[str, tree.JsonValue]]) -> tree.JsonMembers:
+        return tree.JsonMembers((key, _shared(value, strings)) for key, value in pairs)
+
+    number = tree.JsonNumber
+    value: tree.JsonValue = json.loads(text, object_pairs_hook=members, parse_int=number, parse_float=number)
+    return value
+
+
+def _shared(value: tree.JsonValue, strings: dict[str, str]) -> tree.JsonValue:
+    if isinstance(value, list):
+        value[:] = (_shared(item, strings) for item in value)
+    return strings.setdefault(value, value) if type(value) is str else value
+
+
+class _Container(msgspec.Struct):
+    """An array or object that is still open. `step`: its present index or key; None before a key."""
+
+    offsets: Offsets
+    step: str | int | None
+    children: list[Offsets] = []
+    keys: dict[str, int] = {}
+
+
+class _Locator:
+    """Finds the offsets of keys and values, and reports what `json` accepts but we do not."""
+
+    def __init__(self, document: RelaxedDocument) -> None:
         self.document = document
-        self.at = 0
-        self.strings: dict[str, str] = {}  # equal keys and values share one string
-        self.path: list[str | int] = []
+        self.open = [_Container(Offsets(), None)]  # the first holds the top-level value
 
-    def parse(self) -> tuple[tree.JsonValue, Offsets]:
-        self.at = 1 if self.text.startswith("\ufeff") else 0  # skips a byte order mark
-        self.skip_space()
-        root = self.value(offsets := Offsets())
-        self.skip_space()
-        if self.at < len(self.text):
-            self.report(self.at, f"expected the end of the text{self.found()}")
-        return root, offsets
+    @property
+    def path(self) -> list[str | int]:
+        return [each.step for each in self.open if each.step is not None]
 
-    def report(self, at: int, text: str) -> None:
-        self.document.report_at(self.path, at, text + syntax_hint(self.text, at))
-        if len(self.document.problems) >= MAX_PROBLEMS:
-            raise StopParsing
-
-    def stop(self, at: int, text: str) -> StopParsing:
-        self.report(at, text)
+    def stop(self, at: int, message: str) -> StopParsing:
+        self.document.report_at(self.path, at, message)
         return StopParsing()
 
-    def peek(self) -> str:
-        return self.text[self.at : self.at + 1]
+    def scan(self, text: str) -> Offsets:
+        """The offsets of the top-level value. The text is JSON, or the beginning of it. Raises `StopParsing`."""
+        for token in _TOKEN.finditer(text.replace("\\\\", "__").replace('\\"', "__")):
+            word, at, container = token[0], token.start(), self.open[-1]
+            if "\\u" in word and (bad := re.search(_UNPAIRED_SURROGATE, word)):
+                raise self.stop(at + bad.start(), f"{bad[0]} is an unpaired surrogate")
+            if word == ",":
+                container.step = container.step + 1 if isinstance(container.step, int) else None
+            elif word in ("]", "}"):
+                self.document.offset_table.set_children(container.offsets, self.open.pop().children)
+            elif token["key"]:
+                self.key(json.loads(text[at : token.end("key")]), at, container)
+            else:
+                self.value(word, at, container)
+        return next(iter(self.open[0].children), Offsets())
 
-    def found(self) -> str:
-        """The end of a message, which describes the token at the current position."""
-        character = self.peek()
-        if character == "":
-            return ", found the end of the text"
-        word = _WORD.match(self.text, self.at)
-        if visible(character) != character:
-            return f", found the character {visible(character)}"
-        return self.found_word(character if word is None else word.group())
+    def key(self, key: str, at: int, container: _Container) -> None:
+        container.step = key
+        container.children.append(Offsets(key=at))
+        if (first := container.keys.setdefault(key, at)) != at:
+            line, _ = self.document.position(first)
+            self.document.report_at(self.path, at, f"the key is given twice: already in line {line}")
 
-    def found_word(self, word: str) -> str:
-        """Like `found`, for this word. Empty if it may be a credential."""
-        return "" if len(word) > 1 and credentials.may_hold_credentials(self.path) else f", found '{shortened(word)}'"
-
-    def skip_space(self) -> None:
-        match = _SPACE.match(self.text, self.at)
-        self.at = match.end() if match else self.at
-        if self.text.startswith("/*", self.at):
-            raise self.stop(self.at, "unterminated comment: expected '*/'")
-
-    def value(self, offsets: Offsets) -> tree.JsonValue:
+    def value(self, word: str, at: int, container: _Container) -> None:
         self.document.count_value()
-        offsets.value = self.at
-        match self.peek():
-            case "{" | "[":
-                return self.container(offsets)
-            case '"':
-                return self.string()
-            case "," | "}" | "]" | "":
-                self.report(self.at, f"expected a value{self.found()}")
-                return _UNREADABLE
-            case _:
-                return self.word()
-
-    def container(self, offsets: Offsets) -> tree.JsonValue:
-        if len(self.path) >= MAX_DEPTH:
-            raise self.stop(self.at, f"nested deeper than {MAX_DEPTH}")
-        opened, children = self.at, list[Offsets]()
-        self.at += 1
-        self.skip_space()
-        is_object = self.text[opened] == "{"
-        value = tree.JsonMembers(self.members(opened, children)) if is_object else list(self.items(opened, children))
-        self.document.offset_table.set_children(offsets, children)
-        return value
-
-    def items(self, opened: int, offsets: list[Offsets]) -> Iterator[tree.JsonValue]:
-        while self.peek() != "]":
-            self.path.append(len(offsets))
-            offsets.append(Offsets())
-            yield self.value(offsets[-1])
-            self.path.pop()
-            self.comma("]", opened)
-        self.at += 1
-
-    def members(self, opened: int, offsets: list[Offsets]) -> Iterator[tuple[str, tree.JsonValue]]:
-        seen: dict[str, int] = {}
-        while self.peek() != "}":
-            at = self.at
-            key = self.key()
-            if key is not None:
-                self.path.append(key)
-                if seen.setdefault(key, at) != at:
-                    self.report(at, f"the key is given twice: already in line {self.document.position(seen[key])[0]}")
-                offsets.append(Offsets(key=at))
-                yield key, self.member_value(offsets[-1])
-                self.path.pop()
-            self.comma("}", opened)
-        self.at += 1
-
-    def key(self) -> str | None:
-        at = self.at
-        if self.peek() == '"':
-            key = self.string()
-            return key if isinstance(key, str) else self.text[at + 1 : self.at - 1]
-        self.report(at, f"expected a key in double quotes or '}}'{self.found()}")
-        if self.peek() == ",":
-            return None
-        word = self.wrongly_quoted() or _WORD.match(self.text, at)
-        if word is None:
-            raise StopParsing
-        self.at = word.end()
-        return word.group().strip("'\"" + TYPOGRAPHIC_QUOTES)
-
-    def wrongly_quoted(self) -> re.Match[str] | None:
-        """A string in single or typographic quotes at the current position."""
-        return (_SINGLE_QUOTED if self.peek().isascii() else re.compile(_TYPOGRAPHIC)).match(self.text, self.at)
-
-    def member_value(self, offsets: Offsets) -> tree.JsonValue:
-        self.skip_space()
-        if self.peek() == ":":
-            self.at += 1
-            self.skip_space()
-            return self.value(offsets)
-        self.report(self.at, f"expected ':' after the key{self.found()}")
-        offsets.value = self.at
-        return _UNREADABLE if self.peek() in {",", "}", ""} else self.value(offsets)
-
-    def comma(self, closing: str, opened: int) -> None:
-        """Skip the comma after a member or item. A closing bracket is left to the caller."""
-        self.skip_space()
-        character = self.peek()
-        if character == ",":
-            self.at += 1
-            self.skip_space()
-        elif character == "" or (character in "}]:" and character != closing):
-            line, _ = self.document.position(opened)
-            opening = self.text[opened]
-            expected = f"expected ',' or '{closing}' for the '{opening}' of line {line}"
-            raise self.stop(self.at, f"{expected}{self.found()}")
-        elif character != closing:
-            self.report(self.at, f"expected ',' or '{closing}'{self.found()}")
-
-    def word(self) -> tree.JsonValue:
-        at = self.at
-        if (quoted := self.wrongly_quoted()) is not None:
-            single = "use double quotes for a string, not single ones"
-            self.report(at, single if self.peek() == "'" else f"expected a value{self.found()}")
-            self.at = quoted.end()
-            return _UNREADABLE
-        match = _WORD.match(self.text, at)
-        if match is None:
-            raise self.stop(at, f"expected a value{self.found()}")
-        self.at = match.end()
-        word = match.group()
-        if word in _WORDS:
-            return _WORDS[word]
-        if _NUMBER.fullmatch(word):
-            return tree.JsonNumber(word)
-        self.report(at, f"expected a value{self.found_word(word)}{_word_hint(word)}")
-        return _UNREADABLE
-
-    def string(self) -> tree.JsonValue:
-        simple = _PLAIN_STRING.match(self.text, self.at)
-        if simple is not None:
-            self.at = simple.end()
-            return self.strings.setdefault(simple[1], simple[1])
-        opened = self.at
-        self.at += 1
-        problems = len(self.document.problems)
-        parts = list(self.string_parts(opened))
-        return "".join(parts) if len(self.document.problems) == problems else _UNREADABLE
-
-    def string_parts(self, opened: int) -> Iterator[str]:
-        while True:
-            chunk = _STRING_CHUNK.match(self.text, self.at)
-            if chunk is not None:
-                yield chunk.group()
-                self.at = chunk.end()
-            match self.peek():
-                case '"':
-                    self.at += 1
-                    return
-                case "\\":
-                    self.document.count_value()
-                    yield self.escape()
-                case "" | "\n" | "\r":
-                    raise self.stop(opened, "unterminated string: expected '\"' on the same line")
-                case control:
-                    escaped = f"\\u{ord(control):04x}"
-                    self.report(self.at, f"a control character must be written as {escaped} in a string")
-                    self.at += 1
-
-    def escape(self) -> str:
-        at = self.at
-        mark = self.text[at + 1 : at + 2]
-        if mark == "u":
-            return self.unicode_escape()
-        self.at += 2 if mark and mark not in "\r\n" else 1
-        if mark not in _ESCAPES:
-            self.report(at, f"unknown escape '\\{mark}': a backslash is written \\\\")
-        return _ESCAPES.get(mark, "")
-
-    def unicode_escape(self) -> str:
-        at = self.at
-        unit = self.code_unit()
-        if unit is None:
-            self.at += 2
-            self.report(at, "'\\u' must be followed by four hexadecimal digits")
-            return ""
-        if not 0xD800 <= unit <= 0xDFFF:
-            return chr(unit)
-        low = self.code_unit() if unit < 0xDC00 else None
-        if low is None or not 0xDC00 <= low <= 0xDFFF:
-            self.report(at, f"\\u{unit:04x} is an unpaired surrogate")
-            return ""
-        return chr(0x10000 + ((unit - 0xD800) << 10) + (low - 0xDC00))
-
-    def code_unit(self) -> int | None:
-        digits = _FOUR_HEX.match(self.text, self.at + 2) if self.text.startswith("\\u", self.at) else None
-        if digits is None:
-            return None
-        self.at = digits.end()
-        return int(digits.group(), 16)
-
-
-def _word_hint(word: str) -> str:
-    """What to write instead of a bare word. Quotes would turn a mistyped literal or number into a string."""
-    if visible(word) != word or word.startswith("`") or word.lstrip("-") in ("NaN", "Infinity"):
-        return ""
-    if (literal := {"none": "null", "nil": "null"}.get(word.lower(), word.lower())) in _WORDS:
-        return f" (JSON writes {literal})"
-    if re.fullmatch(r"[+-]?([0-9]+\.?|\.[0-9]+|0x[0-9A-Fa-f]+)", word):
-        return " (not a JSON number; as text it needs double quotes)"
-    return " (a string needs double quotes)"
+        if not isinstance(container.step, str):
+            container.children.append(Offsets())
+        container.children[-1].value = at
+        if word in ("NaN", "Infinity", "-Infinity"):
+            raise self.stop(at, f"not JSON: {word} is not a JSON number")
+        if word in ("[", "{"):
+            if len(self.open) > MAX_DEPTH:
+                raise self.stop(at, f"nested deeper than {MAX_DEPTH}")
+            self.open.append(_Container(container.children[-1], 0 if word == "[" else None))
 
 
 def shortened(text: str, limit: int = 40) -> str:

@@ -6,10 +6,8 @@ Length says little about memory: a value can take two bytes as text, and more th
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from typing import Final, NamedTuple
 
-from slimjobs.core.json.characters import EncodingError, to_utf8
 from slimjobs.core.json.comments import without_comments
 
 MAX_ERROR_BYTES: Final = 64 << 10
@@ -29,9 +27,8 @@ class Contents(NamedTuple):
 
 
 def count_contents(text: bytes) -> Contents:
-    """Count the punctuation outside of strings and comments. The text may be NDJSON, or invalid."""
-    with suppress(EncodingError):
-        text = without_comments(to_utf8(text))
+    """Count the punctuation outside of strings and comments. The text is UTF-8, and may be NDJSON, or invalid."""
+    text = without_comments(text)
     structure = text.replace(rb"\\", b"").replace(rb"\"", b"").translate(None, _NOT_STRUCTURE).replace(b'""', b"")
     outside, end = bytearray(), 0
     for string in _STRING.finditer(structure):  # `sub` would keep an object for each match

@@ -6,15 +6,14 @@ A body that is not strict JSON (RFC 8259) is parsed a second time, without its c
 from __future__ import annotations
 
 import json
-import re
 from contextlib import suppress
 from typing import Final, NoReturn
 
 from slimjobs.core.json import tree
-from slimjobs.core.json.characters import EncodingError, syntax_hint, to_utf8
 from slimjobs.core.json.comments import without_comments, without_trailing_commas
 from slimjobs.core.json.sizes import MAX_ERROR_BYTES, count_contents, error_bytes
-from slimjobs.core.visible_text import visible
+from slimjobs.core.json.syntax_errors import explain
+from slimjobs.core.text_encoding import EncodingError, to_utf8
 
 # A value takes up to 100 bytes when parsed, and only two as text: a megabyte of zeros would become 50.
 MAX_VALUES: Final = 150_000
@@ -67,8 +66,7 @@ def parse_body(body: bytes) -> tree.JsonValue:
     try:
         return _parse_strictly(without_trailing_commas(without_comments(body)))
     except json.JSONDecodeError as error:
-        at = len(body[: len(error.doc[: error.pos].encode())].decode())  # a comment became one space per byte
-        raise JsonSyntaxError(_describe(error.msg, body.decode(), at)) from None
+        raise JsonSyntaxError(_describe(error.msg, body.decode(), error.pos)) from None
 
 
 def utf8_body(body: bytes) -> bytes:
@@ -95,18 +93,10 @@ def _parse_strictly(body: bytes) -> tree.JsonValue:
 
 def _describe(message: str, text: str, at: int) -> str:
     """The parser's message with its position, and with the cause if that is a common one."""
-    line, column, found = text.count("\n", 0, at) + 1, at - text.rfind("\n", 0, at), text[at : at + 1]
-    hint = syntax_hint(text, at)
-    if text.startswith("/*", at):
-        message = "unterminated comment"
-    elif visible(found) != found:
-        message = f"{message.removesuffix(' at')}, found {visible(found)}"
-    elif at == len(text) and "\n" not in text and not without_comments(text.encode()).endswith(text[-1:].encode()):
+    line, column = text.count("\n", 0, at) + 1, at - text.rfind("\n", 0, at)
+    message, hint = explain(message, text, at)
+    if at == len(text) and "\n" not in text and not without_comments(text.encode()).endswith(text[-1:].encode()):
         hint = f"; {JOINED_LINES}"
-    elif found == "'":
-        hint = "; use double quotes for a string, not single ones"
-    elif found.isdigit() and re.search(r"(?<![\w.])0\Z", text[max(at - 2, 0) : at]):
-        hint = "; a number with a leading zero needs double quotes"
     where = f"line {line}, column {column}" if line > 1 else f"column {column}"
     return f"not JSON: {message} ({where}){hint}"
 

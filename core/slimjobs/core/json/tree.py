@@ -48,7 +48,7 @@ class JsonMembers(tuple[tuple[str, "JsonValue"], ...]):
 
 
 class UnreadableJson:
-    """Stands for a value with a syntax error, which the parser has already reported."""
+    """Stands for a text that the parser could not read. It has already reported why."""
 
 
 JsonValue = None | bool | str | JsonNumber | list["JsonValue"] | JsonMembers | UnreadableJson

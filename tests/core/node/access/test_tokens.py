@@ -90,7 +90,7 @@ def test_line_may_end_in_a_role_and_patterns(file, rights, grant):
 def test_unsuitable_file_has_few_problems(file):
     assert "No such file" in AccessTokens(file).problems[0]
     assert "Is a directory" in AccessTokens(file.parent).problems[0]
-    file.write_bytes(b"\xff\0\n" * 100)
+    file.write_bytes(b"\xff\1\n" * 100)
     assert len(AccessTokens(file).problems) == MAX_PROBLEMS + 1
     file.write_bytes(b"#" * (MAX_FILE_BYTES + 1))
     assert "larger than" in AccessTokens(file).problems[0]

@@ -56,7 +56,7 @@ def test_text_is_literal(tmp_path, capfd):
         ('["a", "b"]\n["c", "d"]', "each item is an object"),
         ("[\n101, 102", "not closed"),
         ("[" + "1," * 10_000 + "1]", "1 to 10,000 items"),
-        (b"PK\x03\x04\xff", "workbook"),
+        (b"PK\x03\x04\x14\x00\xff", "workbook"),
         ('{"Args": [], "Args": []}', "twice"),
         ('{"Args": ' + "[" * 100_000, "line 1"),
     ],

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.core.json.memory_cost import Shape, cost, widening
 from slimjobs.core.json.relaxed import VALUES_PER_STEP, RelaxedDocument
+from slimjobs.core.json.sizes import count_contents
 
 _YAML_SUFFIXES: Final = (".yaml", ".yml")
 _YAML_SECTION: Final = r"(?im)^(Configurations|Schedules|Dependencies|Webhooks|Pools):"
@@ -36,10 +37,11 @@ class ConfigurationText(NamedTuple):
         """The parsed text. Afterwards, the memory to read its values is reserved."""
         encoded = self.content if isinstance(self.content, bytes) else self.content.encode(errors="replace")
         lines = max(encoded.count(b"\n"), encoded.count(b"\r"))
-        # The parser keeps a few bytes for each line. While it skips comments, each costs as much as a value.
-        comments = min(lines, encoded.count(b"#") + encoded.count(b"//")) + encoded.count(b"/*")
         text = Shape(len(encoded), widening(encoded))
-        reserve(self.name, STEP_BYTES + cost(text._replace(size=text.size + lines, values=comments)))
+        to_parse = text._replace(size=text.size + lines)  # the parser keeps a few bytes for each line
+        reserve(self.name, STEP_BYTES + cost(to_parse))
+        # `json` builds all values in one call. Counting them makes copies of the text, so that was reserved first.
+        reserve(self.name, STEP_BYTES + cost(to_parse._replace(values=count_contents(encoded).values)))
         document = self._parse(lambda: reserve(self.name, STEP_BYTES + text.decoded))
         aliases = max(document.size - len(encoded), 0)
         reserve(self.name, cost(Shape(aliases)) + cost(Shape(0, values=document.values)))

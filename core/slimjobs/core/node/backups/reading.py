@@ -13,8 +13,8 @@ from typing import BinaryIO, Final
 
 import msgspec
 
-from slimjobs.core.json.characters import EncodingError, to_utf8
 from slimjobs.core.node.backups.document import BackupHead, UnusableBackup, errors_of, read_head
+from slimjobs.core.text_encoding import EncodingError, to_utf8
 
 _SLIMFAAS_START: Final = re.compile(rb'\s*\{\s*"Hashsets"')
 _HEAD_LINES: Final = 6

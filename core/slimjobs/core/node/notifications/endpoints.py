@@ -95,7 +95,9 @@ def load_credential(credential: Credential, parse: Callable[[str], T]) -> T:
             raise WebhookError(f"its {credential.key} names a variable that is not set")
     elif credential.key.endswith("File"):
         try:
-            text = read_regular_text_file(text, MAX_FILE_BYTES).decode(errors="replace")
+            text = read_regular_text_file(text, MAX_FILE_BYTES).decode()
+        except UnicodeDecodeError:
+            raise WebhookError(f"its {credential.key} is not valid UTF-8; save it as UTF-8") from None
         except TextFileError as error:
             raise WebhookError(f"its {credential.key} cannot be read: {error}") from None
     try:

@@ -45,8 +45,6 @@ def read_secret(name: str, path: str) -> str:
         content = read_regular_text_file(path, MAX_SECRET_BYTES)
     except TextFileError as error:
         raise SecretUnavailable(name, str(error)) from None
-    if b"\0" in content:
-        raise SecretUnavailable(name, "it contains a NUL byte, which a variable cannot hold")
     return os.fsdecode(content.rstrip(b"\r\n"))
 
 

@@ -15,7 +15,7 @@ from slimjobs.core.node.configuration.files import ConfigurationUnreadable, advi
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
-_YAML_MANIFEST: Final = re.compile(r"""(?m)^(?:([ \t]*)|["'])(?:apiVersion|kind)["']?\s*:""")
+_YAML_MANIFEST: Final = re.compile(r"""(?m)^(?:([ \t]*)|(?:\{\s*)?["']?)(?:apiVersion|kind)["']?\s*:""")
 
 
 def load_argument(path: Path) -> Configuration:

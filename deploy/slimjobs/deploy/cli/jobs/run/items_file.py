@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from slimjobs.client import RequestRefused
-from slimjobs.core.text_files import TextFileError, read_text_argument
+from slimjobs.core.text_files import NotText, TextFileError, read_text_argument
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
 
@@ -31,7 +31,6 @@ _BETWEEN_ITEMS: Final = re.compile(r"[\s,]+|(?:#|//).*")
 _AFTER_VALUE: Final = re.compile(r"\s*+(?:[,\]#/]|\Z)")
 _EXAMPLE: Final = '{"Args": ["a"]}'
 _TABLE_DELIMITERS: Final = {".csv": ",", ".tsv": "\t"}
-_WORKBOOK_STARTS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 _SAMPLE_LINES: Final = 20
 
 Item = dict[str, object]
@@ -85,21 +84,19 @@ def _file_items(path: str, name: str, parameters: FetchParameters) -> Iterator[t
             yield f"{name}, line {line}", item
     except json.JSONDecodeError as error:
         raise CommandError(ExitCode.USAGE, f"{name}, line {error.lineno}, column {error.colno}: {error.msg}") from None
+    except NotText as error:
+        raise CommandError(ExitCode.USAGE, f"{name}: {error}, or a workbook as 'CSV UTF-8'") from None
     except (TextFileError, ValueError) as error:
         raise CommandError(ExitCode.USAGE, f"{name}: {error}") from None
 
 
 def _decode(content: bytes) -> str:
     """The text with plain line ends. Files that were joined have a byte order mark in each part."""
-    if content.startswith(_WORKBOOK_STARTS):
-        raise ValueError("it is a workbook or an archive; save the sheet as 'CSV UTF-8'")
     try:
         text = content.decode()
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
         raise ValueError(f"line {line} is not valid UTF-8; save the file as UTF-8 text or 'CSV UTF-8'") from None
-    if "\0" in text:
-        raise ValueError("it has NUL characters; save it as UTF-8 text, with one item in each line")
     return re.sub("(?m)^\ufeff+", "", re.sub("\r\n?", "\n", text)).removesuffix("\x1a")
 
 

@@ -18,8 +18,6 @@ from slimjobs.core.configuration.fields.webhooks import http_webhooks
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, read_settings
 from slimjobs.core.configuration.severity import InputWarning, Severity, strict_warning
-from slimjobs.core.json.relaxed import RelaxedDocument
-from slimjobs.core.json.tree import JsonMembers
 from slimjobs.core.node.configuration.files import ConfigurationUnreadable, advice_about, argument_texts, display_name
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.host import detect_environment
@@ -183,7 +181,7 @@ def _check_files(files: Sequence[Path], orchestrator: OrchestratorKind | None) -
 def _other_format(source: ConfigurationText) -> list[str]:
     """The problem of a text that is in another known format; nothing if it may be meant as a configuration."""
     text = source.decoded()
-    if source.looks_like_yaml or isinstance(RelaxedDocument(text).root.value, JsonMembers):
+    if source.looks_like_yaml or source.looks_like_json or text.lstrip().startswith("{"):
         return []
     problems = [problem for pattern, problem in _OTHER_FORMATS.items() if re.search(pattern, text)]
     if source.may_be_yaml:  # the error of a misspelt section says more

@@ -12,7 +12,7 @@ import pytest
 from slimjobs.deploy.cli.reports import unstarted_runs
 from tests.e2e.support.any_cluster import Namespace, serving
 from tests.e2e.support.namespaces import temporary_namespace
-from tests.e2e.support.unstarted import JOB, blocked, status_in_terminal, why, with_pod
+from tests.e2e.support.unstarted import JOB, blocked, status_of, why, with_pod
 from tests.support.clocks import MovableClock
 from tests.support.nodes import slimjobs
 from tests.support.processes import until
@@ -94,7 +94,7 @@ def test_refused_pod_fails_status(namespace, start, clock, job, restrict, words,
     restrict(namespace)
     with start({"work": job}) as served:
         fault_of(served, clock, served.trigger("work"))
-        shown = status_in_terminal(served)
+        shown = status_of(served)
     assert shown.returncode == 1
     fault, counts = shown.stdout.splitlines()
     assert f"because {words}" in fault
@@ -108,7 +108,7 @@ def test_policy_is_an_obstacle(start, clock):
         assert "an admission policy refuses its pod" in fault_of(served, clock, served.trigger("work"))["Text"]
 
 
-def test_wait_for_a_machine_or_a_quota_is_shown_only_in_a_terminal(namespace, start, clock, monkeypatch):
+def test_wait_for_a_machine_or_a_quota_is_shown_but_no_fault(namespace, start, clock, monkeypatch):
     with start({"homeless": HOMELESS, "limited": JOB}) as served:
         homeless = served.trigger("homeless")
         served.until(lambda: "nodes are available" in why(served, "homeless", homeless), "no machine fits")
@@ -117,8 +117,7 @@ def test_wait_for_a_machine_or_a_quota_is_shown_only_in_a_terminal(namespace, st
         served.until(lambda: "exceeded quota" in why(served, "limited", limited), "the quota is full")
         clock.shift(600)
         monkeypatch.setattr(unstarted_runs, "LONG_WAIT_MS", 0)
-        shown = status_in_terminal(served)
-        piped = slimjobs("status", "--url", served.url)
+        shown = status_of(served)
         as_json = slimjobs("status", "--json", "--url", served.url)
     assert shown.returncode == 0
     first, machine, _, room, counts = shown.stdout.splitlines()
@@ -126,8 +125,7 @@ def test_wait_for_a_machine_or_a_quota_is_shown_only_in_a_terminal(namespace, st
     assert "0/1 nodes are available" in machine
     assert "exceeded quota" in room
     assert counts == "0 running, 2 not started, 0 queued"
-    assert piped.stdout == "nothing needs attention\n2 running, 0 queued\n"
-    assert piped.stderr == ""
+    assert shown.stderr == ""
     assert json.loads(as_json.stdout) == {"Running": 2, "Queued": 0, "Problems": [], "Jobs": {}}
 
 
@@ -136,7 +134,7 @@ def test_more_runs_are_counted_than_the_status_lists(namespace, start):
     with start({"work": {**JOB, "NumberParallelJob": 101}}) as served:
         for _ in range(102):
             served.trigger("work")
-        assert status_in_terminal(served).stdout.endswith("0 running, 101 not started, 1 queued\n")
+        assert status_of(served).stdout.endswith("0 running, 101 not started, 1 queued\n")
 
 
 def test_group_starts_with_its_first_item(start):
@@ -145,7 +143,7 @@ def test_group_starts_with_its_first_item(start):
         served.client.trigger("waiting", items=["a", "b"])
         served.client.trigger("started", items=["600"])
         served.until(lambda: served.get("/job/sleep?status=Running"), "an item runs")
-        assert status_in_terminal(served).stdout.endswith("2 running, 2 not started, 1 queued\n")
+        assert status_of(served).stdout.endswith("2 running, 2 not started, 1 queued\n")
         overview = served.get("/jobs/overview")
     assert [job["Name"] for job in overview["Jobs"] if job["Unstarted"]] == ["waiting", "work"]
     assert {run["Job"] for run in overview["Started"]} == {"started", "sleep"}
@@ -178,7 +176,7 @@ def test_timeout_says_why_the_run_never_started(start):
     with start({name: {**job, "ActiveDeadlineSeconds": 10} for name, job in jobs.items()}) as served:
         for job, run in {job: served.trigger(job) for job in jobs}.items():
             assert served.until_status(job, run, "Failed")["Reason"] == "DeadlineExceeded"
-        shown = status_in_terminal(served).stdout
+        shown = status_of(served).stdout
     assert "timed out before it started: Unschedulable: 0/1 nodes are available" in shown
     assert "timed out before it started: FailedCreate: Error creating" in shown
 

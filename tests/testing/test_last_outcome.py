@@ -1,6 +1,5 @@
 """`LastOutcome` in responses, the client and `schedule list`, with the real service in virtual time."""
 
-import sys
 from datetime import UTC, datetime
 
 import pytest
@@ -58,11 +57,8 @@ def test_put_ignores_it(simulation):
     assert client.request("PUT", PATH, forged).body == read
 
 
-def test_list_shows_it_only_in_a_terminal(simulation, monkeypatch, capfd):
+def test_list_shows_it(simulation, monkeypatch, capfd):
     simulation.advance(10 * HOUR)
     command = in_process(simulation.url, monkeypatch, capfd)
     monkeypatch.setenv("SLIMJOBS_TOKEN", simulation.tokens["viewer"])
-    monkeypatch.setenv("COLUMNS", "200")
-    assert "failed" not in command("schedule list report").out
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
-    assert " failed " in command("schedule list report").out
+    assert " Failed " in command("schedule list report").out

@@ -48,6 +48,15 @@ def print_stderr(message: str) -> None:
     _write(f"{message}\n")
 
 
+def print_terminal_note(message: str) -> None:
+    """Write a line to stderr only if that is a terminal.
+
+    Use it only to say how a valid command was understood. All is well then, and cron would mail the line.
+    """
+    if sys.stderr.isatty():
+        print_stderr(message)
+
+
 def _write(text: str) -> None:
     data = text.encode(errors="backslashreplace")
     with contextlib.suppress(OSError):

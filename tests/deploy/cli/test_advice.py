@@ -114,8 +114,8 @@ def test_output_of_a_group_points_to_its_items(served, command):
 @pytest.mark.slow
 def test_waiting_reports_every_failed_try(command):
     out, err = command("run --wait flaky", code=1)
-    assert len(set(re.findall(r"(?m)^flaky/(\w+) exited with 7$", err))) == 2
-    assert "try 3 of 3 failed" in out
+    assert len(set(re.findall(r"(?m)^flaky/(\w+) failed: exit 7, in try [12] of 3$", err))) == 2
+    assert "failed: exit 7, in try 3 of 3" in out
     assert "+00:00" not in err
 
 
@@ -129,7 +129,7 @@ def test_failed_try_is_reported_before_the_output_of_the_next(served, command, m
 
     monkeypatch.setattr(waiting, "write_output", write_late)
     err = command("run --logs noisy", code=1).err
-    assert re.findall(r"(?m)^down$|exited with 7$", err) == ["down", "exited with 7", "down"]
+    assert re.findall(r"(?m)^down$|exit 7, in try 1", err) == ["down", "exit 7, in try 1", "down"]
 
 
 def test_running_is_not_reported_after_the_output(command, held, monkeypatch):
@@ -141,11 +141,9 @@ def test_running_is_not_reported_after_the_output(command, held, monkeypatch):
     assert "is running" not in command(f"run --logs lingers {held.argument}").err
 
 
-def test_terminal_says_who_holds_the_slots(command, monkeypatch):
+def test_show_says_who_holds_the_slots(command):
     first, second = (command("run nap").out.strip() for _ in range(2))
     holder = first.removeprefix("nap/")
-    assert f"are held. {holder}\n" in command(f"show {second}").out
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     assert f"  waiting: 1 of 1 slots of 'nap' are held. Holders: {holder}\n" in command(f"show {second}").out
 
 

@@ -85,14 +85,14 @@ def test_run_wait_exits_1_on_failure(served: Node) -> None:
     result = run_command(served, "run", "fail", "--wait")
     assert result.returncode == 1
     run = result.stdout.split()[0]
-    assert result.stdout.startswith(f"{run} failed: BackoffLimitExceeded: ")
+    assert result.stdout == f"{run} failed: exit 3\n"
     assert result.stderr.splitlines()[-1] == f"slimjobs: see `slimjobs logs {run}`"
 
 
 def test_run_wait_omits_logs_hint_without_attempt(served: Node) -> None:
     result = run_command(served, "run", "image", "--wait")
     assert result.returncode == 1
-    assert " failed: CreateRejected: " in result.stdout
+    assert " failed: could not be created (" in result.stdout
     assert "slimjobs logs" not in result.stderr
 
 
@@ -231,7 +231,7 @@ def test_show_says_why_a_run_waits(served: Node) -> None:
     shown = run_command(served, "show", run_name).stdout
     assert "/bin/sh -c 'echo begun; exec sleep 86400'" in shown
     assert "queued" in shown
-    assert "waiting (Cap)" in shown
+    assert "waiting: 1 of 1 slots of 'long' are held" in shown
     assert "Cap" in {why["Kind"] for why in json.loads(run_command(served, "show", run_name, "--json").stdout)["Why"]}
 
 
@@ -498,7 +498,8 @@ def test_explain_shows_waits_of_a_deleted_run(served: Node) -> None:
     assert " waits: " in slimjobs_in_process("explain", runs[2], "--directory", directory).stdout
     for run in reversed(runs):
         run_command(served, "delete", run)
-    lines = slimjobs_in_process("explain", runs[2], "--directory", directory).stdout.splitlines()
+    events, _comparison = slimjobs_in_process("explain", runs[2], "--directory", directory).stdout.split("\n\n")
+    lines = events.splitlines()
     assert "RunEnqueued" in lines[0]
     assert any("waited " in line and "slots of 'long' are held" in line for line in lines)
     assert "RunDeleted" in lines[-1]

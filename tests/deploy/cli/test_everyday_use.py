@@ -52,13 +52,10 @@ def test_job_name_means_its_latest_run(served, command, job):
         assert json.loads(command("show", job, "--json", *source).out)["Id"] == last.id
 
 
-def test_terminals_get_words_and_scripts_the_names_of_the_service(served, command, monkeypatch):
+def test_outcomes_and_events_are_in_words(served, command):
     run = command("run", "--in", "1h", "later").out.strip()
     command("cancel", run)
-    assert command("wait", run, code=1).out.startswith(f"{run} failed: Cancelled")
-    assert "  RunEnqueued\n" in command("show", run).out
     assert "SLOTS HELD" in command("list").out
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     assert command("wait", run, code=1).out.startswith(f"{run} cancelled")
     shown = command("show", served.client.wait(served.client.trigger("greet")).ref).out
     assert "ended  attempt 1, exit code 0" in shown
@@ -114,16 +111,14 @@ def test_status_lists_a_failure_until_the_next_success(served, command):
     assert (jobs["later"], jobs.get("nightly")) == (["paused: repairs"], None)
 
 
-def test_status_names_the_next_try_on_a_terminal(served, command, monkeypatch):
+def test_status_names_the_next_try(served, command):
     def line(*options):
         return re.search(r"again\W+(.*?); slimjobs show (\w+)", command("status", *options, code=1).out).groups()
 
     run = served.client.trigger("again")
     served.until_status(*run, "Failed")
     next_try = served.client.get(run).requeued_as
-    piped = line()
-    assert (piped[0].startswith("last run failed at "), piped[1]) == (True, run.id)
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert line()[1] == run.id
     assert line("--json")[0].startswith("last run failed at ")
     assert re.fullmatch(r"a try failed at .*, and the next is due at \d.*", line()[0])
     served.client.pause_queue("again")

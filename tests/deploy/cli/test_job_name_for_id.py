@@ -116,7 +116,8 @@ def test_each_command_offers_only_runs_that_it_can_act_on(served, shell, suggest
     for verb in ("start", "cancel", "wait"):
         assert suggested(f"slimjobs {verb} later") == [f"slimjobs {verb} {delayed}"]
     assert suggested("slimjobs retry later") == [f"slimjobs retry {done}"]
-    commands = suggested("slimjobs delete later --yes")
+    *commands, listing = suggested("slimjobs delete later --yes")
+    assert listing == "slimjobs list later"
     assert commands == [f"slimjobs delete {delayed} --yes", f"slimjobs delete {done} --yes"]
     for command in commands:
         shell(command)
@@ -201,13 +202,13 @@ def test_arguments_of_a_run_cannot_add_a_line(served, shell):
         assert len(shell("slimjobs retry lines", 2).err.splitlines()) == 2
 
 
-def test_stored_input_is_shown_only_on_a_terminal(served, shell):
+def test_stored_input_is_not_shown(served, shell):
     ended(served, "stored", args=["secret-1"], parameters={"token": "secret-2"})
     served.client.set_schedule("stored", "nightly", NEVER, ["secret-1"], parameters={"token": "secret-2"})
     for line in ("slimjobs retry stored", "slimjobs schedule remove stored"):
         assert "secret" not in shell(line, 2).err
         with terminal():
-            assert "secret-1 token=secret-2" in shell(line, 2).err
+            assert "secret" not in shell(line, 2).err
 
 
 @pytest.mark.parametrize(
@@ -259,7 +260,7 @@ def test_usage_error_waits_only_briefly_for_a_silent_node(shell, monkeypatch, wo
         timeouts.add(seconds)
         set_timeout(connection, 0.05)
 
-    with socket.create_server(("127.0.0.1", free_port())) as silent, terminal():
+    with socket.create_server(("127.0.0.1", free_port())) as silent:
         monkeypatch.setattr(socket.socket, "settimeout", record_timeout)
         error = shell(f"slimjobs {words} dump --url http://127.0.0.1:{silent.getsockname()[1]}", 2).err
     assert "the ids cannot be looked up" in error
@@ -270,19 +271,16 @@ def test_misspelt_name_gets_the_nearest(shell):
     assert "did you mean 'single'" in shell("slimjobs retry singel", 2).err
 
 
-def test_only_schedule_is_paused_and_resumed_only_on_a_terminal(served, shell, suggested):
+def test_only_schedule_is_paused_and_resumed_but_not_otherwise_changed(served, shell, suggested):
     schedule = shell(f"slimjobs schedule add single '{NEVER}'").out.strip()
-    assert suggested("slimjobs schedule pause single") == [f"slimjobs schedule pause {schedule}"]
-    with terminal():
-        assert suggested("slimjobs schedule pause single --json") == [f"slimjobs schedule pause {schedule} --json"]
-        assert not served.get(f"/job-schedules/{schedule}")["Paused"]
-        assert shell("slimjobs schedule pause single").out == f"{schedule} is paused\n"
-        assert served.get(f"/job-schedules/{schedule}")["Paused"]
-        assert shell("slimjobs schedule resume single").out == f"{schedule} is resumed\n"
-        for words in ("history --schedule single", "schedule run single", "schedule set single '0 3 29 2 *'"):
-            (command,) = suggested(f"slimjobs {words}")
-            shell(command)
-        (command,) = suggested("slimjobs schedule remove single")
+    assert shell("slimjobs schedule pause single").out == f"{schedule} is paused\n"
+    assert served.get(f"/job-schedules/{schedule}")["Paused"]
+    assert shell("slimjobs schedule resume single").out == f"{schedule} is resumed\n"
+    assert not served.get(f"/job-schedules/{schedule}")["Paused"]
+    for words in ("history --schedule single", "schedule run single", "schedule set single '0 3 29 2 *'"):
+        (command,) = suggested(f"slimjobs {words}")
+        shell(command)
+    (command,) = suggested("slimjobs schedule remove single")
     shell(command)
     with pytest.raises(RequestRefused):
         served.client.request("GET", f"/job-schedules/{schedule}")
@@ -292,9 +290,8 @@ def test_of_many_schedules_a_few_are_offered_and_none_is_changed(served, shell, 
     for number in range(6):
         served.client.set_schedule("many", f"customer-{number}", NEVER)
     paused = served.client.set_schedule("many", "on-leave", NEVER, paused=True)
-    with terminal():
-        *commands, listing = suggested("slimjobs schedule pause many")
-        error = shell("slimjobs schedule resume many", 2).err
+    *commands, listing = suggested("slimjobs schedule pause many")
+    error = shell("slimjobs schedule resume many", 2).err
     assert len(commands) == 3
     assert listing == "slimjobs schedule list many"
     assert error.splitlines()[1:] == [f"  on-leave, {NEVER}, paused: slimjobs schedule resume many/{paused.id}"]

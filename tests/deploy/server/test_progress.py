@@ -53,7 +53,7 @@ def test_progress_is_that_of_the_running_attempt(tmp_path, held):
         assert {(each["what"], each["path"]) for each in reads} == {("progress", f"/runs/{run}/status")}
 
 
-def test_show_prints_masked_progress_only_on_a_terminal(tmp_path, held, monkeypatch, capfd):
+def test_show_prints_masked_progress(tmp_path, held, monkeypatch, capfd):
     (secret := tmp_path / "secret").write_text("correct-horse")
     secret.chmod(0o600)
     variables = [{"name": "KEY", "valueFrom": {"file": str(secret)}}]
@@ -61,8 +61,6 @@ def test_show_prints_masked_progress_only_on_a_terminal(tmp_path, held, monkeypa
     with node(tmp_path / "data", jobs) as served:
         run, command = served.trigger("leak"), in_process(served.url, monkeypatch, capfd)
         until_progress(served, run, 40, "with ***")
-        assert "40%" not in command(f"show {run}").out
-        monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
         assert "  progress: 40% with ***\n" in command(f"show {run}").out
         assert "40%" not in command(f"show {run} --json").out
 

@@ -5,7 +5,7 @@ import pytest
 from tests.cluster.api import by_kubeconfig
 from tests.e2e.support.any_cluster import Namespace, serving
 from tests.e2e.support.namespaces import temporary_namespace
-from tests.e2e.support.unstarted import JOB, blocked, status_in_terminal, why, with_pod
+from tests.e2e.support.unstarted import JOB, blocked, status_of, why, with_pod
 
 SECONDS = 300
 PROXY = {
@@ -49,7 +49,7 @@ def test_obstacle_is_a_fault_until_it_is_removed(namespace, tmp_path):
         for job, entry in blocked(served).items():
             assert CAUSES[job] in entry["Text"]
             assert CAUSES[job] in why(served, job, runs[job])
-        assert status_in_terminal(served).stdout.endswith("0 running, 4 not started, 0 queued\n")
+        assert status_of(served).stdout.endswith("0 running, 4 not started, 0 queued\n")
 
         namespace.post("", "secrets", {"metadata": {"name": "db"}, "stringData": {"a": "b"}})
         for job in "variable", "volume":

@@ -1,8 +1,5 @@
 """Jobs that cannot start on Kubernetes, and what a node says about them."""
 
-from unittest import mock
-
-from slimjobs.deploy.cli.jobs import status
 from tests.deploy.cli.support.commands import slimjobs_in_process
 
 JOB = {"Image": "busybox:1", "Command": ["true"], "TtlSecondsAfterFinished": 36000}
@@ -21,6 +18,5 @@ def blocked(served):
     return {each["Job"]: each for each in served.get("/attention") if each["Kind"] == "RunBlocked"}
 
 
-def status_in_terminal(served):
-    with mock.patch.object(status, "is_for_terminal", return_value=True):
-        return slimjobs_in_process("status", "--url", served.url)
+def status_of(served):
+    return slimjobs_in_process("status", "--url", served.url)

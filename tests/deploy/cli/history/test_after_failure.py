@@ -119,11 +119,8 @@ def test_each_source_has_what_followed(story, kind, monkeypatch):
     assert (followed(early), DOUBT in warnings) == (story.expected[story.first.id], False)
 
 
-def test_show_has_it_in_words_only_on_a_terminal(story, monkeypatch, capfd):
+def test_show_has_it_in_words(story, monkeypatch, capfd):
     command = in_process(story.sources["url"], monkeypatch, capfd)
-    assert "succeeded" not in command(f"show {story.sibling}").out
-    assert "dismissed" not in command("show loose").out
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     retried, dismissed = (command(f"show {run}").out for run in (story.sibling, "loose"))
     assert f"  the retry {story.expected[story.sibling][0]} succeeded at " in retried
     assert "  dismissed at " in dismissed
@@ -212,7 +209,6 @@ def test_show_and_bulk_retry_know_a_make_up_and_a_late_dismissal(monkeypatch, ca
             counts = json.loads(command(f"retry --failed --json {options}").out)
             assert counts == {"Count": 0, "SkippedRetried": 1, "SkippedCancelled": 0}
         assert service.client.retry_runs(status="Failed", include_retried=True, dry_run=True) == 1
-        monkeypatch.setattr("sys.stdout.isatty", lambda: True)
         shown = command(f"show {failed}").out
     assert f"  the run {made_up} made up for it at " in shown
     assert "  a later success ended its fault; after that, the job was dismissed at " in shown
@@ -233,7 +229,6 @@ def test_repair_by_hand_is_named_by_the_service_and_by_its_archive(tmp_path, mon
             assert DOUBT not in warnings
         command = in_process(service.url, monkeypatch, capfd)
         assert repair.id not in command("history --failed --csv --all-columns").out
-        monkeypatch.setattr("sys.stdout.isatty", lambda: True)
         assert f"  the run {repair.id}, started by hand, settled its time at " in command(f"show {row['Id']}").out
 
 

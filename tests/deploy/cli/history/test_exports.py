@@ -96,7 +96,7 @@ async def test_only_administrators_export_parameters_and_keys(clients):
     assert list(limited.values())[len(RUN_COLUMNS) :] == ["", group, "", "", ""]
 
 
-async def test_state_and_history_have_the_usage_of_each_attempt(clients, orchestrator, capsys, monkeypatch):
+async def test_state_and_history_have_the_usage_of_each_attempt(clients, orchestrator, capsys):
     def usage(objects):
         return [(each.get("CpuSeconds"), each.get("PeakMemoryBytes")) for each in objects]
 
@@ -113,9 +113,6 @@ async def test_state_and_history_have_the_usage_of_each_attempt(clients, orchest
     for events in (live["Events"], kept["Events"], kept["LogEvents"]):
         assert usage(each for each in events if each["Type"] == "AttemptEnded") == usage(kept["AttemptList"])
 
-    print_run(live, as_json=False)
-    assert "CPU" not in capsys.readouterr().out
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     for shown in (live, kept):
         print_run(shown | {"PeakMemoryBytes": 3 << 29}, as_json=False)
         assert [line.split("CPU time ")[1] for line in capsys.readouterr().out.splitlines() if "CPU" in line] == [

@@ -83,7 +83,7 @@ def test_failed_shows_reason_caller_and_output(command, past):
     _, oldest = result.stdout.split("\n\n")
     title, reason, caller, *rest = oldest.splitlines()
     assert re.fullmatch(rf"{past.failed} failed at \d+-\d\d-\d\d \d\d:\d\d:\d\d JST, after [\d.]+s", title)
-    assert "exit code 3" in reason
+    assert reason == "  reason: exit 3"
     assert "alice" in caller
     assert rest == ["  args:   orders", "  | loading orders", "  | table is locked"]
 
@@ -111,7 +111,7 @@ def test_filters_select_runs(command, past):
 
 
 def test_show_names_who_deleted_a_run(command, past):
-    assert "RunDeleted  by carol (internal 127.0.0.1)\n" in command("show", past.deleted).stdout
+    assert "  deleted  by carol (internal 127.0.0.1)\n" in command("show", past.deleted).stdout
 
 
 def test_csv_has_every_run(command):
@@ -124,7 +124,7 @@ def test_csv_has_every_run(command):
 @pytest.mark.usefixtures("expired")
 def test_expired_run_has_status_and_output(command, past):
     shown = command("show", past.failed).stdout
-    assert "exit code 3" in shown.splitlines()[0]
+    assert shown.splitlines()[0] == f"{past.failed}  failed: exit 3"
     assert "triggered by alice" in shown
     assert command("logs", past.failed).stdout == "loading orders\ntable is locked\n"
 
@@ -178,7 +178,7 @@ def test_explain_asks_the_service_although_a_local_log_exists(past, tmp_path):
 def test_wait_reports_a_run_that_has_expired(past):
     result = slimjobs("run", "report", "orders", "--key", "orders", "--wait", "--url", past.node.url)
     assert result.returncode == 1
-    assert result.stdout.startswith(f"{past.failed} failed: BackoffLimitExceeded")
+    assert result.stdout.startswith(f"{past.failed} failed: exit 3\n")
 
 
 def on_terminal(arguments, stream):

@@ -1,4 +1,4 @@
-"""`slimjobs changes` leaves the drops by age out of a terminal's table, and says so."""
+"""`slimjobs changes` leaves the drops by age out of its text, and says so."""
 
 import json
 from datetime import timedelta
@@ -34,15 +34,6 @@ def command(sim, monkeypatch, capfd):
     return in_process(sim.url, monkeypatch, capfd)
 
 
-@pytest.fixture
-def terminal(command, monkeypatch):
-    def run(line):
-        monkeypatch.setattr("sys.stdout.isatty", lambda: True)
-        return command(line)
-
-    return run
-
-
 @pytest.mark.parametrize("reason", DropReason)
 def test_only_a_drop_by_age_is_routine(reason):
     change = {"Action": "HistoryDropped", "Fields": [{"Field": "Reason", "From": None, "To": reason.value}]}
@@ -51,39 +42,32 @@ def test_only_a_drop_by_age_is_routine(reason):
 
 
 @pytest.mark.slow
-def test_terminal_counts_the_drops_that_it_leaves_out(terminal):
-    drops = terminal("changes --kind cluster").out.count("HistoryDropped")
-    printed = terminal("changes")
+def test_text_counts_the_drops_that_it_leaves_out(command):
+    drops = command("changes --kind cluster").out.count("HistoryDropped")
+    printed = command("changes")
     assert "HistoryDropped" not in printed.out
-    assert f"left out {drops} {LEFT_OUT}" in printed.err
+    assert printed.out.endswith(f"\nleft out {drops} {LEFT_OUT}\n")
+    assert LEFT_OUT not in printed.err
 
 
 @pytest.mark.slow
-def test_period_with_only_drops_does_not_seem_empty(terminal):
-    printed = terminal("changes --since 2024-07-16T01:00")
-    assert printed.out == ""
-    assert LEFT_OUT in printed.err
+def test_period_with_only_drops_does_not_seem_empty(command):
+    printed = command("changes --since 2024-07-16T01:00")
+    assert printed.out == f"left out 3 {LEFT_OUT}\n"
 
 
 @pytest.mark.slow
-def test_limits_count_what_is_shown(terminal, monkeypatch):
-    assert terminal("changes --limit 2").out.count("queue dump") == 2
+def test_limits_count_what_is_shown(command, monkeypatch):
+    assert command("changes --limit 2").out.count("queue dump") == 2
     monkeypatch.setattr(history_and_changes, "DEFAULT_ROWS", 2)
-    assert "these are the newest" not in terminal("changes").err
+    assert "these are the newest" not in command("changes").err
     monkeypatch.setattr(history_and_changes, "DEFAULT_ROWS", 1)
-    printed = terminal("changes")
+    printed = command("changes")
     assert "queue dump: Resumed" in printed.out
     assert "these are the newest 1" in printed.err
 
 
 @pytest.mark.slow
-def test_pipe_keeps_the_drops(command):
-    printed = command("changes --limit 1")
-    assert "HistoryDropped" in printed.out
-    assert LEFT_OUT not in printed.err
-
-
-@pytest.mark.slow
-def test_exports_keep_the_drops_even_in_a_terminal(terminal):
-    assert "HistoryDropped" in terminal("changes --csv").out
-    assert json.loads(terminal("changes --json").out)[0]["Action"] == "HistoryDropped"
+def test_exports_keep_the_drops(command):
+    assert "HistoryDropped" in command("changes --csv").out
+    assert json.loads(command("changes --json").out)[0]["Action"] == "HistoryDropped"

@@ -223,13 +223,13 @@ def test_queue_commands_show_everywhere(served, command):
     assert paused.endswith(": new disk")
     assert f"{paused.removeprefix('wide is ')}; limited to 2" in command("list").out
     run = served.client.trigger("wide")
-    assert "waiting (Paused)" in command("show", run).out
+    assert "waiting: The queue of 'wide' is paused" in command("show", run).out
     assert "paused" in command("explain", run, "--url", served.url).out
     changes = command("changes", "wide", "--kind", "queue").out
     assert "queue wide: Paused by " in changes
     assert re.search(r"Until: \d{4}-", changes)
     assert json.loads(command("queue", "resume", "wide", "--json").out)["Pause"] is None
-    assert command("queue", "limit", "wide", "--remove").out == "wide is not paused or limited\n"
+    assert command("queue", "limit", "wide", "--remove").out == "wide has its usual slots again\n"
     assert "404" in command("queue", "pause", "nobody", code=1).err
 
 

@@ -31,19 +31,17 @@ def add_paused_schedule(service):
     return service.client.request("POST", "/job-schedules/report", {"Schedule": "@daily", "Paused": True}).body["Id"]
 
 
-def test_each_mark_is_printed_and_a_pipe_gets_the_released_line(service, command, monkeypatch):
+def test_each_mark_is_printed_on_stderr(service, command):
     def dismiss(options=""):
         add_paused_schedule(service)
         service.advance(DAY)
         return [text.partition(" since ")[0] for text in command(f"dismiss report {options}")]
 
-    released = "the failures and missed times of report are dismissed\n"
+    dismissed = "the failures and missed times of report are dismissed\n"
     marked = "marked as intended: its schedule '@daily' has been paused"
-    assert dismiss() == [released, f"slimjobs: {marked}"]
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    assert dismiss() == [dismissed, f"slimjobs: {marked}"]
     assert dismiss("--json") == ['{"Name": "report"}\n', f"slimjobs: {marked}"]
-    assert dismiss() == [released + marked, ""]
-    assert command("status").out.count("notice: report: its schedule") == 3
+    assert command("status").err.count("notice: report: its schedule") == 2
 
 
 def messages_within(service, days):

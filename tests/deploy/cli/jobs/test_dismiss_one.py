@@ -185,7 +185,7 @@ def test_refusals_name_their_cause_and_dismiss_nothing(start, monkeypatch):
     assert unresolved(app) == [("a", 1)]
 
 
-def test_changes_events_and_show_have_the_reason(start, monkeypatch):
+def test_changes_events_and_show_have_the_reason(start):
     app = failing(start(), "a", "b")
     run = rows(app)["a", 1]["Id"]
     app.command(f"dismiss report/{run} --reason OPS-1")
@@ -194,7 +194,6 @@ def test_changes_events_and_show_have_the_reason(start, monkeypatch):
         printed = app.command(line).out
         assert "OPS-1" in printed
         assert "OPS-2" in printed
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     assert "the run was dismissed at" in app.command(f"show report/{run}").out
 
 

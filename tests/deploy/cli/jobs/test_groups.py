@@ -43,7 +43,7 @@ def test_failed_items_are_listed_with_commands_that_work(served, command):
     Path("items").write_text("one\nbad\nthree\n")
     out, err = command("run --items items --param SIZE=9 --wait album", code=1)
     assert "3 of 3 ended, 1 failed\n" in err
-    assert " exited with 1  bad SIZE=9\n" in err
+    assert " failed: exit 1  bad SIZE=9\n" in err
     assert "\r" not in err
     history, retry = (each.removeprefix("slimjobs ") for each in err.split("`")[1::2])
     for source in ("", f"--directory {served.directory}"):
@@ -57,7 +57,7 @@ def test_wait_lists_failed_items(command):
     Path("items").write_text("one\nbad\n")
     group = command("run --items items album").out.strip()
     err = command(f"wait {group}", code=1).err
-    assert " exited with 1  bad" in err
+    assert " failed: exit 1  bad" in err
     assert f"`slimjobs retry {group}`" in err
 
 

@@ -90,15 +90,13 @@ def test_only_missed_and_failed_times_run_and_a_repetition_runs_nothing(service,
     assert "slimjobs: 0 runs queued\n" in command(f"{days(schedule, 8)} --yes").err
 
 
-def test_repeated_for_says_so_and_show_has_the_time(service, command, monkeypatch):
+def test_repeated_for_says_so_and_show_has_the_time(service, command):
     line = f"schedule run {add(service, 'zones')} --for 2029-06-15T03:00"
     first, second = command(line), command(line)
     assert (first.err, second.out) == ("", first.out)
     assert "nothing ran" in second.err
     shown = json.loads(command(f"show {first.out} --json").out)
     assert shown["ScheduledTimestamp"] == datetime.fromisoformat("2029-06-15T03:00Z").timestamp() * 1000
-    assert "scheduled for" not in command(f"show {first.out}").out
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     assert "  scheduled for 2029-06-1" in command(f"show {first.out}").out
 
 

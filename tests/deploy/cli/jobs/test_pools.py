@@ -23,7 +23,7 @@ def test_pool_and_its_pause_outlast_a_kill(tmp_path, held):
         listed = slimjobs("pool", "list", SLIMJOBS_URL=second.url).stdout
         assert " ".join(listed.split()).endswith("all 4 0 (every job) db 4 0 of 1 import, report paused: upgrade")
         assert "The pool 'db' is paused: upgrade" in slimjobs("list", SLIMJOBS_URL=second.url).stderr
-        assert slimjobs("pool", "resume", "db", SLIMJOBS_URL=second.url).stdout == "the pool db is not paused\n"
+        assert slimjobs("pool", "resume", "db", SLIMJOBS_URL=second.url).stdout == "the pool db is resumed\n"
         while runs:
             [run] = second.until(lambda: list(filter(held.pids, runs)), "a run has the resource")
             job = runs.pop(run)

@@ -2,17 +2,12 @@
 
 import hashlib
 import json
-import os
-import subprocess
-import sys
-from contextlib import suppress
 
 import pytest
 
 from slimjobs.eventlog.events.aliases import ALIAS_RULE
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.nodes import node
-from tests.support.processes import environment
 
 pytestmark = pytest.mark.slow
 
@@ -39,18 +34,6 @@ def schedule(served):
         return result
 
     return run
-
-
-def on_terminal(*arguments, **settings):
-    screen, terminal = os.openpty()
-    command = [os.path.join(os.path.dirname(sys.executable), "slimjobs"), *arguments]
-    subprocess.run(command, env=environment({"COLUMNS": "200", **settings}), stdout=terminal, check=True)
-    os.close(terminal)
-    shown = b""
-    with open(screen, "rb", buffering=0) as file, suppress(OSError):  # Linux reports the end as EIO
-        while block := file.read(65536):
-            shown += block
-    return shown.decode()
 
 
 def test_set_creates_and_replaces_one_schedule(schedule, served):
@@ -155,16 +138,14 @@ def test_list_is_filtered_alike_by_the_service_and_from_its_directory(schedule, 
         assert f"listed/{found[0]['Id']} (c2)" in schedule("list", *source).stdout
 
 
-def test_role_gets_shown_values_in_a_pipe_only_for_a_schedule_with_an_alias(schedule, served):
+def test_role_gets_shown_values_and_only_the_names_of_others(schedule):
     schedule("add", "--param", "CUSTOMER=old", "--param", "SECRET=s", "piped", LEAP_DAY)
     schedule("set", "--param", "CUSTOMER=new", "--param", "SECRET=s", "piped/with-alias", LEAP_DAY)
 
     def inputs(table):
         return [line.split()[-2:] for line in table.splitlines() if "piped/" in line]
 
-    piped = schedule("list", "piped", SLIMJOBS_TOKEN=TOKEN).stdout
-    assert inputs(piped) == [["CUSTOMER", "SECRET"], ["CUSTOMER=new", "SECRET"]]
-    shown = on_terminal("schedule", "list", "piped", SLIMJOBS_URL=served.url, SLIMJOBS_TOKEN=TOKEN)
+    shown = schedule("list", "piped", SLIMJOBS_TOKEN=TOKEN).stdout
     assert inputs(shown) == [["CUSTOMER=old", "SECRET"], ["CUSTOMER=new", "SECRET"]]
     assert inputs(schedule("list", "piped").stdout) == [["CUSTOMER=old", "SECRET=s"], ["CUSTOMER=new", "SECRET=s"]]
 

@@ -2,7 +2,6 @@
 
 import json
 import re
-import sys
 from urllib.parse import urlencode
 
 import pytest
@@ -66,11 +65,8 @@ def test_ended_schedule_is_extended_without_a_warning(simulation, run):
     assert days(simulation) == [11]
 
 
-def test_list_says_ended_and_shows_the_bounds_in_a_terminal(run, monkeypatch):
+def test_list_says_ended_and_shows_the_bounds(run):
     run("schedule set report/trial @daily --not-before 2030-01-01 --not-after 2030-01-05")
-    assert re.search(r"@daily +ended", run("schedule list").out)
-    monkeypatch.setenv("COLUMNS", "200")
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     assert re.search(r"@daily from 2030-01-01 through 2030-01-05 +ended", run("schedule list report").out)
 
 

@@ -1,4 +1,4 @@
-"""Cron mails whatever a command writes to stderr. So a repeated command that changes nothing warns only a terminal."""
+"""Cron mails whatever a command writes to stderr. So a repeated command that changes nothing does not warn again."""
 
 import json
 
@@ -52,11 +52,11 @@ def test_script_is_warned_only_the_first_time(simulation, arguments, warning, ha
 
 
 @pytest.mark.parametrize(("arguments", "warning"), WARNINGS)
-def test_terminal_is_warned_every_time(simulation, arguments, warning, monkeypatch, capfd):
+def test_terminal_is_warned_only_the_first_time_too(simulation, arguments, warning, monkeypatch, capfd):
     run = in_process(simulation.url, monkeypatch, capfd)
     monkeypatch.setattr("sys.stderr.isatty", lambda: True)
-    for _ in range(2):
-        assert run("schedule", arguments=arguments).err.count(warning) == 1
+    assert run("schedule", arguments=arguments).err.count(warning) == 1
+    assert run("schedule", arguments=arguments).err == ""
 
 
 @pytest.mark.parametrize("edit", [("argument",), ("--time-zone", "Asia/Tokyo"), ("--param", "DAY=2")], ids=" ".join)

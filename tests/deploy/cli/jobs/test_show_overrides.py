@@ -55,8 +55,6 @@ def test_variables_that_the_service_sets_are_no_overrides(service, overrides):
     assert set(SERVICE_VARIABLES) == {*LEADER_VARIABLES, *TRACE_VARIABLES}
 
 
-def test_other_overrides_are_named_on_a_terminal(service, overrides, monkeypatch):
+def test_other_overrides_are_named(service, overrides):
     run = trigger(service, {"Args": ["a"], "Priority": 1, "DependsOn": [], "BackoffLimit": 0})
-    assert overrides(run) == []
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     assert overrides(run) == ["overrides DependsOn: []", "overrides BackoffLimit: 0"]

@@ -59,17 +59,17 @@ def test_terminal_counts_the_failing_schedules(simulation, status):
     assert notes == []
 
 
-def test_pipe_keeps_its_lines_and_gets_the_count_on_stderr(simulation, status):
+def test_pipe_gets_the_count_on_stderr(simulation, status):
     fail_one_after_another(simulation)
-    lines, notes = status()
-    assert len(lines) == 2
-    assert lines[0].startswith("report: last run failed at ")
+    (fault, cause, _), notes = status()
+    assert fault.startswith("report: customer-4: last run failed at ")
+    assert cause == "  exit 3"
     assert notes == [
         "slimjobs: report: 5 schedules are failing, the newest is customer-4",
         f"slimjobs: report: to make up for all its schedules: {MONDAY} report",
     ]
     [document], json_notes = status("--json")
-    assert json.loads(document)["Jobs"] == {"report": [lines[0].removeprefix("report: ")]}
+    assert json.loads(document)["Jobs"] == {"report": [fault.removeprefix("report: customer-4: ")]}
     assert json_notes == notes
 
 
@@ -146,11 +146,13 @@ def test_only_a_terminal_shows_an_outage_whose_times_are_settled(simulation, sta
     subscribe(simulation, "report", 1, "*/5 * * * *")
     simulation.outage(HOUR + 60)
     simulation.advance(60)
-    lines, _ = status(on_terminal=True, code=0)
+    lines, [notice] = status(on_terminal=True, code=0)
     assert lines[0] == "nothing needs attention"
-    assert lines[2].startswith(f"notice: The service was down at least from {local_time(1_893_974_700_000)} to ")
-    assert "11 scheduled times were skipped: report (11)" in lines[2]
-    assert "+00:00" not in lines[2]
+    assert notice.startswith(
+        f"slimjobs: notice: The service was down at least from {local_time(1_893_974_700_000)} to "
+    )
+    assert "11 scheduled times were skipped: report (11)" in notice
+    assert "+00:00" not in notice
     assert status(code=0) == (["nothing needs attention", "0 running, 0 queued"], [])
     assert simulation.client.attention() == []
 
@@ -160,8 +162,8 @@ def test_counts_are_right_beyond_the_listed_entries_and_no_job_hides_another(sim
     subscribe(simulation, "report", 4)
     subscribe(simulation, "acme", 2)
     simulation.outage(10 * HOUR)
-    lines, _ = status(on_terminal=True)
-    assert lines.pop().startswith("notice: The service was down at least from ")
+    lines, [notice] = status(on_terminal=True)
+    assert notice.startswith("slimjobs: notice: The service was down at least from ")
     assert [line.partition(": its run for ")[0] for line in lines] == [
         "1 more schedules were skipped; slimjobs schedule list",
         "acme: customer-0",
@@ -192,14 +194,12 @@ def deploy_required_parameter(simulation):
     simulation.advance(60)
 
 
-def test_terminal_shows_three_of_the_schedules_that_cannot_fire(simulation, status):
+def test_status_shows_three_of_the_schedules_that_cannot_fire(simulation, status):
     deploy_required_parameter(simulation)
     lines, _ = status(on_terminal=True)
     assert [line for line in lines if "cannot fire" in line] == lines[:3]
     assert lines[3:-1] == ["27 more schedules do not fire"]
-    piped, _ = status()
-    assert sum("cannot fire" in line for line in piped) == 20
-    assert piped[-2] == "10 more schedules do not fire"
+    assert status() == (lines, [])
 
 
 def test_role_gets_the_number_of_schedules_that_cannot_fire(simulation, status, monkeypatch):

@@ -290,17 +290,15 @@ UNCLEAR = ", but the period is too short to tell whether all work gets done."
 
 
 @pytest.mark.parametrize(
-    ("is_terminal", "options", "headline"),
+    ("options", "headline"),
     [
-        (True, ["--takes=a=2h"], f"No findings{UNCLEAR}"),
-        (True, ["--takes=a=2h", "--seeds=2"], f"No findings with 2 seeds{UNCLEAR}"),
-        (True, ["--takes=a=1m"], "No findings."),
-        (False, ["--takes=a=2h"], "No findings."),
+        (["--takes=a=2h"], f"No findings{UNCLEAR}"),
+        (["--takes=a=2h", "--seeds=2"], f"No findings with 2 seeds{UNCLEAR}"),
+        (["--takes=a=1m"], "No findings."),
     ],
 )
-def test_headline_on_a_terminal_says_that_it_cannot_tell(is_terminal, options, headline, tmp_path, monkeypatch, capsys):
+def test_headline_says_that_it_cannot_tell(options, headline, tmp_path, capsys):
     (file := tmp_path / "jobs.json").write_text(json.dumps(OFFICE))
-    monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
     simulate.main([str(file), "--from=2030-01-01T08:30Z", "--for=3h", "--strict", *options], standalone_mode=False)
     assert capsys.readouterr().out.splitlines()[0] == headline
 

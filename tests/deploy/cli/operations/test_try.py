@@ -85,7 +85,7 @@ def test_job_runs_once_and_nothing_else_happens(tmp_path):
     assert (result.returncode, result.stdout) == (1, "out\nerr\n"), result.stderr
     assert Path("marks").read_text() == "work\n"
     assert sorted(os.listdir()) == ["jobs.json", "marks", "scratch"]
-    for words in ("its real work", "no retry, follow-up or notification", "what its schedules override", "exit code 3"):
+    for words in ("its real work", "no retry, follow-up or notification", "what its schedules override", "exit 3"):
         assert words in result.stderr
 
 

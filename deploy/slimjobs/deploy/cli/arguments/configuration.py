@@ -41,7 +41,6 @@ def parse_argument(path: Path, texts: Sequence[ConfigurationText]) -> Configurat
 
 
 def print_advice(advice: Sequence[str]) -> None:
-    """Print advice on stderr, so that piped output stays the same."""
     for text in advice:
         print_stderr(f"slimjobs: advice: {text}")
 

@@ -143,8 +143,8 @@ def _job_and_schedule(job: str | None, text: str | None) -> tuple[str | None, st
 
 
 def _note_words(context: click.Context, _option: click.Parameter, reason: str | None) -> str | None:
-    """A terminal shows causes in plain words. Somebody who copies those into --reason would find no run."""
-    if reason and not context.resilient_parsing and sys.stderr.isatty() and (name := run_reason_for(reason)):
+    """Commands show causes in plain words. Somebody who copies those into --reason would find no run."""
+    if reason and not context.resilient_parsing and (name := run_reason_for(reason)):
         print_warning(f"--reason takes the service's names; '{reason}' is among the runs of --reason {name}")
     return reason
 

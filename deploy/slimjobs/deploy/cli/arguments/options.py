@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 import time
 from collections.abc import Callable, Mapping
 from datetime import UTC, date, datetime, timedelta
@@ -16,7 +15,7 @@ import click
 from click.core import ParameterSource
 
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import print_stderr, printable
+from slimjobs.deploy.streams import print_stderr, print_terminal_note, printable
 
 if TYPE_CHECKING:
     from slimjobs.core.configuration.settings.settings import Settings
@@ -72,12 +71,12 @@ class TimeParameter(click.ParamType[int]):
             self.fail(f"'{value}' is not a valid {self.name} such as {examples}", param, ctx)
         since_epoch = (at if at.tzinfo is not None else at.replace(tzinfo=UTC)) - datetime.fromtimestamp(0, UTC)
         at_ms = since_epoch // timedelta(milliseconds=1)  # a float could be a millisecond short
-        is_for_person = ctx is not None and not ctx.resilient_parsing and sys.stderr.isatty()
-        if at.tzinfo is None and is_for_person and at.year in DayParameter.years:
+        is_typed = ctx is not None and not ctx.resilient_parsing
+        if at.tzinfo is None and is_typed and at.year in DayParameter.years:
             from slimjobs.deploy.cli.arguments.typed_times import utc_note  # a node imports this module too
 
             if note := utc_note(value, at):
-                print_stderr(printable(f"slimjobs: {note}"))
+                print_terminal_note(printable(f"slimjobs: {note}"))
         return min(max(MIN_TIME_MS, at_ms), MAX_MS)
 
 

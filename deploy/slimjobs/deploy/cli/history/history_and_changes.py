@@ -22,14 +22,7 @@ from slimjobs.deploy.cli.arguments.options import LogLocation, combine_options, 
 from slimjobs.deploy.cli.client import Row, print_warning
 from slimjobs.deploy.cli.printing.csv_stream import print_csv
 from slimjobs.deploy.cli.printing.json_stream import print_array
-from slimjobs.deploy.cli.printing.run_text import (
-    actor_text,
-    input_text,
-    is_for_terminal,
-    reason_text,
-    run_notes,
-    status_text,
-)
+from slimjobs.deploy.cli.printing.run_text import actor_text, input_text, reason_text, run_notes, status_text
 from slimjobs.deploy.cli.printing.summary import are_streams_merged, print_summary, quiet_option
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.cli.reports.after_failure import print_failures
@@ -164,7 +157,7 @@ def changes(
     """List who changed which job, schedule, queue, pool or node, newest first.
 
     Shows the old and the new value of each field. With JOB, only that job's definition, schedules and queue.
-    A terminal shows the routine drops of old history only with --kind cluster.
+    The routine drops of old history are only counted, except with --kind cluster, --csv or --json.
     """
 
     def print_changes(_: HistorySource, rows: Iterator[Row]) -> None:
@@ -184,7 +177,7 @@ def changes(
         as_csv=as_csv,
         as_json=as_json,
         quiet=quiet,
-        hides_drops=is_for_terminal() and job is None and kind is None,
+        hides_drops=job is None and kind is None,
     )
 
 
@@ -246,9 +239,9 @@ def _print_listing(
         if not count and (note := unknown_schedule_note(source, where)):
             coverage.notes.append(note)
     errors = [*source.check_search(where), *coverage.errors]
-    if hidden_drops:
+    if hidden_drops:  # on stdout, in place of their rows, since cron would mail a warning every night
         drops = "1 routine drop" if hidden_drops == 1 else f"{hidden_drops:,} routine drops"
-        print_warning(f"left out {drops} of old history; --kind cluster shows all")
+        print_line(f"left out {drops} of old history; --kind cluster shows all")
     if has_more:
         print_warning(f"these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
     for line in (*coverage.notes, *(f"incomplete: {error}" for error in errors)):

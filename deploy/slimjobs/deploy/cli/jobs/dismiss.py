@@ -10,7 +10,6 @@ from slimjobs.client import Client, Dismissal, NotFound
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.arguments.confirmation import counted
 from slimjobs.deploy.cli.client import connect
-from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import print_line, with_local_times
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable
@@ -54,14 +53,11 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
         print_line(f"the failure of {job}/{name} is dismissed")
     else:
         print_line(f"the failures and missed times of {job}{slash}{name} are dismissed")
-    notes = [f"marked as intended: {with_local_times(notice.text)}" for notice in dismissal]
+    for notice in dismissal:
+        print_stderr(printable(f"slimjobs: marked as intended: {with_local_times(notice.text)}"))
     if dismissal.dropped_times:
-        notes.append(f"dropped {counted(dismissal.dropped_times, 'waiting time')}, which slimjobs will not make up")
-    for line in notes:
-        if is_for_terminal() and not as_json:
-            print_line(line)
-        else:
-            print_stderr(f"slimjobs: {printable(line)}")
+        dropped = counted(dismissal.dropped_times, "waiting time")
+        print_stderr(f"slimjobs: dropped {dropped}, which slimjobs will not make up")
 
 
 def _dismiss_job(client: Client, job: str, reason: str | None) -> Dismissal:

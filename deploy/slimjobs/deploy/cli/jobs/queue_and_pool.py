@@ -10,7 +10,7 @@ import click
 from slimjobs.client import Pool, QueueState
 from slimjobs.deploy.cli.arguments import options
 from slimjobs.deploy.cli.client import connect
-from slimjobs.deploy.cli.printing.run_text import is_for_terminal, restriction_text
+from slimjobs.deploy.cli.printing.run_text import restriction_text
 from slimjobs.deploy.cli.printing.tables import print_line, print_table, truncate
 
 _restriction_options: Final = options.combine_options(
@@ -136,17 +136,16 @@ def _print_pool_state(state: QueueState, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps(state.raw))
     else:
-        without_pause = "resumed" if is_for_terminal() else "not paused"
-        print_line(f"the pool {state.name} is {restriction_text(state.raw['Pause']) or without_pause}")
+        print_line(f"the pool {state.name} is {restriction_text(state.raw['Pause']) or 'resumed'}")
 
 
 def _print_state(state: QueueState, as_json: bool, done: str = "") -> None:
-    """Print the restrictions of a queue. If the command has lifted one, a terminal first gets the words `done`."""
+    """Print the restrictions of a queue. If the command has lifted one, the words `done` come first."""
     if as_json:
         click.echo(json.dumps(state.raw))
         return
     restrictions = [restriction_text(each.raw) for each in (state.pause, state.limit) if each]
-    if done and is_for_terminal():
+    if done:
         print_line(f"{state.name} {done}" + "".join(f", but is still {text}" for text in restrictions))
         return
     for text in restrictions or ["not paused or limited"]:

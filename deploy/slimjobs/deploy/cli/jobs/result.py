@@ -53,10 +53,10 @@ def show_result(name: str, url: str, directory: LogLocation | None, as_json: boo
 def _print_text(run: JobRun, result: str) -> None:
     run_text.report_warnings(run)
     if not run.succeeded:
-        print_stderr(f"slimjobs: {run.ref} {run_text.outcome_text(run, on_stderr=True)}")
+        print_stderr(f"slimjobs: {run.ref} {run_text.outcome_text(run)}")
     if run.result_truncated:
         print_stderr(f"slimjobs: {run.ref}: its result is truncated")
-    if run_text.is_for_terminal():
+    if sys.stdout.isatty():  # a terminal would obey control characters, but a program needs the exact bytes
         click.echo("\n".join(map(printable, result.expandtabs().splitlines())))
     else:
         sys.stdout.buffer.write(result.encode())
@@ -70,7 +70,7 @@ def _why_no_result(run: JobRun) -> str:
         return "the history lacks some of its details"
     if run.succeeded:
         return "it wrote nothing to $SLIMFAAS_RESULT_FILE"
-    return run_text.outcome_text(run, on_stderr=True)
+    return run_text.outcome_text(run)
 
 
 def _as_json(run: JobRun) -> Row:

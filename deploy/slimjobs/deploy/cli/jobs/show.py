@@ -9,7 +9,7 @@ import click
 from slimjobs.client import Client, ClientError, JobRun
 from slimjobs.deploy.cli.arguments.options import LogLocation, history_options, json_option
 from slimjobs.deploy.cli.client import Row, print_warning
-from slimjobs.deploy.cli.printing.run_text import is_for_terminal, status_text
+from slimjobs.deploy.cli.printing.run_text import status_text
 from slimjobs.deploy.cli.printing.tables import print_line
 from slimjobs.deploy.cli.reports.after_failure import doubts_about, followed_lines, what_followed
 from slimjobs.deploy.cli.reports.failures import last_lines
@@ -30,30 +30,28 @@ from slimjobs.deploy.exits import CommandError
 def show_run(run: str, url: str, directory: LogLocation | None, as_json: bool) -> None:
     """Show a run: its status, what happened to it, and why it is waiting.
 
-    The NAME of a job means its latest run. Expired and deleted runs are read from the history. On a terminal, a
-    failure names a retry or make-up that has succeeded, and the first dismissal that covers it. It ends with its last
-    lines of output, and the commands to retry or dismiss it.
+    The NAME of a job means its latest run. Expired and deleted runs are read from the history. A failure names a
+    retry or make-up that has succeeded, and the first dismissal that covers it. It ends with its last lines of output,
+    and the commands to retry or dismiss it.
     """
-    is_for_people = is_for_terminal() and not as_json
     with open_source(url, directory) as source, ExitStack() as stack:
         run = run_or_latest(source, run)
         if isinstance(source, RemoteHistory):
             found = source.client.get(run)
             stack.enter_context(optional_reads(source.client))
-            progress = _progress(source.client, found) if is_for_people else ""
+            progress = "" if as_json else _progress(source.client, found)
         else:
             found, progress = JobRun(source.find_run(run)), ""
         recorded = {} if as_json and found.status != "Failed" else _from_history(source, found)
         _print(source, found, recorded, as_json, progress)
         source.warn_if_unfinished(found.raw)
-        if is_for_people and status_text(found.raw) == "Failed":
+        if not as_json and status_text(found.raw) == "Failed":
             for line in (*_output(source, found), *(_next_steps(found, recorded) if directory is None else ())):
                 print_line(line)
 
 
 def _print(source: HistorySource, run: JobRun, recorded: Row, as_json: bool, progress: str) -> None:
-    """Piped text does not say what followed a failure, since scripts search it for words such as "succeeded"."""
-    if run.status != "Failed" or not (as_json or is_for_terminal()):
+    if run.status != "Failed":
         print_run(run.raw, as_json, progress, override_lines(recorded))
         return
     followed = what_followed(recorded)

@@ -1,13 +1,13 @@
 """Puts the size of a trouble into words for `slimjobs status`.
 
-If an outage has skipped 8,000 schedules of a job, `GET /attention` lists 100 of them, and counts the others. A terminal
-shows one line with the 8,000.
+If an outage has skipped 8,000 schedules of a job, `GET /attention` lists 100 of them, and counts the others. `fold`
+leaves one line with the 8,000.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from slimjobs.client import AttentionItem
@@ -29,14 +29,14 @@ class Folded(NamedTuple):
     total: int = 1
 
 
-def fold(entries: Sequence[AttentionItem]) -> Iterator[Folded]:
-    """The entries for a terminal. Of more than `MAX_UNFOLDED` similar ones, only the first remains."""
+def fold(entries: Sequence[AttentionItem], except_kinds: Collection[str]) -> Iterator[Folded]:
+    """Of more than `MAX_UNFOLDED` similar entries, only the first remains, unless they are of `except_kinds`."""
     entries = list(_with_few_stalled_schedules(entries))
     totals: dict[tuple[str | None, str, str], int] = {}
     counted = Counter[tuple[str, str]]()  # the unlisted entries that the totals include
     for (job, kind, severity), similar in _by_job_and_kind(entries).items():
         total = similar[0].similar_count or len(similar)
-        if total > MAX_UNFOLDED:
+        if total > MAX_UNFOLDED and kind not in except_kinds:
             totals[job, kind, severity] = total
             counted[kind, severity] += total - len(similar)
     shown = set()
@@ -102,7 +102,7 @@ def make_up_text(command: str) -> str:
 
 
 def size_notes(faults: Sequence[AttentionItem]) -> list[str]:
-    """The counts and commands that the lines in a pipe lack."""
+    """The counts and commands for faults that are listed one by one."""
     notes: list[str] = []
     for fault in faults:
         if failing := failing_text(fault):

@@ -1,7 +1,6 @@
 """Says why a run failed in the user's words: "exit 1", "timed out after 90 min", "out of memory".
 
-The dashboard has the same words in `lib/causes.js`. One table of cases tests both. They are for terminals only, since
-scripts search piped output for the service's own reasons.
+The dashboard has the same words in `lib/causes.js`. One table of cases tests both.
 """
 
 from __future__ import annotations

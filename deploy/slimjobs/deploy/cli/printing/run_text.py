@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-import sys
 from collections.abc import Iterator
 
 from slimjobs.client import GroupProgress, JobRun
@@ -13,49 +12,33 @@ from slimjobs.deploy.cli.printing.tables import duration_text, local_time, with_
 from slimjobs.deploy.streams import print_stderr, printable
 
 
-def is_for_terminal(*, on_stderr: bool = False) -> bool:
-    """Whether stdout, or stderr, is a terminal, and may get friendlier wording.
-
-    Piped output keeps the service's own names of events, waits and outcomes, since scripts search for them.
-    """
-    return (sys.stderr if on_stderr else sys.stdout).isatty()
-
-
 def status_text(run: Row) -> str:
     """The status for people. To the service, a cancelled run has failed."""
     return "Cancelled" if (run["Status"], run.get("Reason")) == ("Failed", "Cancelled") else str(run["Status"])
 
 
 def reason_text(run: Row) -> str:
-    """The reason and exit code, as far as they add to `status_text`."""
+    """The cell of a table, as far as it adds to `status_text`: the API's name, and the cause of a failure in words."""
+    reason: str = run["Reason"]
     if status_text(run) == "Cancelled":
         return ""
-    if run["Status"] == "Failed" and is_for_terminal():
-        return cause_text(run)
-    return str(run["Reason"]) + (f" (exit {run['ExitCode']})" if run.get("ExitCode") else "")
+    cause = cause_text(run) if run["Status"] == "Failed" else reason
+    return reason if cause == reason else f"{reason} ({cause})"
 
 
 def failure_words(run: JobRun) -> str:
-    """Why a failed run has failed, for a terminal."""
+    """Why a failed run has failed."""
     return failure_text({**run.raw, "Failure": run.raw.get("Failure") or run.failure or ""})
 
 
-def outcome_text(run: JobRun, *, on_stderr: bool = False) -> str:
+def outcome_text(run: JobRun) -> str:
     """The status, and for a failed run the reason."""
     reason = run.failure or run.reason
-    if is_for_terminal(on_stderr=on_stderr):
-        if status_text(run.raw) == "Cancelled":
-            return printable(reason[:1].lower() + reason[1:])
-        if run.status == "Failed":
-            reason = failure_words(run)
+    if status_text(run.raw) == "Cancelled":
+        return printable(reason[:1].lower() + reason[1:])
+    if run.status == "Failed":
+        reason = failure_words(run)
     return printable(f"{run.status.lower()}{f': {reason}' if reason else ''}")
-
-
-def exit_text(run: JobRun) -> str:
-    """The outcome of one of several failed runs, for stderr. A pipe gets only the exit code, if there is one."""
-    if run.exit_code and not is_for_terminal(on_stderr=True):
-        return f"exited with {run.exit_code}"
-    return outcome_text(run, on_stderr=True)
 
 
 def result_lines(run: JobRun) -> list[str]:

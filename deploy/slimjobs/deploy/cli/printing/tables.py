@@ -14,14 +14,14 @@ import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import chain, zip_longest
-from typing import Final, Literal
+from typing import Final
 
 import click
 
 from slimjobs.deploy.streams import clear_progress, print_stderr, printable
 
-MAX_COLUMNS: Final = 200
-"""The width of tables in a pipe or file, where `grep` and `awk` need a whole row on one line."""
+MAX_PADDED_WIDTH: Final = 200
+"""A wider cell shifts the rest of its own row, so that it does not pad all other rows."""
 
 SAMPLE_ROWS: Final = 1000
 SAMPLE_CHARACTERS: Final = 256 * 1024
@@ -90,6 +90,8 @@ def print_table(
 ) -> bool:
     """Print a table. If it has no rows, print `empty_message` to stderr instead and return False.
 
+    No cell is cut. Unless a terminal or `COLUMNS` is too narrow for it, each row is one line, for `grep` and `awk`.
+
     `reserved` are minimum widths for a table that is too long to measure. A later cell that is wider still widens its
     column from there on. With `optional_last`, the last column is left out if it is empty in all rows.
     """
@@ -108,11 +110,10 @@ def print_table(
         return True
     if not is_complete:
         needed = [max(pair) for pair in zip_longest(needed, reserved, fillvalue=0)]
-    widths = _fit_widths(needed)
+    widths = _widened(needed, header)
     _print_header(_row(header, widths), _total(widths))
     for row in chain(sample, remaining):
-        if (wider := [max(pair) for pair in zip(needed, map(_width, row), strict=True)]) != needed:
-            needed, widths = wider, _fit_widths(wider)
+        widths = _widened(widths, row)
         _echo(_row(row, widths))
     _echo("")
     return True
@@ -140,7 +141,7 @@ def _print_narrow(header: Sequence[str], rows: Iterable[Sequence[str]], widths: 
             text = rest.pop(0)
             while rest and _width(text + _GAP + rest[0]) < screen - len(_GAP):
                 text += _GAP + rest.pop(0)
-            for part in _wrap(text, screen - len(_GAP), "fold"):
+            for part in _wrap(text, screen - len(_GAP)):
                 _echo(click.style(_GAP + part.rstrip(), dim=True))
     _echo("")
 
@@ -169,20 +170,12 @@ def _total(widths: Sequence[int]) -> int:
     return sum(widths) + len(_GAP) * (len(widths) - 1)
 
 
-def _fit_widths(needed: Sequence[int]) -> list[int]:
-    """Narrow the widest columns until the table fits, with a margin of one character on each side."""
-    widths = [min(width, MAX_COLUMNS) for width in needed]
-    while _total(widths) > MAX_COLUMNS - 2:
-        widths[widths.index(max(widths))] -= 1
-    return widths
+def _widened(widths: Sequence[int], row: Sequence[str]) -> list[int]:
+    return [min(max(width, _width(cell)), MAX_PADDED_WIDTH) for width, cell in zip(widths, row, strict=True)]
 
 
 def _row(cells: Sequence[str], widths: Sequence[int]) -> str:
-    lines = []
-    for parts in zip_longest(*map(_wrap, cells, widths), fillvalue=""):
-        padded = map(_pad, parts, widths)
-        lines.append(f" {_GAP.join(padded)}".rstrip())
-    return "\n".join(lines)
+    return f" {_GAP.join(map(_pad, cells, widths))}".rstrip()
 
 
 def _width(text: str) -> int:
@@ -193,10 +186,10 @@ def _width(text: str) -> int:
     return cell_len(text)
 
 
-def _wrap(text: str, width: int, overflow: Literal["ellipsis", "fold"] = "ellipsis") -> list[str]:
+def _wrap(text: str, width: int) -> list[str]:
     if _width(text) <= width:
         return [text]
     from rich.console import Console
     from rich.text import Text
 
-    return [line.plain for line in Text(text).wrap(Console(), width, overflow=overflow)]
+    return [line.plain for line in Text(text).wrap(Console(), width, overflow="fold")]

@@ -1,4 +1,4 @@
-"""The text of one entry of `slimjobs changes`, and the entries that a terminal leaves out."""
+"""The text of one entry of `slimjobs changes`, and the entries that its text leaves out."""
 
 from __future__ import annotations
 

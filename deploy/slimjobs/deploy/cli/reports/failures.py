@@ -18,7 +18,6 @@ from slimjobs.deploy.cli.printing.run_text import (
     actor_text,
     failure_words,
     input_text,
-    is_for_terminal,
     run_notes,
     status_text,
 )
@@ -70,9 +69,9 @@ def error_line(run: Row) -> str:
 
 
 def with_causes(source: HistorySource, runs: Iterable[Row]) -> Iterator[Row]:
-    """The rows of a table. On a terminal, failed runs get the fields that tell "out of memory" from "exit 137"."""
+    """The rows of a table. Failed runs get the fields that tell "out of memory" from "exit 137"."""
     remaining = iter(runs)
-    can_add = is_for_terminal()
+    can_add = True
     while can_add and (batch := list(islice(remaining, BATCH_RUNS))):
         ids = [run["Id"] for run in batch if depends_on_attempt(run)]
         try:
@@ -101,16 +100,14 @@ def _with_listed(source: HistorySource, runs: Iterator[Row], tail: int) -> Itera
 def _facts(run: Row, detail: Row) -> list[str]:
     ran = duration_between(run["StartTimestamp"], run["FinishTimestamp"])
     ended = local_time(run["FinishTimestamp"], dated=True)
-    outcome = status_text(run).lower() if is_for_terminal() else "failed"
-    reason = failure_words(JobRun(detail)) if is_for_terminal() else detail.get("Failure") or JobRun(detail).failure
     fields = {
-        "reason": reason,
+        "reason": failure_words(JobRun(detail)),
         "caller": actor_text(run),
         "image": run["Image"],
         "args": input_text(run),
         "about": ", ".join(run_notes(detail)),
     }
-    title = f"{run['Job']}/{run['Id']} {outcome} at {ended}{ran and f', after {ran}'}"
+    title = f"{run['Job']}/{run['Id']} {status_text(run).lower()} at {ended}{ran and f', after {ran}'}"
     return [title, *(f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)]
 
 

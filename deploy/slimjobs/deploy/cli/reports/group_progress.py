@@ -9,7 +9,7 @@ from typing import Final
 
 from slimjobs.client import Client, ClientError, GroupProgress, JobRun
 from slimjobs.deploy import streams
-from slimjobs.deploy.cli.printing.run_text import exit_text, input_text, progress_text
+from slimjobs.deploy.cli.printing.run_text import input_text, outcome_text, progress_text
 from slimjobs.deploy.cli.printing.tables import truncate
 
 BAR_WIDTH: Final = 24
@@ -42,7 +42,7 @@ def report_failed_items(client: Client, group: JobRun) -> None:
     """List some failed items of an ended group, and the commands that deal with all of them."""
     with suppress(ClientError):  # the group's outcome is known, even if the history is unavailable
         for item in client.runs(group=group, status=("Failed", "Deleted"), limit=MAX_FAILED_SHOWN):
-            line = f"  {item.ref} {exit_text(item)}  {truncate(input_text(item.raw), 60)}"
+            line = f"  {item.ref} {outcome_text(item)}  {truncate(input_text(item.raw), 60)}"
             streams.print_stderr(streams.printable(line.rstrip()))
     streams.print_stderr(f"`slimjobs history --group {group.id} --failed` shows the failed items with their output")
     streams.print_stderr(f"`slimjobs retry {group.ref}` runs them again")

@@ -4,6 +4,8 @@
     slimjobs: 'dump' is not NAME/ID; you may mean:
       failed at 02:31:07 CET: slimjobs retry dump/b4xzykk6ca5bured
 
+The lines have no arguments or parameters. An administrator sees hidden values too, and cron mails errors.
+
 The command itself does nothing, and keeps its exit code. A name of 16 letters, such as `generateinvoices`, is first
 taken for an id. It gets the same lines after the error that there is no such run.
 """
@@ -22,8 +24,8 @@ from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.deploy.cli.arguments.command_line import can_repeat_command, shell_command, typed_command_with
 from slimjobs.deploy.cli.arguments.options import RUN_ID, ArchiveLocation, IdMissing
 from slimjobs.deploy.cli.client import Row, command_error
-from slimjobs.deploy.cli.printing.run_text import is_for_terminal, parameter_words, status_text
-from slimjobs.deploy.cli.printing.tables import local_time, truncate
+from slimjobs.deploy.cli.printing.run_text import status_text
+from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.sources.candidates import Wanted, limit_waiting
 from slimjobs.deploy.cli.sources.history_location import open_source
 from slimjobs.deploy.cli.sources.history_source import HistorySource
@@ -33,7 +35,6 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import printable
 
 MAX_SHOWN: Final = 3
-MAX_INPUT_CHARACTERS: Final = 60
 
 OpenSource = Callable[[], AbstractContextManager[HistorySource]]
 
@@ -128,8 +129,8 @@ def _suggestion(source: HistorySource, job: str, parameter: str, wanted: Wanted)
             advice = f"write {name_and_id} in place of {job}"
         label = _run_label(row) if "Status" in row else _schedule_label(row)
         lines.append(f"  {printable(label)}: {advice}")
-    if len(found.rows) > MAX_SHOWN and (listing := _list_command(source, job, wanted)):
-        lines.append(f"  to see the others: {listing}")
+    if len(found.rows) > 1 and (listing := _list_command(source, job, wanted)):
+        lines.append(f"  to list them all: {listing}")
     return "\n".join(lines)
 
 
@@ -169,22 +170,12 @@ def _archive_options(given: Mapping[str, Any]) -> list[str]:
 def _run_label(run: Row) -> str:
     status = status_text(run).lower()
     if run["FinishTimestamp"] >= 0:
-        label = f"{status} at {local_time(run['FinishTimestamp'])}"
-    elif run["Status"] == "Queued" and "NotBeforeTimestamp" in run:
-        label = f"due at {local_time(run['NotBeforeTimestamp'])}"
-    else:
-        label = f"{status} since {local_time(max(run['InQueueTimestamp'], run['StartTimestamp']))}"
-    return ", ".join(filter(None, (label, _input_of(run))))
+        return f"{status} at {local_time(run['FinishTimestamp'])}"
+    if run["Status"] == "Queued" and "NotBeforeTimestamp" in run:
+        return f"due at {local_time(run['NotBeforeTimestamp'])}"
+    return f"{status} since {local_time(max(run['InQueueTimestamp'], run['StartTimestamp']))}"
 
 
 def _schedule_label(schedule: Row) -> str:
     state = "paused" if schedule.get("Paused") else ""
-    parts = (schedule.get("Alias"), schedule.get("Schedule"), _input_of(schedule), state)
-    return ", ".join(filter(None, parts)) or "a schedule"
-
-
-def _input_of(row: Row) -> str:
-    """Only for a terminal. An administrator sees hidden values too, and they must not reach a mail or a build log."""
-    if not is_for_terminal(on_stderr=True):
-        return ""
-    return truncate(" ".join((*(row.get("Args") or ()), *parameter_words(row))), MAX_INPUT_CHARACTERS)
+    return ", ".join(filter(None, (schedule.get("Alias"), schedule.get("Schedule"), state))) or "a schedule"

@@ -49,16 +49,9 @@ def _columns(row: Row) -> tuple[str, ...]:
         position,
         *map(local_time, times),
         attempts,
-        _reason(row),
+        run_text.reason_text(row),
         ", ".join(run_text.run_notes(row)),
     )
-
-
-def _reason(row: Row) -> str:
-    """In a pipe, the column has no exit code."""
-    if row["Status"] == "Failed" and run_text.is_for_terminal():
-        return run_text.reason_text(row)
-    return "" if run_text.status_text(row) == "Cancelled" else str(row["Reason"])
 
 
 def print_status(reader: JsonReader, as_json: bool) -> bool:

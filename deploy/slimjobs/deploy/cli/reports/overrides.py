@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import truncate
 
 SERVICE_VARIABLES: Final = (
@@ -24,13 +23,13 @@ _SHOWN_ELSEWHERE: Final = ("Args", "Image", "Parameters", "Showable", "Priority"
 
 
 def override_lines(run: Row) -> Iterator[str]:
-    """A line for each variable of a run of the history, and on a terminal for each further field."""
+    """A line for each variable of a run of the history, and for each further field."""
     enqueued: Row = next((each for each in run.get("LogEvents", ()) if each["Type"] == "RunEnqueued"), {})
     for key, value in enqueued.get("Overrides", {}).items():
         if key == "Environments":
             chosen = (each for each in value if each["name"] not in SERVICE_VARIABLES)
             yield from (f"overrides variable {_variable_text(each)}" for each in chosen)
-        elif key not in _SHOWN_ELSEWHERE and is_for_terminal():
+        elif key not in _SHOWN_ELSEWHERE:
             yield f"overrides {key}: {truncate(json.dumps(value))}"
 
 

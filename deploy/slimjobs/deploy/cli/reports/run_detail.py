@@ -16,7 +16,7 @@ from slimjobs.deploy.cli.printing.causes import attempt_words, cause_detail, fai
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, truncate, with_local_times
 
 _BOOKKEEPING: Final = ("RunBound", "PodChosen", "RunGone", "GroupEnqueued", "NotificationReleased")
-"""Events that `show` leaves out on a terminal."""
+"""Events that `show` leaves out. `explain` has them."""
 
 _EVENT_WORDS: Final = {
     "RunEnqueued": "queued",
@@ -39,29 +39,27 @@ def print_run(detail: Row, as_json: bool, progress: str = "", notes: Iterable[st
         return
     run = JobRun(detail)
     run_text.report_warnings(run)
-    in_words = run_text.is_for_terminal()
-    print_line(f"{run.ref if in_words else detail['Name']}  {run_text.outcome_text(run)}")
+    print_line(f"{run.ref}  {run_text.outcome_text(run)}")
     print_line(f"  {truncate(run_text.command_text(run.definition or detail))}")
     if progress:
         print_line(f"  progress: {progress}")
     if actor := run_text.actor_text(detail):
         print_line(f"  triggered by {actor}")
-    if in_words and "ScheduledTimestamp" in detail:
+    if "ScheduledTimestamp" in detail:
         print_line(f"  scheduled for {local_time(detail['ScheduledTimestamp'], dated=True)}")
-    if in_words and (usage := run_text.usage_text(detail)):
+    if usage := run_text.usage_text(detail):
         print_line(f"  {usage}{' (includes the page cache)' if 'PeakMemoryBytes' in detail else ''}")
     for line in (*_details(run), *notes):
         print_line(f"  {line}")
     for why in run.why:
-        line = f"waiting: {_wait_words(why)}" if in_words else f"waiting ({why.kind}): {why.detail}"
-        print_line("  " + " ".join((line, *why.run_ids)))
+        print_line(" ".join(("  waiting:", _wait_words(why), *why.run_ids)))
     for event in detail["Events"]:
-        if in_words and event["Type"] in _BOOKKEEPING:
+        if event["Type"] in _BOOKKEEPING:
             continue
-        what = _event_words(event["Type"], run) if in_words else event["Type"]
+        what = _event_words(event["Type"], run)
         by = f"by {actor}" if event["Type"] != "RunEnqueued" and (actor := run_text.actor_text(event)) else ""
-        usage = run_text.usage_text(event) if in_words and run.attempts > 1 else ""
-        about = _detail_words(event, run) if in_words else event["Detail"]
+        usage = run_text.usage_text(event) if run.attempts > 1 else ""
+        about = _detail_words(event, run)
         print_line("  " + "  ".join(filter(None, (local_time(event["At"]), what, about, usage, by))))
 
 

@@ -1,4 +1,4 @@
-"""The runs that hold a slot but still wait for their first attempt, for `slimjobs status` in a terminal.
+"""The runs that hold a slot but still wait for their first attempt, for `slimjobs status`.
 
 Such a wait can be healthy, so it is no fault. But the run must not pass for a running one:
 

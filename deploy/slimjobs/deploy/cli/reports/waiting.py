@@ -10,13 +10,7 @@ import click
 from slimjobs.client import Client, ClientError, JobRun, RunRef
 from slimjobs.client.blocking.watch import RunWatch
 from slimjobs.deploy.cli.printing.job_output import write_output
-from slimjobs.deploy.cli.printing.run_text import (
-    exit_text,
-    outcome_text,
-    report_status,
-    report_warnings,
-    result_lines,
-)
+from slimjobs.deploy.cli.printing.run_text import outcome_text, report_status, report_warnings, result_lines
 from slimjobs.deploy.cli.reports.group_progress import ProgressBar, report_failed_items
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import clear_progress, discard_output, print_stderr
@@ -30,7 +24,7 @@ def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_js
     print_stderr(f"{run} was accepted")
     ended = wait_for_run(client, run, logs=logs)
     run = RunRef(run.job, ended.id)
-    outcome = f"{run} {outcome_text(ended, on_stderr=logs or as_json)}"
+    outcome = f"{run} {outcome_text(ended)}"
     if as_json:
         click.echo(json.dumps(ended.raw))
     elif not logs:
@@ -91,5 +85,5 @@ def _report_earlier_tries(client: Client, first: RunRef, current_id: str) -> Non
     with suppress(ClientError):  # the wait must go on, even if these cannot be read
         while run_id not in (None, current_id):
             failed = client.get(f"{first.job}/{run_id}")
-            print_stderr(f"{failed.ref} {exit_text(failed)}")
+            print_stderr(f"{failed.ref} {outcome_text(failed)}")
             run_id = failed.requeued_as

@@ -243,15 +243,15 @@ def test_reservation_covers_the_memory(log, count, name, value):
             tracemalloc.stop()
 
 
-def test_explain_compares_on_a_terminal_or_on_request(log, monkeypatch, capfd):
+def test_explain_compares_in_text_and_on_request_in_json(log, monkeypatch, capfd):
     first, same, other = map(run_id_text, (ended(log), ended(log), ended(log, 1, seconds=5, args=("x",))))
     log.write()
     command, explain = in_process("http://127.0.0.1:1", monkeypatch, capfd), f"explain --directory {log.directory}"
     plain, full = (command(f"{explain} {other} {flag}").out for flag in ("", "--compare"))
-    assert full.startswith(f"{plain}\nCompared with the last success, fib/{same}")
+    assert full == plain
+    assert f"\n\nCompared with the last success, fib/{same}" in full
     assert '  Args: [] -> ["x"]\n  run time: this run 5.0s, last success 1.0s, usually 1.0s\n' in full
     assert json.loads(command(f"{explain} {other} --json --compare").out)["Comparison"]["LastSuccess"]["Id"] == same
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     assert "Nothing differs" in command(f"{explain} {same}").out
     assert "no earlier success" in command(f"{explain} {first}").out
     assert "Comparison" not in command(f"{explain} {same} --json").out
@@ -268,8 +268,7 @@ def test_explain_works_if_the_node_does_not_compare(log, monkeypatch, capfd):
     monkeypatch.setattr(Client, "request", refuse)
     url = "http://127.0.0.1:1"
     command, explain = in_process(url, monkeypatch, capfd), f"explain {detail['Id']} --url {url}"
-    plain = command(explain).out
-    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     printed = command(explain)
-    assert printed.out == plain
+    assert "RunEnqueued" in printed.out
+    assert "\n\n" not in printed.out
     assert "not compared" in printed.err

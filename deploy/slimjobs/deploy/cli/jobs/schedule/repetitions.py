@@ -1,4 +1,4 @@
-"""Keeps a repeated command silent in a script, if the command changes nothing.
+"""Keeps a repeated command silent if the command changes nothing.
 
 A crontab sets the schedule `* 3 * * *` every hour. The service advises against that expression in every response, and
 cron mails whatever is on stderr. So only the first command prints the advice.
@@ -13,17 +13,11 @@ from typing import Final
 
 from slimjobs.client import Client, ClientError
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 
 _KEYS_OF_THE_SERVICE: Final = frozenset(
     {"Owner", "Ended", "PassedOver", "NextExecutionTimestamp", "LastExecutionTimestamp", "LastOutcome", "Warnings"}
     | {"CatchUpOf", "UnlistedTimes"}
 )
-
-
-def should_warn(*, has_changed: bool) -> bool:
-    """A terminal gets a command's warnings every time, and a script only with a change."""
-    return has_changed or is_for_terminal(on_stderr=True)
 
 
 def settings_of(schedule: Row) -> Row:

@@ -9,7 +9,6 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.deploy.cli.printing.run_text import is_for_terminal
 from slimjobs.deploy.cli.printing.tables import duration_text, print_line, print_table, truncate
 from slimjobs.deploy.simulation import forecast
 from slimjobs.deploy.simulation.findings import Finding, FindingKind
@@ -95,7 +94,7 @@ def print_headline(report: SimulationReport, result: forecast.Forecast) -> None:
     none = "No findings" if report.seeds_tried == 1 else f"No findings with {report.seeds_tried} seeds"
     if report.findings:
         print_line(f"Findings with seed {report.seed}:")
-    elif result.is_conclusive or not is_for_terminal():
+    elif result.is_conclusive:
         print_line(f"{none}.")
     else:
         print_line(f"{none}, but the period is too short to tell whether all work gets done.")

@@ -13,7 +13,7 @@ import re
 from array import array
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import ClassVar, Final
 
 import msgspec
 
@@ -56,6 +56,7 @@ class RelaxedDocument(tree.JsonDocument):
     """
 
     is_body = False
+    max_characters: ClassVar[int] = MAX_CHARACTERS
 
     def __init__(self, source: str | bytes, on_step: Callable[[], None] = lambda: None) -> None:
         self.values = 0
@@ -78,8 +79,8 @@ class RelaxedDocument(tree.JsonDocument):
         self._value: tree.JsonValue = tree.UnreadableJson()
         if error:
             self.report_at((), 0, error)
-        elif len(text) > MAX_CHARACTERS:
-            self.report_at((), 0, f"the text has {len(text)} characters; the limit is {MAX_CHARACTERS}")
+        elif len(text) > self.max_characters:
+            self.report_at((), 0, f"the text has {len(text)} characters; the limit is {self.max_characters}")
         elif (bad := _SURROGATE.search(text)) is not None:
             self.report_at((), bad.start(), "the text is not valid UTF-8 here; save it as UTF-8")
         else:

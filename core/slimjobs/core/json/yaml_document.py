@@ -7,16 +7,16 @@ value of its anchor, so its size and depth are known without expanding it.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import pairwise
-from typing import Any, Final, NamedTuple
+from typing import Any, ClassVar, Final, NamedTuple
 
 import msgspec
 import yaml
 
 from slimjobs.core.json import tree
 from slimjobs.core.json.offsets import Offsets, OffsetTable
-from slimjobs.core.json.relaxed import MAX_CHARACTERS, MAX_DEPTH, RelaxedDocument, StopParsing
+from slimjobs.core.json.relaxed import MAX_DEPTH, RelaxedDocument, StopParsing
 from slimjobs.core.json.yaml_scalars import NULLS, kubectl_value
 from slimjobs.core.visible_text import visible
 
@@ -27,6 +27,7 @@ Short values take memory and time too.
 """
 
 _LOADER: Final = yaml.CBaseLoader if yaml.__with_libyaml__ else yaml.BaseLoader
+_STANDARD_TAG: Final = "tag:yaml.org,2002:"
 _MERGE: Final = "<<"
 _NO_TAGS: Final = "tags and includes are not supported; put text that begins with '!' in quotes"
 _PASTED_SPACE: Final = re.compile(r"(?m)^[ -]*([\w<.-]+:)?\xa0")
@@ -40,7 +41,11 @@ class _StoppedAtTab(StopParsing):
 
 
 class YamlDocument(RelaxedDocument):
-    """A parsed YAML text and its errors."""
+    """A parsed YAML text and its errors. `roots` has each of its `---` documents that ends before the parser stops."""
+
+    is_manifest: ClassVar[bool] = False
+    """Whether it may have several documents, and standard tags such as `!!str`."""
+    roots: Sequence[tuple[tree.JsonValue, Offsets]] = ()
 
     def _parse(self, text: str) -> tuple[tree.JsonValue, Offsets]:
         try:
@@ -95,11 +100,15 @@ class _Builder:
 
     def build(self) -> _Node:
         """Build the text's one document, or null if it has none. Empty documents are ignored. Raises `StopParsing`."""
-        root = _Node(None, Offsets())
+        root = node = _Node(None, Offsets())
+        self.document.roots = roots = list[tuple[tree.JsonValue, Offsets]]()
         try:
             for event in self.events:
-                if isinstance(event, yaml.NodeEvent) and (node := self.node(event)).value is not None:
-                    if root.value is not None:
+                if isinstance(event, yaml.DocumentEndEvent):
+                    roots.append(node[:2])
+                    self.anchors.clear()
+                elif isinstance(event, yaml.NodeEvent) and (node := self.node(event)).value is not None:
+                    if root.value is not None and not self.document.is_manifest:
                         raise self.stop(node.offsets.value, "a second document begins here; give it a file of its own")
                     root = node
         except yaml.MarkedYAMLError as error:
@@ -123,12 +132,13 @@ class _Builder:
         at = event.start_mark.index
         if isinstance(event, yaml.AliasEvent):
             return self.alias(event.anchor, at)
-        if event.tag is not None:
+        if event.tag is not None and not (self.document.is_manifest and event.tag.startswith(_STANDARD_TAG)):
             raise self.stop(at, _NO_TAGS)
         if isinstance(event, yaml.ScalarEvent):
-            is_null = not event.style and event.value in NULLS
+            is_unquoted = not event.style if event.tag is None else event.tag != f"{_STANDARD_TAG}str"
+            is_null = is_unquoted and event.value in NULLS
             value = None if is_null else self.strings.setdefault(event.value, event.value)
-            offsets = Offsets(value=at, is_unquoted=not event.style)
+            offsets = Offsets(value=at, is_unquoted=is_unquoted)
             node = _Node(value, offsets, max(len(event.value), MIN_VALUE_SIZE))
         else:
             self.check_depth(1, at)
@@ -147,8 +157,8 @@ class _Builder:
             raise self.stop(at, f"unknown alias: {advice}")
         self.check_depth(node.depth, at)
         self.document.size += node.size
-        if self.document.size > MAX_CHARACTERS:
-            raise self.stop(at, f"with its aliases expanded, the text has more than {MAX_CHARACTERS} characters")
+        if self.document.size > (limit := self.document.max_characters):
+            raise self.stop(at, f"with its aliases expanded, the text has more than {limit} characters")
         return node._replace(offsets=msgspec.structs.replace(node.offsets, key=0, value=at))
 
     def sequence(self, at: int) -> _Node:

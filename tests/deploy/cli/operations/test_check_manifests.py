@@ -87,12 +87,15 @@ def as_list(*texts):
         CONFIG_MAP.replace("\n", "\r\n").encode("utf-16"),
         f"# all\n---\n{SERVICE}---\n---\n{CONFIG_MAP}...\n",
         yaml.safe_dump(as_list(SERVICE, CONFIG_MAP)),
-        json.dumps(as_list(SERVICE, CONFIG_MAP), indent="\t"),
+        json.dumps({"note": "\N{ROCKET}", **as_list(SERVICE, CONFIG_MAP)}, indent="\t"),
         CONFIG_MAP.replace("SlimFaas__JobsConfiguration", "jobs.json"),
         CONFIG_MAP.replace("ConfigMap", "Secret").replace(JOBS, base64.b64encode(JOBS.encode()).decode()),
         STATEFUL_SET % f"value: '{JOBS}'",
+        f"{{apiVersion: v1, kind: ConfigMap, data: {{SlimFaas__JobsConfiguration: '{JOBS}'}}}}",
+        CONFIG_MAP.replace("data:\n  Slim", "data:\n  !!merge <<: &none {}\n  Slim").replace("|", "!!str |"),
+        CONFIG_MAP + "---\nkind: CustomResourceDefinition\nspec: " + "a" * (5 << 20),
     ],
-    ids=["plain", "windows", "documents", "list", "json", "file", "secret", "variable"],
+    ids=["plain", "windows", "documents", "list", "json", "file", "secret", "variable", "flow", "tags", "large"],
 )
 def test_configuration_is_found(check, manifest):
     code, [line] = check(manifest)
@@ -122,13 +125,13 @@ def test_manifest_on_stdin(check):
         (CRON_JOB.replace('"true"', "true"), "6: document 1", 'write "true" in quotes'),
         (CRON_JOB.replace('"007"', "007"), "21: document 1", 'write "007" in quotes'),
         (f"{CONFIG_MAP}---\n{STATEFUL_SET % REFERENCE}", "18: document 2", "which has no 'other'"),
-        (f"{SERVICE}---\n" + CONFIG_MAP.replace("  name", "\tname"), "8: document 2: not YAML", "<U+0009 TAB>"),
+        (f"{SERVICE}---\n" + CONFIG_MAP.replace("  name", "\tname"), "8: $", "does not allow a tab"),
         (CONFIG_MAP.replace("ConfigMap", "Configmap"), "1: document 1", "did you mean 'ConfigMap'?"),
-        (CONFIG_MAP.replace(": v1", ":\u00a0v1"), "2: document 1", "<U+00A0 NO-BREAK SPACE>"),
-        (CONFIG_MAP + "data: {}\n", "8: document 1", "'data' is given twice"),
-        (CONFIG_MAP.replace("jobs", "{{ .Release.Name }}"), "4: document 1", "helm template"),
+        (CONFIG_MAP.replace(": v1", ":\u00a0v1"), "2: $", "<U+00A0 NO-BREAK SPACE>"),
+        (CONFIG_MAP + "data: {}\n", "8: $.data", "given twice: already in line 5"),
+        (CONFIG_MAP.replace("jobs", "{{ .Release.Name }}"), "4: $.metadata.name", "helm template"),
         (CONFIG_MAP.replace("jobs", "é").encode("latin-1"), "4: ", "not valid UTF-8"),
-        ("kind: List\nitems: &a [*a]\n", " document 1", "contains itself"),
+        ("kind: List\nitems: &a [*a]\n", "2: $.items[0]", "unknown alias"),
         ("kind: A\na0: &0 [0]\n" + "".join(f"a{n + 1}: &{n + 1} [*{n}, *{n}]\n" for n in range(40)), "", "more than"),
     ],
     ids=lambda value: ascii(value)[:20],
@@ -243,9 +246,9 @@ def test_name_in_both_is_a_warning(check):
     ],
     ids=lambda value: str(value)[-12:],
 )
-def test_missing_quotes_that_a_release_accepted_get_advice(check, manifest, line, written):
-    code, lines = check(manifest, options=["--strict"])
-    assert code == 0
+def test_missing_quotes_are_an_error(check, manifest, line, written):
+    code, lines = check(manifest)
+    assert code == 2
     [advice] = [each for each in lines if "quotes" in each]
     assert f":{line}: document 1" in advice
     assert advice.endswith(f'write "{written}" in quotes')
@@ -267,7 +270,7 @@ def test_scalars_that_kubectl_accepts_get_no_advice(check, manifest):
 
 
 @pytest.mark.parametrize("written", ["no", "1.5", "0x1f", "1_000", ".inf", "9" * 120])
-def test_missing_quotes_that_a_release_refused_stay_errors(check, written):
+def test_number_or_boolean_is_no_argument(check, written):
     code, lines = check(CRON_JOB.replace('"007"', written))
     assert code == 2
     assert any("Kubernetes expects a string here" in each for each in lines)

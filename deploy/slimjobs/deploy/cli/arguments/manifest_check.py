@@ -28,7 +28,7 @@ from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_problems import (
 from slimjobs.core.orchestrators.kubernetes.discovery.cron_jobs import CronJob, read_cron_job
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.core.visible_text import visible
-from slimjobs.deploy.cli.arguments.manifests import ManifestError, ManifestValue, read_manifest
+from slimjobs.deploy.cli.arguments.manifests import ManifestValue, read_manifest
 
 VARIABLE: Final = "SlimFaas__JobsConfiguration"
 FILE_VARIABLE: Final = "SlimFaas__JobsConfigurationFile"
@@ -89,10 +89,9 @@ class ManifestCheck:
 
     def add(self, text: str, file: str) -> None:
         """Read the objects of one file."""
-        try:
-            self._objects.extend(read_manifest(text, file))
-        except ManifestError as error:
-            self.problems.append(str(error))
+        objects, errors = read_manifest(text, file)
+        self._objects += objects
+        self.problems += errors
 
     def finish(self) -> None:
         """Check the objects of all files together, since a variable may refer to a ConfigMap in another file."""
@@ -250,8 +249,7 @@ class ManifestCheck:
                     self.problems.append(f"{_place(owner, value, problem.line)}: {problem.path}: {problem.text}")
                 else:
                     self.problems.append(f"{place}: in the value, {msgspec.structs.replace(problem, file='')}")
-            spans_lines = value.node.end_mark.line > value.node.start_mark.line
-            if problems and spans_lines and not value.is_literal_block and re.search(r"\s(#|//)", value.text):
+            if problems and value.has_joined_lines and re.search(r"\s(#|//)", value.text):
                 self.problems.append(f"{place}: YAML joins these lines, so a comment hides those after it; use '|'")
 
     def _decode(self, part: _Text) -> ConfigurationText | None:
@@ -283,11 +281,8 @@ class ManifestCheck:
                     strict_warning(f'{_place(manifest, manifest)}: it declares no job without SlimFaas/Job: "true"')
                 )
             return
-        pod = manifest.at("spec", "jobTemplate", "spec", "template", "spec")
-        for value in (*annotations.values(), *_container_strings(pod.at("containers"))):
+        for value in (*annotations.values(), *_further_strings(manifest)):
             self._require_string(manifest, value)
-        for value in _further_strings(manifest, pod):
-            self._advise_quotes(manifest, value)
         errors: list[CronJobError] = []
         warnings: list[CronJobWarning] = []
         found = read_cron_job(cron_job, errors, warnings)
@@ -301,18 +296,8 @@ class ManifestCheck:
 
     def _require_string(self, owner: ManifestValue, value: ManifestValue) -> None:
         """Report a value that lacks its quotes. The API server would refuse the whole object."""
-        if value.is_tolerated:
-            self._advise_quotes(owner, value)
-        elif value.needs_quotes:
+        if not isinstance(value.value, str | None):
             self.problems.append(f"{_place(owner, value)}: {_quoting_advice(value)}")
-
-    def _advise_quotes(self, owner: ManifestValue, value: ManifestValue) -> None:
-        """Like `_require_string`, but only warns.
-
-        This is for values that release 0.4.0 accepted without quotes, which must not begin to fail a pipeline.
-        """
-        if value.needs_quotes:
-            self.warnings.append(InputWarning(f"{_place(owner, value)}: {_quoting_advice(value)}"))
 
 
 def _identity(manifest: ManifestValue) -> tuple[str, str]:
@@ -372,18 +357,14 @@ def _resembles_variable(key: str) -> bool:
     return section == "slimfaas" and nearest(rest, ["JobsConfiguration"]) is not None
 
 
-def _container_strings(containers: ManifestValue) -> Iterator[ManifestValue]:
-    for container in containers.items():
-        yield from (*container.at("command").items(), *container.at("args").items())
-        yield from (variable.at("value") for variable in container.at("env").items())
-
-
-def _further_strings(cron_job: ManifestValue, pod: ManifestValue) -> Iterator[ManifestValue]:
-    """The names, labels and other strings of a CronJob whose quotes release 0.4.0 did not check."""
-    yield from _container_strings(pod.at("initContainers"))
-    for container in (*pod.at("initContainers").items(), *pod.at("containers").items()):
-        yield from (each.at("name") for each in (container, *container.at("env").items()))
+def _further_strings(cron_job: ManifestValue) -> Iterator[ManifestValue]:
+    """The arguments, names, labels and other strings of a CronJob, apart from its own annotations."""
     job = cron_job.at("spec", "jobTemplate")
+    pod = job.at("spec", "template", "spec")
+    for container in (*pod.at("initContainers").items(), *pod.at("containers").items()):
+        yield from (container.at("name"), *container.at("command").items(), *container.at("args").items())
+        for variable in container.at("env").items():
+            yield from (variable.at("name"), variable.at("value"))
     mappings = [cron_job.at("metadata", "labels"), pod.at("nodeSelector")]
     for template in (job, job.at("spec", "template")):
         mappings += template.at("metadata", "labels"), template.at("metadata", "annotations")
@@ -392,11 +373,11 @@ def _further_strings(cron_job: ManifestValue, pod: ManifestValue) -> Iterator[Ma
 
 
 def _quoting_advice(value: ManifestValue) -> str:
-    written = value.node.value
+    written = value.written
     advice = f'write "{visible(written)}" in quotes' if isinstance(written, str) else "put it in quotes, or after '|'"
     return f"Kubernetes expects a string here; {advice}"
 
 
 def _as_strings(values: Mapping[str, ManifestValue]) -> dict[str, str]:
     """The scalars as they were written, so that missing quotes hide no other problem."""
-    return {key: each.node.value if isinstance(each.node.value, str) else "" for key, each in values.items()}
+    return {key: each.written if isinstance(each.written, str) else "" for key, each in values.items()}

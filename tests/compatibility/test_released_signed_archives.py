@@ -19,7 +19,7 @@ from tests.compatibility.public_surface import assert_prints, open_archive, run_
 from tests.compatibility.releases import Archive, differences, expectations
 from tests.core.audit.archive.support.archives import files_of
 from tests.core.audit.archive.support.indexes import assert_same_history
-from tests.support.builds import THIRD_CODE, extract_release
+from tests.support.builds import LAST_CODE, extract_release
 
 pytestmark = pytest.mark.slow
 
@@ -67,7 +67,7 @@ def test_new_proof_and_verified_answers_are_the_released_ones(release, name, exp
 
 @pytest.fixture(scope="module")
 def released_build(tmp_path_factory):
-    return extract_release(tmp_path_factory.mktemp("released"), release=THIRD_CODE)
+    return extract_release(tmp_path_factory.mktemp("released"), release=LAST_CODE)
 
 
 @every_archive
@@ -83,9 +83,7 @@ def test_index_changes_neither_archive_nor_answers(release, name, expected, tmp_
 
     assert files_of(folder / "archive") == before
     verified = run_json("audit", "verify", store.location, "--key", folder / "test-only.key.pub", build=released_build)
-    [released] = expected["verify"]
-    later_keys = {"Index", "GapTimes", "FirstAt", "LastAt"}  # the command is that of 0.3.0
-    assert differences({key: value for key, value in released.items() if key not in later_keys}, verified) == []
+    assert differences(expected["verify"], [verified]) == []
     with open_view(store, index, key.verifiers) as view:
         assert view.indexed_parts == verified["Parts"]
         assert_same_history(view, store, tmp_path, 20)

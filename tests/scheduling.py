@@ -40,7 +40,7 @@ FIRST = (
 """Long files. If one of them started late, the other workers would be idle at the end."""
 
 SPREAD = (
-    "compatibility/test_backups_at_held_levels.py",
+    "compatibility/test_backups_after_upgrade.py",
     "compatibility/test_released_commands.py",
     "compatibility/test_released_data.py",
     "compatibility/test_released_folds.py",

@@ -17,7 +17,7 @@ def faults(service):
     return {(each["Kind"], each["Job"]): each["Text"] for each in entries if each["Severity"] == "Fault"}
 
 
-def test_faults_of_the_release_outlast_the_hold_a_rollback_and_the_rise(tmp_path):
+def test_faults_of_the_release_outlast_the_upgrade(tmp_path):
     old, repaired = extract_release(tmp_path / "released", release=FIFTH_CODE), tmp_path / "repaired"
     configuration = {
         "Configurations": {
@@ -32,9 +32,9 @@ def test_faults_of_the_release_outlast_the_hold_a_rollback_and_the_rise(tmp_path
 
     with node(tmp_path / "data", build=old, **settings) as service:
 
-        def restart(build, level, **settings):
+        def restart(build, level):
             service.stop()
-            service.start(build, **settings).ready()
+            service.start(build).ready()
             service.until(lambda: service.get("/cluster")["EventLevel"] == level, f"event level {level}")
             service.settle()
 
@@ -43,16 +43,6 @@ def test_faults_of_the_release_outlast_the_hold_a_rollback_and_the_rise(tmp_path
         restart(old, 5)
         service.until(lambda: faults(service).keys() == {failure, skip}, "the release lists both faults")
         released = faults(service)
-
-        restart(CURRENT, 5, SlimData__HoldEventLevel="true")
-        refused = slimjobs("dismiss", "broken", SLIMJOBS_URL=service.url)
-        assert refused.returncode == 1
-        assert "Event level 6 is required for dismissing a job's faults" in refused.stderr
-        assert "SlimData__HoldEventLevel" in refused.stderr
-        assert faults(service) == released
-
-        restart(old, 5)
-        assert faults(service) == released
 
         restart(CURRENT, EVENT_LEVEL)
         assert faults(service) == released

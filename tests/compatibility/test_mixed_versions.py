@@ -1,7 +1,8 @@
-"""Rolling upgrades from every release, with the released code and the working tree as real processes under load.
+"""Upgrades with the released code and the working tree as real processes under load.
 
-The runner stays on the release throughout. These tests use only the entry point, settings, HTTP and the command line,
-so they do not change when internal modules do.
+They are rolling from the last release, and need a stop of all nodes from older ones. The runner stays on the release
+throughout. These tests use only the entry point, settings, HTTP and the command line, so they do not change when
+internal modules do.
 """
 
 import sys
@@ -10,13 +11,15 @@ from itertools import pairwise
 
 import pytest
 
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from tests.compatibility.mixed_versions.load import TIMEOUT_SECONDS
 from tests.compatibility.mixed_versions.upgrade import inspect_log, upgrade_from
 from tests.compatibility.next_level import build_above
 from tests.support.builds import (
     CURRENT,
-    FIRST_CODE,
-    TIERED_CODE,
+    FIFTH_CODE,
+    LAST_CODE,
+    RELEASED_CODE,
     copy_with_priority_field,
     extract_release,
 )
@@ -27,6 +30,12 @@ pytestmark = pytest.mark.slow
 
 HOLD = {"SlimData__HoldEventLevel": "true"}
 MINUTE_MS = 60_000
+
+OLDER_CODE = [
+    FIFTH_CODE,
+    *(pytest.param(each, marks=pytest.mark.release_check) for each in RELEASED_CODE[5:-1]),
+]
+"""The releases before the last whose runner this version accepts. CI tests only the oldest."""
 
 
 @pytest.fixture
@@ -72,10 +81,9 @@ def wait_for_schedules(upgrade):
 
 def assert_refuses_new_level(node, release, new_level):
     code, output = node.exit_code(), node.output
-    # Release 0.1.0 reads its snapshot before the level, and takes a table of level 3 or later for damage.
-    if code == 4 and release != FIRST_CODE:  # later releases also stop at such a snapshot, but name the level
+    if code == 4:  # it has met a snapshot with a table of the new level
         assert f"has event level {new_level}, but this version supports only {release.event_level}" in output
-    elif code != 4:
+    else:
         assert code == 2, output
         assert f"uses event level {new_level}, but this node supports only {release.event_level}" in output
         assert "start a newer version" in output
@@ -110,18 +118,16 @@ def stop_and_audit(upgrade):
         assert all(later == earlier + 1 for earlier, later in pairwise(minutes)), f"{schedule} fired at {minutes}"
 
 
-@pytest.mark.parametrize("release", TIERED_CODE, ids=str)
+@pytest.mark.parametrize("release", [LAST_CODE], ids=str)
 def test_rolling_upgrade_and_rollback_lose_nothing(upgrade, release, old, tmp_path):
     a, b, c = upgrade.cluster
     founding_levels = [event["Level"] for event in upgrade.events_of_type("LevelRaised")]
-    # Release 0.1.0 has no history, and at its level a node that received a snapshot cannot copy older rows.
-    verify_history = upgrade.verify_history if release.event_level > 1 else lambda: None
     run_mixed_phase(upgrade, release, old, CURRENT)
 
     # A node that was rolled back leads from a directory that the new code wrote.
     upgrade.restart(b, old)
     upgrade.lead(b)
-    verify_history()
+    upgrade.verify_history()
 
     # With the level held, a fully upgraded cluster still allows a rollback.
     new, new_level = build_above(release.event_level, tmp_path / "next-level")
@@ -130,7 +136,7 @@ def test_rolling_upgrade_and_rollback_lose_nothing(upgrade, release, old, tmp_pa
     upgrade.lead(c)
     assert [upgrade.event_level(node) for node in upgrade.cluster] == [release.event_level] * 3
     upgrade.restart(c, old)
-    verify_history()
+    upgrade.verify_history()
 
     # Without the setting, the last old node holds the level.
     for node in (a, b):
@@ -149,14 +155,54 @@ def test_rolling_upgrade_and_rollback_lose_nothing(upgrade, release, old, tmp_pa
     assert_refuses_new_level(c, release, new_level)
     upgrade.rejoin(c, new)
     upgrade.lead(c)
-    verify_history()
+    upgrade.verify_history()
 
     stop_and_audit(upgrade)
     assert [event["Level"] for event in upgrade.events_of_type("LevelRaised")] == [*founding_levels, new_level]
 
 
+def assert_has_active_and_queued_runs(upgrade):
+    node = upgrade.cluster.started[0]
+    rows = upgrade.cluster.request("GET", "/job/blocked", via=node).body
+    assert sorted(row["Status"] for row in rows) == ["Queued", "Queued", "Running"]
+
+
+@pytest.mark.parametrize("release", OLDER_CODE, ids=str)
+def test_upgrade_after_a_full_stop_loses_nothing(upgrade, release):
+    assert_has_active_and_queued_runs(upgrade)
+    for node in upgrade.cluster:
+        node.stop()
+    for node in upgrade.cluster:
+        node.start(CURRENT)
+    upgrade.cluster.ready(TIMEOUT_SECONDS)
+    upgrade.verify_progress()
+    assert_has_active_and_queued_runs(upgrade)
+    assert {upgrade.event_level(node) for node in upgrade.cluster} == {EVENT_LEVEL}
+    upgrade.verify_history()
+    stop_and_audit(upgrade)
+
+
+@pytest.mark.parametrize("release", [RELEASED_CODE[-2]], ids=str)
+def test_older_peer_is_refused_and_a_rolling_upgrade_from_it_loses_nothing(upgrade, release):
+    a, b, c = upgrade.cluster
+    a.stop()
+    a.start(CURRENT)
+    refusal = f"runs {release.version}, which is too old for a rolling upgrade", "stop all nodes"
+    a.expect_log(*refusal)
+    acknowledged = len(upgrade.load.acknowledged)
+    upgrade.cluster.until(lambda: len(upgrade.load.acknowledged) > acknowledged + 4, "the old nodes to go on")
+    assert not a.is_ready
+
+    # The new nodes then have the majority, and the last old one is left out.
+    b.stop()
+    b.start(CURRENT)
+    upgrade.cluster.until(lambda: a.is_ready and b.is_ready and not c.is_ready, "the new nodes to take over")
+    upgrade.restart(c, CURRENT)
+    stop_and_audit(upgrade)
+
+
 @pytest.mark.release_check
-@pytest.mark.parametrize("release", [FIRST_CODE], ids=str)
+@pytest.mark.parametrize("release", [LAST_CODE], ids=str)
 def test_ungated_field_stops_the_upgraded_node(upgrade, release, old, tmp_path):
     ungated = copy_with_priority_field(tmp_path / "source", gated=False)
 
@@ -168,13 +214,13 @@ def test_ungated_field_stops_the_upgraded_node(upgrade, release, old, tmp_path):
 
 
 @pytest.mark.release_check
-@pytest.mark.parametrize("release", [FIRST_CODE], ids=str)
+@pytest.mark.parametrize("release", [LAST_CODE], ids=str)
 def test_gated_field_passes_the_mixed_phase(upgrade, release, old, tmp_path):
     run_mixed_phase(upgrade, release, old, copy_with_priority_field(tmp_path / "source", gated=True))
     stop_and_audit(upgrade)
 
 
-@pytest.mark.parametrize("release", TIERED_CODE, ids=str)
+@pytest.mark.parametrize("release", [*OLDER_CODE, LAST_CODE], ids=str)
 def test_released_runner_gives_every_try_the_first_id(release, old, tmp_path):
     seen = tmp_path / "seen"
     command = ["sh", "-c", 'echo "${SLIMFAAS_JOB_FIRST_ID-absent}" >> "$0"; false', str(seen)]
@@ -184,5 +230,4 @@ def test_released_runner_gives_every_try_the_first_id(release, old, tmp_path):
         [node] = cluster.start().ready(TIMEOUT_SECONDS)
         first = node.trigger("pay")
         node.until(lambda: node.get(f"/runs/{first}/status")["HasEnded"], "the last try")
-    expected = "absent" if release is FIRST_CODE else first  # that runner sets no context variable
-    assert seen.read_text().split() == [expected] * 2
+    assert seen.read_text().split() == [first] * 2

@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.support.builds import SIXTH_CODE, extract_release
+from tests.support.builds import LAST_CODE, extract_release
 from tests.support.clusters import Cluster
 from tests.support.nodes import configuration
 
@@ -20,7 +20,7 @@ def test_wait_outlasts_a_requeue_and_the_released_leader(tmp_path, held):
     settings = {"SlimFaas__JobsConfiguration": configuration({"convert": job})}
     with ThreadPoolExecutor(1) as pool, Cluster(tmp_path, settings) as cluster:
         leader, _, follower = cluster
-        leader.build = extract_release(tmp_path / "released", release=SIXTH_CODE)
+        leader.build = extract_release(tmp_path / "released", release=LAST_CODE)
         cluster.start().ready().lead_with(leader)
         original = cluster.trigger("convert", via=follower, Parameters={"CUSTOMER": "acme"})
 
@@ -28,13 +28,11 @@ def test_wait_outlasts_a_requeue_and_the_released_leader(tmp_path, held):
             return cluster.request("GET", f"/runs/{run}/status{query}", via=follower).body
 
         cluster.until(lambda: status(original, "?progress=true")["Percent"] == 40, "the progress is shown")
-        # The released leader sends the number of runs ahead only as text.
         queued = [cluster.trigger("convert", via=follower) for _ in range(3)]
         assert [status(run, "?progress=true")["RunsAhead"] for run in queued] == [0, 1, 2]
         cluster.request("POST", f"/runs/cancel?id={'&id='.join(queued)}", via=follower)
         held.release(original)
         cluster.until(lambda: status(original)["HasEnded"], "the original has ended")
-        # The follower marks the values that a retry must keep hidden, which the released leader cannot decode.
         key = {"Idempotency-Key": "once"}
         first = cluster.request("POST", f"/runs/{original}/retry", via=follower, headers=key).body["Id"]
 

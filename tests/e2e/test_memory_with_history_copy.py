@@ -19,6 +19,9 @@ from tests.timing import HANG_SECONDS
 RUNS = 100_000
 SECONDS = 15 * HANG_SECONDS
 
+NO_SNAPSHOT = {"SlimData__SnapshotIntervalEntries": 10**9, "SlimData__SnapshotIntervalBytes": 10**12}
+"""The migration waits for a snapshot."""
+
 pytestmark = pytest.mark.real_start
 
 
@@ -47,7 +50,7 @@ def test_migration_and_copy_fit_the_pod(tmp_path, record_property):
     with Cluster(tmp_path, settings, names=(NODE, "new"), cgroup=partial(memory_group, POD_MIB)) as cluster:
         old, new = cluster
         cluster.runner.start().ready()
-        old.start(SlimData__Peers=None, SlimData__HoldEventLevel="true").ready()
+        old.start(SlimData__Peers=None, **NO_SNAPSHOT).ready()
         old.until(lambda: conditions(old) == ["Complete"], "the history is built", SECONDS, pause=0.5)
         assert store_version(old) == FIRST_VERSION
         old.kill()

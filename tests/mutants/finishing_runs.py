@@ -36,8 +36,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "result-waits-for-the-end-of-its-run",
         "core/decide/runs/results.py",
-        "(has_exited and state.level >= EARLY_RESULTS_LEVEL)",
-        "False",
+        "(end or has_exited)",
+        "end",
         (f"{MACHINE}::test_result_outlasts_a_restart_and_its_pod",),
     ),
     Mutant(

@@ -56,7 +56,6 @@ FIRST_TROUBLED_SEED = 20
 FIRST_CATCH_UP_SEED = 1_000_000
 """The same holds for the seeds before this one."""
 
-CATCH_UP_LEVEL = 10
 WINDOWS_SECONDS = (None, 45, 150, 3600, 3600, 3600)
 SKIPS_TO_OPS = (Subscription("ops", (NotifyOutcome.SCHEDULE_SKIPPED,)),)
 
@@ -232,7 +231,7 @@ class Customers:
         """Choose the key for the next deployments, and look at the faults meanwhile."""
         random = self._catch_up
         while self._simulation.faults_active:
-            if self._world.consistency.state.level >= CATCH_UP_LEVEL and (not self.keys or random.random() < 0.05):
+            if not self.keys or random.random() < 0.05:
                 self.keys = {"catch_up_seconds": random.choice(WINDOWS_SECONDS)}
             yield from self._look()
             yield random.randint(1, 10) * SECOND

@@ -22,7 +22,7 @@ from slimjobs.core.node.notifications.messages import render
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import NotifyOutcome
-from slimjobs.eventlog.events.faults import FAULTS_LEVEL, FaultMessageQueued
+from slimjobs.eventlog.events.faults import FaultMessageQueued
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
@@ -36,8 +36,6 @@ if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation
 
 SHARE: Final = 0.3
-OLDER_SHARE: Final = 0.2
-"""Of those seeds, so many start at an event level without these messages. The fault `upgrade` may raise it."""
 
 AGREEMENT_SECONDS: Final = 300
 """A new leader's minute, a minute's absence, the minute between messages, and a receiver's back-off."""
@@ -79,11 +77,8 @@ class FaultAlerts:
             return
         simulation.receivers.on_fault_message = self._receive
         loaded = WebhooksLoaded(frozenset(WEBHOOKS), faults=dict(zip(names, (0, 5), strict=False)))
-        is_older = rng.random() < OLDER_SHARE
         for host in self._world.hosts.values():
             host.start_inputs["webhooks"] = loaded
-            if is_older:
-                host.settings = msgspec.structs.replace(host.settings, event_level=FAULTS_LEVEL - 1)
 
     # Problems of single nodes -----------------------------------------------------------------------------------------
 
@@ -162,10 +157,6 @@ class FaultAlerts:
     def wait_for_agreement(self) -> None:
         """Wait until each receiver has open what the nodes list. Call it when the cluster has settled."""
         world = self._world
-        if world.consistency.state.level < FAULTS_LEVEL:
-            world.consistency.checked.count(Invariant.FAULT_MESSAGES)
-            assert not self._received, "a message is sent below its event level"
-            return
         for _ in range(AGREEMENT_SECONDS // 10):
             listed = [each for node in world.hosts for each in listed_faults(world, node)]
             if not (differences := [each for name in self.receivers for each in self._differences(name, listed)]):

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from slimjobs.core.decide.runs.gates import GATES_LEVEL
 from slimjobs.core.machine.cluster.messages import ForwardedResponse
 from slimjobs.core.machine.inputs import HandOver, ProblemsReported
 from slimjobs.core.ports import Outcome, Phase, Rejected, Unavailable
@@ -438,9 +437,8 @@ def gate_pods(simulation: Simulation, random: Random) -> None:
 
 def duplicate_pods(simulation: Simulation) -> None:
     """The Job controller gets no response to some of its creations, and repeats them."""
-    if simulation.world.consistency.state.level >= GATES_LEVEL:
-        simulation.server.duplicates = simulation.random.choice([0.0, 0.3, 0.7])
-        simulation.world.record_line("pods are created twice:", simulation.server.duplicates)
+    simulation.server.duplicates = simulation.random.choice([0.0, 0.3, 0.7])
+    simulation.world.record_line("pods are created twice:", simulation.server.duplicates)
 
 
 def evict_pods(simulation: Simulation) -> None:

@@ -12,7 +12,6 @@ from slimjobs.projections.views import RunStatus
 from tests.simulation.checkers.invariants import Invariant
 
 STOPPED_SHARE = 0.15
-STAYS_RUNNING_LEVEL = 8
 NOT_OUR_STOPS = (runs.INTERRUPTED, "JobVanished", "ClusterRecovered")
 """The reasons for which a run can still fail after its job has exited with 0."""
 
@@ -59,8 +58,7 @@ class LateStops:
                     self._stopped.add(run)
                 case runs.AttemptEnded(run, exit_code=0, reason="Completed", warning="") if run not in self._stopped:
                     self._exited.add(run)
-                    if state.level >= STAYS_RUNNING_LEVEL:
-                        self._must_be_running.add(run)
+                    self._must_be_running.add(run)
                 case runs.RunSucceeded(run) | runs.RunFailed(run) | runs.RunDeleted(run) if run in self._exited:
                     self._exited.remove(run)
                     self._check_end(event)

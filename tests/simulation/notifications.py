@@ -13,7 +13,6 @@ from slimjobs.core.machine.leader.notifier import NOTIFICATION_BYTES
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import JOB_OUTCOMES, NotifyOutcome, Subscription
-from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.notifications import GiveUpReason, JobOverdue, NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunEnqueued, RunFailed, RunSucceeded
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp, ScheduleSkipped, SkipReason
@@ -65,13 +64,8 @@ class Receivers:
         world.on_delivery = self._on_request
 
     def subscribe(self):
-        """Give the jobs their `Notify`, with the outcomes that the event level of the nodes allows."""
+        """Give the jobs their `Notify`."""
         world = self._world
-        level = min(host.settings.event_level for host in world.hosts.values())
-        self.notify = tuple(
-            msgspec.structs.replace(each, on=tuple(outcome for outcome in each.on if not blocking(outcome, level)))
-            for each in self.notify
-        )
         for name in sorted(world.definitions.keys() - {"default"}):
             world.definitions[name] = msgspec.structs.replace(
                 world.definitions[name], notify=self.notify, expect_success_seconds=self.draw_expected_seconds()
@@ -147,8 +141,7 @@ class Receivers:
         elif event.requeued_as is None:
             self._failed(event.run)
         else:
-            is_recorded = self._world.consistency.state.level >= 7
-            self._first_tries[event.requeued_as] = self._first_tries[event.run] if is_recorded else None
+            self._first_tries[event.requeued_as] = self._first_tries[event.run]
 
     def _succeeded(self, run, at):
         name, _ = self._accepted[run]

@@ -9,7 +9,6 @@ import msgspec
 
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.deploy.simulation.timeline import MILLISECOND
-from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from tests.simulation.engine.cluster_world import EPOCH_MS, ClusterWorld
 
 PRIORITIES: Final = (None, None, -9, -1, 0, 1, 9)
@@ -25,7 +24,7 @@ class RunOrdering:
 
     def applied_to(self, trigger: Trigger) -> Trigger:
         """The trigger, possibly with other overrides."""
-        if self._random.random() >= self._share or self._world.consistency.state.level == FIRST_LEVEL:
+        if self._random.random() >= self._share:
             return trigger
         return msgspec.structs.replace(trigger, runs=tuple(map(self._draw, trigger.runs)))
 

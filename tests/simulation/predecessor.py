@@ -70,6 +70,6 @@ def unsettled_foreign_jobs(simulation: Simulation) -> list[str]:
         own = [job for job in jobs if job.cluster == cluster]
         expected.add((cluster, cluster == "predecessor", len(own), sum(map(is_active, own))))
     reported = {(row.cluster, row.predecessor, row.jobs, row.running) for row in state.foreign_clusters}
-    if state.level > 1 and reported != expected:
+    if reported != expected:
         pending.append(f"{sorted(reported)} are reported instead of {sorted(expected)}")
     return pending

@@ -1,12 +1,11 @@
 """Checks by the committed log that a refused time is notified when it is given up, and only then."""
 
 from slimjobs.eventlog.events import schedules
-from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, LevelRaised
+from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunEnqueued, RunSucceeded
 from slimjobs.projections.schedules.inputs import input_matcher, is_by_hand
 from tests.simulation.checkers.invariants import Invariant
-
-DEFERRING_LEVEL = 10
 
 
 class RefusalChecker:
@@ -19,7 +18,6 @@ class RefusalChecker:
         self._judged_elsewhere = judged_elsewhere
         self._checked = checked
         self._has_subscriber = has_subscriber
-        self._level = 1
         self._definitions = {}
         self._added = {}
         self._unscheduled = {}
@@ -31,7 +29,7 @@ class RefusalChecker:
         """Whether the notification of this skip waits."""
         is_external = self._added[skip.schedule].author is schedules.Author.EXTERNAL
         is_made_up = skip.reason is schedules.SkipReason.REFUSED and not is_external and not skip.instants
-        return is_made_up and self._level >= DEFERRING_LEVEL and self._has_subscriber(skip.job)
+        return is_made_up and self._has_subscriber(skip.job)
 
     def read(self, record):
         ended = {}  # the times whose waiting this record ends, by schedule
@@ -50,8 +48,6 @@ class RefusalChecker:
 
     def _read_event(self, event, ended):
         match event:
-            case LevelRaised(level):
-                self._level = level
             case DefinitionDeclared(number):
                 self._definitions[number] = event.definition
             case schedules.ScheduleAdded():
@@ -104,7 +100,7 @@ class RefusalChecker:
         return False
 
     def _has_input_of(self, added, enqueued):
-        has_input = input_matcher(enqueued, self._definitions[enqueued.definition], self._level)
+        has_input = input_matcher(enqueued, self._definitions[enqueued.definition], EVENT_LEVEL)
         return enqueued.job == added.job and has_input(added.plan.overrides)
 
     def _expired(self, at):

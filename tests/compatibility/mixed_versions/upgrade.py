@@ -94,7 +94,7 @@ class Upgrade:
         return status
 
     def event_level(self, node):
-        """The event level of the cluster, according to a node that is newer than release 0.1.0."""
+        """The event level of the cluster, according to this node."""
         return self._succeed(node, "GET", "/cluster").json()["EventLevel"]
 
     def collect_events(self):

@@ -209,7 +209,6 @@ def webhooks():
     log, receiver = log_with(), Definition(command=("send",))
     log.configure({"a": replace(JOB, notify=notify), "send": receiver, "page": receiver})
     log.append((QueuePaused("page"),))
-    log.state.level = 5
     idle = {"pending": {}, "error": "", "given_up": 0, "failing_since": 0, "oldest_since": 0, "last_given_up": log.now}
     for name, fields in ("down", {"error": "HTTP 500"}), ("slow", {"pending": {b"": b""}}), ("lossy", {"given_up": 1}):
         log.state.notifications.queues[name] = SimpleNamespace(**idle | fields)
@@ -217,7 +216,7 @@ def webhooks():
     problems = trio.run(WebhookSender(None, None, int).reload, read.configuration.webhooks)
     problems += check_secrets(dict.fromkeys(NAMES, definitions.Hook(definitions.HookSignature.STANDARD, "/missing")))[1]
     jobs = {"public": "send", "paused": "page", "unusable": "missing"}
-    yield found_in(log, inputs.WebhooksLoaded(frozenset(jobs), problems, jobs=jobs, faults={"early": 0}))
+    yield found_in(log, inputs.WebhooksLoaded(frozenset(jobs), problems, jobs=jobs))
 
 
 def archives():

@@ -126,8 +126,8 @@ def test_resumed_cron_job_loses_only_adopted_schedules(cluster: Cluster, before,
 def test_error_precedes_warnings(cluster: Cluster) -> None:
     warnings = tuple(map(str, range(MAX_PROBLEMS)))
     chained = msgspec.structs.replace(ONE, on_success=("absent",))
-    cluster.find(FoundDefinition("a_b", ONE, problems=warnings))
-    assert "level 2" in cluster.log.state.refused["a_b"][0]
+    cluster.find(FoundDefinition("cron", chained, problems=warnings))
+    assert "level 2" in cluster.log.state.refused["cron"][0]
     cluster.log.append((LevelRaised(2),))
     cluster.find(FoundDefinition("cron", chained, problems=warnings))
     assert "absent" in cluster.log.state.refused["cron"][0]
@@ -138,17 +138,6 @@ def test_undeclared_cron_job_is_removed_and_reported(cluster: Cluster) -> None:
     cluster.find(FoundDefinition("cron", None, problems=("misspelled",), is_declared=False))
     assert (cluster.in_force("cron"), cluster.log.state.schedules.by_id) == (None, {})
     assert cluster.log.state.refused == {"cron": ("misspelled",)}
-
-
-def test_job_metadata_waits_for_level_2(cluster: Cluster) -> None:
-    labelled = msgspec.structs.replace(ONE, job_metadata=b'{"labels":{"a":"b"}}')
-    cluster.find(valid("cron", labelled), valid("a_b"))
-    assert (cluster.in_force("cron"), cluster.in_force("a_b")) == ((Source.ANNOTATION, ONE), None)
-    assert all("level 2" in problem for name in ("cron", "a_b") for problem in cluster.log.state.refused[name])
-    cluster.log.append((LevelRaised(2),))
-    cluster.find(valid("cron", labelled), valid("a_b"))
-    assert (cluster.in_force("cron")[1], cluster.in_force("a_b")[1]) == (labelled, ONE)
-    assert cluster.log.state.refused == {}
 
 
 def test_reported_problems_are_bounded(cluster: Cluster) -> None:

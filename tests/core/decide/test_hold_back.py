@@ -7,6 +7,7 @@ from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset, ClusterFounded, DefinitionDeclared, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import GroupEnqueued, RunAdmitted, RunBound, RunEnqueued, RunSucceeded
@@ -26,9 +27,9 @@ def write(state, at, *events):
     return state
 
 
-def cluster(*events, level=3):
+def cluster(*events):
     declared = (DefinitionDeclared(n, job, Source.CONFIGURATION, Definition()) for n, job in enumerate(JOBS, 1))
-    return write(State(), NOON, ClusterFounded("old"), LevelRaised(level), *declared, *events)
+    return write(State(), NOON, ClusterFounded("old"), LevelRaised(EVENT_LEVEL), *declared, *events)
 
 
 def enqueued(job, **overrides):
@@ -44,7 +45,7 @@ def recover_at(state, at):
 def test_queues_with_runs_are_paused_until_further_notice():
     runs = enqueued("queued"), enqueued("delayed", not_before=NOON + HOUR), enqueued("held"), enqueued("held-briefly")
     state = cluster(*runs, QueuePaused("held", None, "why"), QueuePaused("held-briefly", NOON + HOUR))
-    assert recover_at(state, NOON + 1)[-1] == schedules.BackupRestored("old", 1, 0)
+    assert recover_at(state, NOON + 1)[-1] == schedules.BackupRestored("old", 1, 0, is_full=True)
     assert {job: (each.until, each.note) for job, each in state.restrictions.pauses.items()} == {
         **dict.fromkeys(("queued", "delayed", "held-briefly"), (None, PAUSE_NOTE)),
         "held": (None, "why"),
@@ -66,13 +67,6 @@ def test_follow_up_that_a_group_could_start_without_a_resumption_is_paused(steps
     assert set(state.restrictions.pauses) == paused
 
 
-def test_first_event_level_rises_only_for_a_pause():
-    idle, busy = cluster(level=1), cluster(enqueued("queued"), level=1)
-    recover_at(idle, NOON)
-    recover_at(busy, NOON)
-    assert (idle.level, busy.level, busy.queues["queued"].is_paused) == (1, 2, True)
-
-
 @pytest.mark.parametrize("source", [Source.API, Source.CONFIGURATION])
 def test_instants_up_to_the_recovery_are_skipped(source):
     state = cluster(schedules.ScheduleAdded(ID, "idle", source, HOURLY, NOON + HOUR))
@@ -84,7 +78,7 @@ def test_instants_up_to_the_recovery_are_skipped(source):
 @pytest.mark.parametrize(("events", "at"), [((), NOON + HOUR - 1), ((schedules.SchedulePaused(ID),), NOON + 3 * HOUR)])
 def test_schedule_that_is_not_due_is_unchanged(events, at):
     state = cluster(schedules.ScheduleAdded(ID, "idle", Source.API, HOURLY, NOON + HOUR), *events)
-    assert recover_at(state, at) == (schedules.BackupRestored("old", 1, 1),)
+    assert recover_at(state, at) == (schedules.BackupRestored("old", 1, 1, is_full=True),)
 
 
 def test_only_real_instants_are_skipped_after_a_clock_reset():

@@ -8,7 +8,6 @@ import pytest
 from slimjobs.core.decide.commands import RemoveMember, RunRequest, TransferLeadership, Transferred, Trigger
 from slimjobs.core.machine.cluster.messages import ForwardedRequest, validate_message
 from slimjobs.core.machine.inputs import CommandRequest, DiscoveryObserved, Token
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, LeaderTransferRequested, MemberDropped
@@ -66,9 +65,8 @@ def test_discovered_definitions_name_their_cron_job():
     assert [actor for _, _, actor in declared] == [Actor(ActorKind.CRON_JOB, name=name) for name in ("first", "second")]
 
 
-@pytest.mark.parametrize("level", [1, 2])
-def test_forwarded_cluster_commands_record_their_actor(level):
-    world = three_nodes(MachineSettings(event_level=level))
+def test_forwarded_cluster_commands_record_their_actor():
+    world = three_nodes()
     leader = next(name for name, host in world.hosts.items() if host.machine.is_leader)
     successor, other = (name for name in world.hosts if name != leader)
     token = world.call(other, TransferLeadership(successor))
@@ -78,13 +76,9 @@ def test_forwarded_cluster_commands_record_their_actor(level):
     world.run_until(lambda: token in world.clients.responses)
     transfers = attributed(world.consistency.entries, LeaderTransferRequested)
     [(_, _, remover)] = attributed(world.consistency.entries, MemberDropped)
-    if level == 1:
-        assert (transfers, remover) == ([], None)
-        assert not any(message.actor for message in world.messages if type(message) is ForwardedRequest)
-    else:
-        [(_, event, actor)] = transfers
-        assert event == LeaderTransferRequested(leader, successor)
-        assert int(remover.request_id) == int(actor.request_id) + 1
+    [(_, event, actor)] = transfers
+    assert event == LeaderTransferRequested(leader, successor)
+    assert int(remover.request_id) == int(actor.request_id) + 1
 
 
 @pytest.mark.parametrize("fields", [{"user": "x" * 257}, {"pod": "a\nb"}, {"schedule": b"short"}])

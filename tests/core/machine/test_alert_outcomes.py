@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.definitions import Overrides, Requeue
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
 from slimjobs.projections.notifications.undone import MAX_PER_FAULT, MAX_ROWS
@@ -132,14 +131,6 @@ def test_success_under_another_undeclared_name_resolves_nothing():
     run = scene.fail_once("first")
     scene.succeed_once("second")
     assert ends(scene) == closed("another run has succeeded", retry(run, job="first"))
-
-
-def test_older_event_level_calls_no_end_resolved():
-    scene = AlertScene(event_level=6)
-    scene.fail_once("dump", "a")
-    scene.succeed_once("dump", "b")
-    _, ended = scene.wait(5 * MINUTE)
-    assert (ended.message.subject, "Outcome" in ended.data["Ended"][0]) == ("Ended: dump failed", False)
 
 
 # Schedules ----------------------------------------------------------------------------------------------------------
@@ -361,22 +352,18 @@ def test_undeclared_name_is_not_called_removed():
     assert ends(scene) == closed("its run has ended without success", retry(run, job="any"))
 
 
-@pytest.mark.parametrize(
-    ("seconds", "kind", "level"), [(30, "WorkLate", EVENT_LEVEL), (30, "WorkLate", 7), (HOUR, "RunFailed", 7)]
-)
-def test_cancel_and_retry_of_a_hung_try_resolves_the_earlier_try(seconds, kind, level):
-    scene = AlertScene([MONTHLY], {"dump": replace(JOB, requeue=Requeue(1, 600))}, event_level=level)
+def test_cancel_and_retry_of_a_hung_try_resolves_the_earlier_try():
+    scene = AlertScene([MONTHLY], {"dump": replace(JOB, requeue=Requeue(1, 600))})
     scene.succeed_once()
     scene.wait(HOUR)
     scene.fail()
     scene.wait(DAY + 2 * HOUR)
     [hung] = scene.active()
     scene.send(commands.CancelRun(hung, True))
-    meanwhile = scene.wait(seconds)
-    assert (bool(meanwhile), any(retry(hung) in each.message.text for each in meanwhile)) == (seconds > MINUTE,) * 2
+    assert scene.wait(30) == []
     scene.succeed(scene.trigger(retry_of=hung, scheduled_at=AT))
     [ended] = scene.wait(5 * MINUTE)
-    assert [(each["Kind"], each["Outcome"]) for each in ended.data["Ended"]] == [(kind, "Resolved")]
+    assert [(each["Kind"], each["Outcome"]) for each in ended.data["Ended"]] == [("WorkLate", "Resolved")]
 
 
 def test_cancellation_of_a_hung_try_closes_late_work_and_begins_no_other_fault():

@@ -17,7 +17,8 @@ from slimjobs.eventlog.events.definitions import Definition, Hook, Overrides, So
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
-from tests.core.machine.support.cluster_steps import NAMES, followers, leader_of, led_by, three_nodes
+from tests.compatibility import frozen_logs
+from tests.core.machine.support.cluster_steps import NAMES, followers, led_by, three_nodes
 from tests.simulation.engine.world import World
 
 JOB = Definition(command=("run",), visibility=Visibility.PRIVATE)
@@ -136,18 +137,17 @@ def test_run_by_hand_is_compared_by_the_arguments_that_it_gets(of_job, of_schedu
     assert listed(world) == expected
 
 
-@pytest.mark.parametrize(("level", "expected"), [(5, [SKIP_FAULT]), (4, [])])
 @pytest.mark.parametrize("change", [{"starting_deadline_seconds": 900}, {"overrides": Overrides(args=("new",))}])
-def test_edit_that_keeps_the_times_keeps_the_fault(change, level, expected):
+def test_edit_that_keeps_the_times_keeps_the_fault(change):
     def declare(plan):
         definitions = {"dump": commands.DeclaredDefinition(JOB, Source.CONFIGURATION)}
         world.request(commands.Configure(definitions, {"dump": (plan,)}))
 
-    world = started(event_level=level)
+    world = started()
     declare(HOURLY)
     wait(world, 3400)
     declare(replace(HOURLY, **change))
-    assert listed(world) == expected
+    assert listed(world) == [SKIP_FAULT]
     for entry in entries(world):
         edited = parse_run_id(entry.subject)
         made_up = respond(world, commands.RunSchedule("dump", edited, RUN, internal=True, instant=entry.at))
@@ -179,10 +179,9 @@ def test_skip_by_a_restore_is_a_notice():
 
 
 def test_skip_before_the_upgrade_is_a_notice():
-    world = scheduled(event_level=4)
+    world = started()
+    world.disk = frozen_logs.disk_of("4-skipped-time")
     outage(world, 3400)
-    world.settings = MachineSettings()
-    outage(world, 0)
     assert listed(world) == [SKIP_NOTICE]
     respond(world, trigger(args=("full",)))
     assert listed(world) == []
@@ -312,9 +311,3 @@ def test_fault_of_a_follower_outlasts_the_leader_and_ends_with_its_node():
     assert listed(world, other, EXTERNAL) == []
     world.crash(reporter)
     assert on_every_node(world) == []
-
-
-def test_list_is_served_below_its_event_level():
-    world = three_nodes(MachineSettings(event_level=4))
-    world.request(leader_of(world).name, commands.AddSchedule(SCHEDULE, "fib", HOURLY, internal=True, paused=True))
-    assert on_every_node(world) == [("SchedulePaused", "Notice", "fib")]

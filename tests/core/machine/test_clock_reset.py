@@ -5,7 +5,6 @@ import pytest
 
 from slimjobs.core.audit.schedules import InstantOutcome, ScheduleAudit
 from slimjobs.core.decide import commands
-from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.decide.schedules.management import decide_declared
 from slimjobs.core.machine.inputs import CommandRequest, Now, Tick, Token
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
@@ -19,7 +18,7 @@ from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.tables import Schedules
 from tests.core.decide.support.schedule_clock import NOON, WITH_ARGUMENTS, Clock
 from tests.core.machine.support.backup_steps import is_ready, new_world, problems
-from tests.core.machine.support.cluster_steps import NAMES, all_ready, followers, leader_of, three_nodes, upgraded
+from tests.core.machine.support.cluster_steps import NAMES, all_ready, leader_of, three_nodes
 from tests.core.machine.support.requests import records_of
 from tests.projections.support.random_logs import reset
 from tests.simulation.checkers.invariants import CheckCounter
@@ -228,16 +227,6 @@ def test_leader_with_slow_clock_does_not_reset():
     leader = leader_of(world)
     leader.clock.skew_ms -= DAY
     assert not world.request(leader.name, commands.ResetClock()).changed
-
-
-def test_reset_is_refused_at_level_1():
-    world = upgraded(hold_event_level=True)
-    put_log_ahead(world)
-    for host in (leader_of(world), followers(world)[0]):
-        refused = world.request(host.name, commands.ResetClock())
-        assert isinstance(refused, NotPossible)
-        assert refused.detail.startswith("Event level 2 is required for resetting the clock")
-    assert not events(world.consistency.entries, ClockReset)
 
 
 def test_reset_frees_schedules_of_future_backup():

@@ -30,7 +30,6 @@ from tests.core.machine.support.cluster_steps import (
     DEFINITIONS,
     FREQUENT_SNAPSHOTS,
     NAMES,
-    OLDER,
     all_ready,
     assert_converged,
     followers,
@@ -47,9 +46,10 @@ from tests.core.machine.support.cluster_steps import (
 )
 from tests.core.machine.support.requests import BIG, delete, show, trigger
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
+from tests.support.next_level import NEXT_LEVEL, PRESENT_LEVEL
 
 LATER = ("node-3", "node-4")
-NEWER = MachineSettings(event_level=2)
+NEWER = MachineSettings(event_level=NEXT_LEVEL)
 
 
 # Forming a cluster --------------------------------------------------------------------------------------------------
@@ -826,24 +826,24 @@ def test_diverged_snapshot_stops_every_start() -> None:
 
 
 def test_level_rises_only_when_all_voters_support_it() -> None:
-    world = three_nodes(OLDER)
+    world = three_nodes()
     for name in NAMES:
-        assert world.consistency.state.level == 1
+        assert world.consistency.state.level == PRESENT_LEVEL
         world.crash(name)
         host = world.hosts[name]
-        host.settings = msgspec.structs.replace(host.settings, event_level=2)
+        host.settings = msgspec.structs.replace(host.settings, event_level=NEXT_LEVEL)
         world.boot(name)
         world.run_until(lambda: all_ready(world))
         world.run_for(3)
-    assert world.consistency.state.level == 2
+    assert world.consistency.state.level == NEXT_LEVEL
 
 
 def test_level_waits_for_wiped_node() -> None:
-    world = three_nodes(OLDER)
+    world = three_nodes()
     old, *others = sorted(world.hosts.values(), key=lambda host: host is world.leader)
     for host in others:
         world.crash(host.name)
-        host.settings = msgspec.structs.replace(host.settings, event_level=2)
+        host.settings = msgspec.structs.replace(host.settings, event_level=NEXT_LEVEL)
         world.boot(host.name)
         world.run_until(lambda: all_ready(world))
         world.run_for(3)
@@ -852,22 +852,22 @@ def test_level_waits_for_wiped_node() -> None:
     world.boot(old.name)
     world.run_until(lambda: all_ready(world))
     world.run_for(3)
-    assert world.consistency.state.level == 1
+    assert world.consistency.state.level == PRESENT_LEVEL
     assert old.stopped is None
     world.crash(old.name)
-    old.settings = msgspec.structs.replace(old.settings, event_level=2)
+    old.settings = msgspec.structs.replace(old.settings, event_level=NEXT_LEVEL)
     world.boot(old.name)
-    world.run_until(lambda: world.consistency.state.level == 2)
+    world.run_until(lambda: world.consistency.state.level == NEXT_LEVEL)
 
 
 def test_node_too_old_for_level_stops() -> None:
     world = three_nodes(NEWER)
-    world.run_until(lambda: world.consistency.state.level == 2)
+    world.run_until(lambda: world.consistency.state.level == NEXT_LEVEL)
     old = followers(world)[0]
     world.may_stop = True
     world.run_until(lambda: is_caught_up(world))
     world.crash(old.name)
-    old.settings = msgspec.structs.replace(old.settings, event_level=1)
+    old.settings = msgspec.structs.replace(old.settings, event_level=PRESENT_LEVEL)
     world.boot(old.name)
     world.run_until(lambda: old.stopped is not None)
     assert old.stopped is not None

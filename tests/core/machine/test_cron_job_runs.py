@@ -61,18 +61,8 @@ def test_only_basic_names_fall_back():
         assert isinstance(world.request(commands.AddSchedule(ID, name, Plan("@daily", "UTC"), internal=True)), Invalid)
 
 
-def test_new_names_need_level_2():
-    world = new_world(event_level=1)
-    refusal = world.request(commands.Configure({"a_b": commands.DeclaredDefinition(PUBLIC, Source.CONFIGURATION)}))
-    assert isinstance(refusal, NotPossible)
-    assert "Event level 2 is required for the job name 'a_b'" in refusal.detail
-    assert isinstance(trigger(world, "a_b"), Invalid)
-
-
-def test_backup_with_a_new_name_needs_level_2():
+def test_backup_restores_a_name_that_needs_its_own_definition():
     head = head_of(Backup("old", 1, 1, (BackupSchedule(ID, "a_b", Plan("@daily", "UTC", VARIABLE), FIRST),)))
-    assert head.format == 2
-    assert isinstance(new_world(event_level=1).request(commands.RestoreBackup(read(head))), NotPossible)
     world = new_world(names=("a_b",))
     world.request(commands.RestoreBackup(read(head)))
     world.request(commands.RunSchedule("a_b", ID, run_of(1), internal=True))
@@ -99,13 +89,13 @@ def test_refused_cron_job_does_not_run_default():
         ({"spec": {"successfulJobsHistoryLimit": 0, "failedJobsHistoryLimit": 5}}, 1, 0),
         ({"spec": {"schedule": "0 0 31 2 *"}, "annotations": ADOPT}, 1, 0),
         ({"job": {"podReplacementPolicy": "TerminatingOrFailed"}}, 1, 0),
-        ({"job_metadata": {"labels": {"team": "a"}}}, 1, 0),
+        ({"job_metadata": {"labels": {"team": "a"}}}, 0, 0),
         ({"spec": TOKYO | {"failedJobsHistoryLimit": 5}}, 2, 1),
         ({"spec": {"suspend": False}}, 1, 1),
     ],
 )
 def test_harmless_fields_raise_no_alert(parts, listed, counted):
-    world = new_world(event_level=1)
+    world = new_world()
     found = found_definition(read_cron_job(cron_job(**parts)))
     world.turn(DiscoveryObserved(world.watch_number, DefinitionsFound((found,))))
     world.settle()

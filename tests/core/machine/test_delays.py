@@ -2,9 +2,7 @@
 
 import pytest
 
-from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.machine.cluster.messages import validate_request
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.views import RunStatus
@@ -56,15 +54,6 @@ def test_dependency_sleeps_until_the_run_is_due(world):
     wake_until_due(world)
     world.settle_node()
     assert len(world.scalings) == 1
-
-
-@pytest.mark.parametrize("overrides", [Overrides(priority=1), Overrides(not_before=1_700_000_000_000)])
-def test_level_1_refuses_priorities_and_delays(overrides):
-    world = World({"fib": definition(cap=1)}, MachineSettings(event_level=1))
-    world.settle()
-    refusal = world.request(trigger(1, overrides=overrides))
-    assert isinstance(refusal, NotPossible)
-    assert ("Priority" if overrides.priority else "NotBefore") in refusal.detail
 
 
 def test_forwarded_instant_must_fit_the_queue():

@@ -144,11 +144,3 @@ def test_only_the_latest_names_are_kept():
     names = [f"name-{number}" for number in range(NAMES_KEPT + 1)]
     scene, _ = with_failures(*names)
     assert [each.job for each in scene.state.work.of("default").failures_by_name] == names[1:]
-
-
-def test_level_9_keeps_nothing_new_and_lets_the_other_name_be_dismissed():
-    scene, _ = with_failures("thumbs", "index", event_level=9)
-    dismiss(scene, "index")
-    dismiss(scene, "thumbs")
-    assert scene.state.work.of("default").failures_by_name == ()
-    assert scene.state.work.of("default").dismissed_names is None

@@ -120,9 +120,3 @@ def test_callers_make_up_counts_also_in_a_schedule_that_catches_up():
     scene.wait(5 * MINUTE)
     scene.fail(make_up(scene, 0))
     assert ends_by_next_success(scene)["RunFailed"]["Outcome"] == "Closed"
-
-
-def test_level_9_keeps_its_rule():
-    scene, [run] = after_outage(1, event_level=9)
-    scene.fail(run)
-    assert ends_by_next_success(scene)["RunFailed"]["Outcome"] == "Resolved"

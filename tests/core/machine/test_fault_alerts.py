@@ -85,14 +85,6 @@ def test_try_that_is_requeued_neither_begins_nor_ends_a_fault():
     assert scene.wait(HOUR) == []
 
 
-def test_try_is_the_last_one_if_the_next_is_cancelled_at_an_older_event_level():
-    scene = AlertScene(jobs={"dump": REQUEUING}, event_level=7)
-    scene.fail_once()
-    scene.send(commands.CancelRun(next(iter(scene.state.queued)), True))
-    assert scene.faults() == [FAILED]
-    assert summaries(scene.wait(MINUTE)) == [{"Began": [FAILED]}]
-
-
 def test_names_under_default_are_one_fault():
     scene, received = AlertScene(jobs={"default": JOB}), []
     for number in range(5):

@@ -13,7 +13,6 @@ from slimjobs.core.machine.problems.kinds import ProblemKind
 from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.eventlog.events.definitions import Overrides, Requeue
-from slimjobs.eventlog.events.faults import FAULTS_LEVEL
 from slimjobs.eventlog.events.roles import Grant, Role
 from slimjobs.eventlog.events.schedules import Plan
 from tests.core.machine.support.cluster_steps import (
@@ -25,12 +24,11 @@ from tests.core.machine.support.cluster_steps import (
     is_caught_up,
     leader_of,
     led_by,
-    restart,
 )
 from tests.core.machine.support.requests import trigger
 from tests.simulation.engine.cluster_world import ClusterWorld
 from tests.simulation.engine.stored_world import StoredWorld
-from tests.simulation.fault_alerts import listed_faults, payload_of
+from tests.simulation.fault_alerts import payload_of
 from tests.simulation.fault_receiver import FaultReceiver
 
 pytestmark = pytest.mark.slow
@@ -300,19 +298,6 @@ def test_end_does_not_overtake_its_beginning_at_a_receiver_that_was_down():
     assert changes(scene.next_message(seconds=400)) == (["RunFailed"], [])
     assert changes(scene.next_message()) == ([], ["RunFailed"])
     scene.assert_quiet()
-
-
-def test_older_event_level_sends_nothing_and_lists_a_problem():
-    scene = Scene(event_level=FAULTS_LEVEL - 1)
-    world = scene.world
-    world.set_input("node-1", "configuration", INVALID)
-    for name in NAMES:
-        scene.assert_quiet(80)
-        assert sum("Webhook 'ops' gets no faults" in each.text for each in listed_faults(world, name)) == 1
-        restart(world, name, event_level=FAULTS_LEVEL)
-    [fault] = scene.next_message()["Began"]
-    assert fault["Nodes"] == ["node-1"]
-    assert not any("Webhook" in each.text for name in NAMES for each in listed_faults(world, name))
 
 
 # Outages --------------------------------------------------------------------------------------------------------------

@@ -5,21 +5,20 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import UnknownRun, WrongState
-from slimjobs.core.decide.runs.finishing import MAY_HAVE_FINISHED
+from slimjobs.core.decide.runs.finishing import MAY_HAVE_FINISHED, logged_finish
 from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.machine.journal import Journal
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import ObservedAttempt, ObservedResult, Phase
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events import runs, schedules
 from slimjobs.eventlog.events.definitions import Visibility
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.projections.runs.selection import Selection
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work.queries import owing_schedules
+from tests.compatibility import frozen_logs
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import ID
@@ -32,11 +31,10 @@ CANCEL = commands.CancelRun(RUN, internal=True)
 FIB = replace(definition(cap=1), on_success=("next",), on_failure=("mend",))
 DEFINITIONS = {"fib": FIB, "next": definition(cap=1), "mend": definition(cap=1)}
 PROMISED_SECONDS = 30
-each_level = pytest.mark.parametrize("level", [7, EVENT_LEVEL])
 
 
-def new_world(level=EVENT_LEVEL, **definitions):
-    world = World(DEFINITIONS | definitions, MachineSettings(event_level=level))
+def new_world(**definitions):
+    world = World(DEFINITIONS | definitions)
     world.settle()
     return world
 
@@ -65,15 +63,15 @@ def exit_with_0(world, reason="Completed", **fields):
     change(world, attempts=(ObservedAttempt(1, 1, world.now.wall_ms, 0, reason),), **fields)
 
 
-def running(level=EVENT_LEVEL, **definitions):
-    world = new_world(level, **definitions)
+def running(**definitions):
+    world = new_world(**definitions)
     world.request(trigger(1))
     start(world)
     return world
 
 
-def exited(level=EVENT_LEVEL, **fields):
-    world = running(level)
+def exited(**fields):
+    world = running()
     exit_with_0(world, **fields)
     return world
 
@@ -100,14 +98,16 @@ def warnings_of(world):
     return [each.warning for each in logged(world, runs.AttemptEnded) if each.warning]
 
 
-@pytest.mark.parametrize(("level", "status"), [(7, RunStatus.PENDING), (8, RunStatus.RUNNING)])
-def test_status_stays_running_from_level_8(level, status):
-    assert status_of(exited(level), 1) is status
+def test_status_stays_running():
+    assert status_of(exited(), 1) is RunStatus.RUNNING
 
 
-@each_level
-def test_cancellation_is_refused(level):
-    world = exited(level)
+def test_exit_that_level_7_has_recorded_counts_as_a_finish():
+    assert logged_finish(frozen_logs.state_of("7-finishing-run").active[RUN]).exit_code == 0
+
+
+def test_cancellation_is_refused():
+    world = exited()
     refusal = stop(world, CANCEL)
     assert isinstance(refusal, WrongState)
     assert "exited with 0" in refusal.detail
@@ -115,9 +115,8 @@ def test_cancellation_is_refused(level):
     assert not logged(world, runs.RunStopping)
 
 
-@each_level
-def test_new_leader_refuses_before_it_has_listed_the_objects(level):
-    world = exited(level)
+def test_new_leader_refuses_before_it_has_listed_the_objects():
+    world = exited()
     world.crash()
     assert isinstance(world.request(CANCEL), WrongState)
     assert ends(world) == ["Succeeded", "next"]
@@ -131,18 +130,16 @@ def test_run_can_still_fail():
     assert ends(world)[1:] == ["mend"]
 
 
-@each_level
-def test_bulk_cancellation_skips_it(level):
-    world = exited(level)
+def test_bulk_cancellation_skips_it():
+    world = exited()
     world.request(trigger(2))
     assert stop(world, commands.EndRuns((RUN, run_of(2)), delete=False, keep_slots=False)).count == 1
     assert (ends(world), ends(world, run_of(2))) == (["Succeeded", "next"], ["Cancelled"])
 
 
-@each_level
 @pytest.mark.parametrize("command", [delete(1), commands.EndRuns((RUN,), delete=True, keep_slots=False)], ids=type)
-def test_deletion_keeps_the_outcome(level, command):
-    world = exited(level)
+def test_deletion_keeps_the_outcome(command):
+    world = exited()
     assert isinstance(stop(world, command), commands.Deleted | commands.RunsEnded)
     assert ends(world) == ["Succeeded", "next"]
     assert logged(world, runs.RunDeleted) == [runs.RunDeleted(RUN)]
@@ -173,16 +170,6 @@ def test_result_outlasts_a_restart_and_its_pod():
     assert logged(world, runs.RunSucceeded)[0] == runs.RunSucceeded(RUN)
 
 
-def test_level_8_warns_of_a_lost_result():
-    world = running(8, fib=replace(FIB, keep_result=True))
-    exit_with_0(world, has_finished=True, result=ObservedResult(b"42"))
-    assert world.machine.state.active[RUN].has_result is None
-    without_pod(world)
-    assert ends(world) == ["Succeeded", "next"]
-    assert logged(world, runs.ResultKept) == []
-    assert "result" in logged(world, runs.RunSucceeded)[0].warning
-
-
 def test_deletion_waits_for_a_backlog_of_follow_ups(monkeypatch):
     world = exited()
     with monkeypatch.context() as patch:
@@ -200,19 +187,17 @@ def test_refused_deletion_does_not_end_the_run():
     assert status_of(world, 1) is RunStatus.RUNNING
 
 
-@each_level
 @pytest.mark.parametrize("is_restarted", [False, True])
-def test_deadline_changes_nothing(level, is_restarted):
-    world = exited(level)
+def test_deadline_changes_nothing(is_restarted):
+    world = exited()
     change(world, phase=Phase.FAILED, reason="DeadlineExceeded", attempts=(), is_seen=not is_restarted)
     if is_restarted:
         world.crash()
     assert ends(world) == ["Succeeded", "next"]
 
 
-@each_level
-def test_pod_that_stays_can_be_stopped(level):
-    world = exited(level)
+def test_pod_that_stays_can_be_stopped():
+    world = exited()
     pass_seconds(world, PROMISED_SECONDS - 1)
     assert isinstance(stop(world, CANCEL), WrongState)
     pass_seconds(world, 1)
@@ -252,10 +237,9 @@ def test_exit_that_is_seen_after_the_cancellation(exit_delay_ms, has_finished, e
     assert warnings_of(world) == warnings
 
 
-@pytest.mark.parametrize("level", [8, EVENT_LEVEL])
-def test_late_exit_that_is_seen_with_the_end_has_a_warning(level):
+def test_late_exit_that_is_seen_with_the_end_has_a_warning():
     """A runner of release 0.9.0 reports this after a stall, whenever the job has exited."""
-    world = running(level)
+    world = running()
     attempt = ObservedAttempt(1, 1, world.now.wall_ms + 2000, 0, "Completed")
     world.call(CANCEL)
     world.settle_node()

@@ -60,9 +60,8 @@ class Tries(Scene):
         return render(started.notification, NotificationLinks(), {}).payload.data.first_id
 
 
-@pytest.mark.parametrize("settings", [{}, {"event_level": 7}])
-def test_every_try_has_the_first_id_of_the_callback_after_expiry_and_restarts(settings):
-    scene = Tries(**settings)
+def test_every_try_has_the_first_id_of_the_callback_after_expiry_and_restarts():
+    scene = Tries()
     first = run_id_text(scene.trigger())
     for failures in range(70):
         scene.fail_and_wait()
@@ -71,14 +70,6 @@ def test_every_try_has_the_first_id_of_the_callback_after_expiry_and_restarts(se
     scene.succeed()
     assert scene.first_ids() == [first] * 71
     assert scene.first_id_of_callback == first
-
-
-def test_try_gets_no_first_id_if_the_event_level_does_not_record_it():
-    scene = Tries(event_level=6)
-    first = run_id_text(scene.trigger())
-    scene.fail_and_wait()
-    scene.succeed()
-    assert (scene.first_ids(), scene.first_id_of_callback) == ([first, None], None)
 
 
 def test_retry_by_hand_is_new_work():

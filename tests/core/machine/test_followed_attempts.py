@@ -148,9 +148,8 @@ def test_following_ends_without_a_read(cause):
     assert (world.followed, world.output_reads) == ({}, [])
 
 
-@pytest.mark.parametrize("case", [{"keep_failed_output_bytes": 0}, {"settings": MachineSettings(event_level=1)}])
-def test_nothing_is_followed_when_off_or_at_level_1(case):
-    world = running(**case)
+def test_nothing_is_followed_when_off():
+    world = running(keep_failed_output_bytes=0)
     delete_pod(world)
     assert not world.followed
 

@@ -8,7 +8,6 @@ from slimjobs.core.decide.errors import DiskFull
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.transfer import FullDiskTimer
-from slimjobs.core.machine.settings import MachineSettings
 from tests.core.machine.support.cluster_steps import (
     followers,
     has_new_leader,
@@ -18,8 +17,6 @@ from tests.core.machine.support.cluster_steps import (
     three_nodes,
 )
 from tests.core.machine.support.requests import trigger
-
-LEVEL_OF_0_9_0 = 9
 
 
 def fill(world, *hosts):
@@ -39,9 +36,8 @@ def seconds_until_transfer(world):
     return (world.timeline.now_ns - began_ns) / 1e9
 
 
-@pytest.mark.parametrize("settings", [MachineSettings(), MachineSettings(event_level=LEVEL_OF_0_9_0)])
-def test_leader_whose_disk_alone_is_full_transfers_within_two_seconds(settings):
-    world = three_nodes(settings)
+def test_leader_whose_disk_alone_is_full_transfers_within_two_seconds():
+    world = three_nodes()
     full = leader_of(world)
     fill(world, full)
     assert seconds_until(world, has_new_leader(world, full.name)) < 2

@@ -211,12 +211,9 @@ def test_time_after_one_that_was_given_up_is_made_up_even_if_the_webhook_is_gone
 
 
 def test_refusal_at_level_9_is_notified_at_once_and_not_again_after_the_upgrade():
-    scene = refused(event_level=9)
+    scene = Scene(jobs={"dump": SMALL_QUEUE}).upgrade_from("9-refusal-that-was-notified", 1)
     assert skips(scene.state) == [REFUSAL]
-    scene.world.settings = replace(scene.world.settings, event_level=10)
-    scene.outage(1)
     scene.wait(7 * HOUR)
-    assert scene.state.level == 10
     assert skips(scene.state) == [REFUSAL]
 
 

@@ -3,9 +3,7 @@
 from itertools import permutations
 
 import pytest
-from msgspec.structs import replace
 
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.core.machine.support.alert_scene import AlertScene, failures, many_jobs, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
@@ -132,20 +130,10 @@ def test_count_is_kept_for_a_day_whatever_other_jobs_cause():
     assert fail_requests(scene, 10) == []
 
 
-def test_older_event_level_waits_for_the_daily_message():
-    scene = customers(2, event_level=7)
-    scene.fail()
-    assert fail_requests(scene, 10) == []
-    assert failures(scene.wait(DAY)) == [11]
-
-
-@pytest.mark.parametrize(("end", "expected"), [("succeed", []), ("fail", [2])])
+@pytest.mark.parametrize(("end", "expected"), [("succeeded", []), ("failed", [2])])
 def test_rise_of_the_event_level_sends_only_schedules_that_were_muted(end, expected):
-    scene = customers(2, event_level=7)
-    getattr(scene, end)()
-    scene.world.settings = replace(scene.world.settings, event_level=EVENT_LEVEL)
-    scene.outage(5)
-    assert (failing(scene.wait(HOUR)), scene.state.level) == (expected, EVENT_LEVEL)
+    scene = AlertScene([plan("0 1 15 * *", "0"), plan("0 2 15 * *", "1")]).upgrade_from(f"7-second-schedule-{end}", 5)
+    assert failing(scene.wait(HOUR)) == expected
 
 
 def test_two_jobs_with_a_flaky_schedule_do_not_restart_each_others_doubling():

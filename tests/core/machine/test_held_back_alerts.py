@@ -25,10 +25,9 @@ def test_first_failure_begins_a_fault_even_if_it_has_passed():
     assert summaries(flap(AlertScene())) == [{"Began": [FAILED]}, {"Ended": [FAILED]}]
 
 
-@pytest.mark.parametrize("level", [6, 7])
 @pytest.mark.parametrize("seconds", [2, 45, 50 * MINUTE])
-def test_job_that_flaps_causes_one_message_a_day_and_loses_no_failure(seconds, level):
-    scene, received = AlertScene(event_level=level), []
+def test_job_that_flaps_causes_one_message_a_day_and_loses_no_failure(seconds):
+    scene, received = AlertScene(), []
     for _ in range(12):
         scene.fail_once()
         received += scene.wait(seconds)
@@ -235,10 +234,3 @@ def test_new_notice_brings_the_daily_message_forward_and_a_restart_does_not_repe
     scene.outage(5)
     [following] = scene.wait(DAY)
     assert (following.summary, round(following.second - daily.second)) == (daily.summary, DAY)
-
-
-def test_older_event_level_sends_no_notice_and_writes_only_the_checkpoint_of_late_work():
-    scene = AlertScene(event_level=6)
-    scene.trigger()
-    index = scene.state.index
-    assert (scene.wait(3 * DAY), scene.state.index) == ([], index + 1)

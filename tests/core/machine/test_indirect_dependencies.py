@@ -10,7 +10,6 @@ import pytest
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.inputs import DiscoveryObserved, ScalingEnded
 from slimjobs.core.machine.requests.queries import ShowStatus
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Scaling, Unavailable
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Overrides
@@ -182,9 +181,8 @@ def test_service_that_cannot_be_scaled_up_blocks_nothing(scene):
     assert (scene.problems(), scene.world.messages.count(GIVEN_UP)) == ((), 1)
 
 
-@pytest.mark.parametrize("level", [1, 5, None])
-def test_wait_ends_within_15_minutes_without_a_problem(level):
-    scene = Scene(level and MachineSettings(event_level=level))
+def test_wait_ends_within_15_minutes_without_a_problem():
+    scene = Scene()
     scene.request(trigger(1))
     scene.wait(ALMOST_SECONDS - 1)
     assert scene.is_waiting
@@ -306,16 +304,6 @@ def test_restart_neither_ends_nor_extends_the_wait(scene):
     scene.restart()
     scene.request(trigger(2))
     assert not scene.is_waiting
-
-
-def test_restart_ends_the_wait_below_level_6():
-    scene = Scene(MachineSettings(event_level=5))
-    scene.request(trigger(1))
-    scene.restart()
-    assert not scene.is_waiting
-    scene.end_runs()
-    scene.wait(IDLE_SECONDS + 2)
-    assert scene.replicas("db") == 0
 
 
 def test_next_leader_continues_the_wait_and_followers_explain_it():

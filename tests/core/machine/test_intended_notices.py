@@ -223,11 +223,3 @@ def test_many_schedules_are_all_marked_and_the_answer_counts_the_rest():
     scene.wait(DAY)
     marked = scene.send(commands.DismissJob("dump", True)).intended
     assert (len(marked), marked[-1].text, lasting(scene)) == (101, "3 more schedules are paused", [])
-
-
-def test_level_6_dismisses_failures_and_marks_nothing():
-    scene = Scene(event_level=6)
-    scene.fail(scene.trigger())
-    add_paused(scene)
-    scene.wait(DAY)
-    assert (dismiss(scene), scene.faults(), scene.state.intended) == ([], [], {})

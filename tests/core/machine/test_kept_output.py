@@ -7,7 +7,6 @@ import pytest
 
 from slimjobs.core.decide.commands import CancelRun, DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.inputs import JobObserved
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Changed, ObservedAttempt, Phase
 from slimjobs.core.supervisor import output_reads
 from slimjobs.core.supervisor.supervisor import OUTPUT_WAIT_SECONDS
@@ -149,9 +148,8 @@ def test_deletion_does_not_wait_for_read():
     assert not world.orchestrator.objects
 
 
-@pytest.mark.parametrize("case", [{"keep_failed_output_bytes": 0}, {"settings": MachineSettings(event_level=1)}])
-def test_nothing_is_read_when_off_or_at_level_1(case):
-    world = failed(**case)
+def test_nothing_is_read_when_off():
+    world = failed(keep_failed_output_bytes=0)
     wait(world, 8)
     assert len(logged(world, RunFailed)) == 1
     assert (world.output_reads, world.orchestrator.objects) == ([], {})

@@ -13,6 +13,7 @@ from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.schedules.ledger import LastOutcome, TimeStatus
 from slimjobs.projections.snapshot import restore, snapshot_frames
+from tests.compatibility import frozen_logs
 from tests.core.machine.support.subscriptions import report, subscribe
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, Scene, plan
 from tests.support.work import lines_of
@@ -177,17 +178,11 @@ def test_clock_reset_forgets_the_outcome_of_a_later_time():
     assert state.schedules.by_id[scene.schedule()].last_outcome is None
 
 
-def test_none_is_kept_below_level_9():
-    scene, _ = fired(event_level=8)
-    scene.succeed()
-    assert last(scene) is None
-
-
 def test_run_that_fired_before_level_9_counts_when_it_ends():
-    scene, run = fired(event_level=8)
-    state = restore(snapshot_frames(scene.state))
+    state = frozen_logs.state_of("8-fired-run")
+    [run], [schedule] = state.active, state.schedules.by_id
     apply_events(state, (LevelRaised(9), RunSucceeded(run)))
-    assert state.schedules.by_id[scene.schedule()].last_outcome == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)
+    assert state.schedules.by_id[schedule].last_outcome == LastOutcome(TimeStatus.SUCCEEDED, NINE, run)
 
 
 def test_retry_finds_its_schedule_without_a_search_of_all():

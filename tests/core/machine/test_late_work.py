@@ -181,12 +181,6 @@ def test_fault_that_explains_it_takes_its_place():
     assert ([each.kind for each in scene.entries()], scene.metric()) == (["JobOverdue"], 0)
 
 
-def test_nothing_is_late_below_the_event_level():
-    scene = Scene((NIGHTLY,), event_level=5)
-    scene.wait(3 * DAY)
-    assert (scene.entries(), scene.state.owed.by_id) == ((), {})
-
-
 def test_many_late_jobs_are_counted():
     names = [f"job-{number}" for number in range(MAX_LISTED + 2)]
     scene = Scene(jobs=dict.fromkeys(names, JOB))
@@ -267,15 +261,9 @@ def test_edited_schedule_keeps_its_own_usual_time():
     assert_fault_after(scene, HOUR + 2 * HOUR + DAY)
 
 
-def upgraded(takes):
-    """At 03:00, with a run of a schedule that is due every four hours. A run has succeeded at level 6."""
-    scene = Scene(event_level=6)
-    run = scene.trigger()
-    scene.wait(takes)
-    scene.succeed(run)
-    scene.world.settings = replace(scene.world.settings, event_level=7)
-    scene.outage(-takes % DAY)
-    assert scene.state.level == 7
+def upgraded():
+    """At 03:00, with a run of a schedule that is due every four hours. A run took eight hours at level 6."""
+    scene = Scene().upgrade_from("6-success-after-eight-hours", 16 * HOUR)
     scene.declare((plan("0 3-23/4 * * *"),))
     scene.wait(3 * HOUR)
     return scene
@@ -284,7 +272,7 @@ def upgraded(takes):
 @pytest.mark.parametrize(("successes", "grace"), [(0, DAY), (42, DAY), (43, 12 * HOUR)])
 @pytest.mark.slow_after(1)
 def test_upgrade_keeps_the_durations_and_for_a_week_the_long_grace(successes, grace):
-    scene = upgraded(takes=8 * HOUR)
+    scene = upgraded()
     for _ in range(successes):
         scene.succeed()
         scene.wait(4 * HOUR)

@@ -21,7 +21,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import FoundDefinition
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
-from slimjobs.eventlog.events.levels import EVENT_LEVEL, added
+from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.queues import QueuePaused
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleId
@@ -34,26 +34,32 @@ from tests.core.machine.support.cluster_steps import (
     led_by,
     new_world,
     restart,
-    three_nodes,
     upgraded,
 )
 from tests.core.machine.support.requests import records_of
+from tests.support.next_level import NEXT_LEVEL, PRESENT_LEVEL, added_at_next_level
 
 
-@added(2, name="eviction")
+@added(PRESENT_LEVEL, name="eviction")
 class Evict(RemoveMember, frozen=True, tag="RemoveMember"):
-    """A command of level 2. The leader decides it like its base class."""
+    """A command of the next level. The leader decides it like its base class."""
 
 
 @pytest.fixture(autouse=True)
-def row_for_evict(monkeypatch):
+def next_level(monkeypatch):
     monkeypatch.setitem(COMMANDS, Evict, COMMANDS[RemoveMember])
+    fields = (ScheduleAdded, "author"), (BackupSchedule, "author"), (Definition, "allowed_overrides")
+    with added_at_next_level(Evict, QueuePaused, *fields):
+        yield
 
 
 SCHEDULE, YEARLY = ScheduleId(b"schedule-1"), Plan("@yearly", "UTC")
 EVICT = Evict("nobody")
 DECIDED = "No member is named 'nobody'"
-REFUSED = "Event level 2 is required for eviction, but the cluster is at level 1; nothing was changed. "
+REFUSED = (
+    f"Event level {NEXT_LEVEL} is required for eviction, but the cluster is at level {PRESENT_LEVEL}; "
+    "nothing was changed. "
+)
 
 
 def forwarded(world):
@@ -64,23 +70,21 @@ def forwarded(world):
 
 @pytest.mark.parametrize("hold", [False, True])
 def test_new_cluster_uses_highest_level(hold):
-    world = new_world()
-    for host in world.hosts.values():
-        host.settings = msgspec.structs.replace(host.settings, hold_event_level=hold)
+    world = new_world(MachineSettings(event_level=NEXT_LEVEL, hold_event_level=hold))
     world.boot_all()
     world.run_until(lambda: bool(world.consistency.state.cluster))
-    assert world.consistency.state.level == EVENT_LEVEL
+    assert world.consistency.state.level == NEXT_LEVEL
     world.run_until(lambda: all_ready(world))
 
 
 def test_new_cluster_uses_level_of_oldest_node():
-    world = new_world()
+    world = new_world(MachineSettings(event_level=NEXT_LEVEL))
     old = world.hosts[NAMES[-1]]
-    old.settings = msgspec.structs.replace(old.settings, event_level=1)
+    old.settings = msgspec.structs.replace(old.settings, event_level=PRESENT_LEVEL)
     world.boot_all()
     world.run_until(lambda: all_ready(world))
     world.run_for(3)
-    assert (world.consistency.state.level, old.stopped) == (1, None)
+    assert (world.consistency.state.level, old.stopped) == (PRESENT_LEVEL, None)
 
 
 @pytest.mark.parametrize("holder_leads", [False, True])
@@ -91,13 +95,13 @@ def test_hold_on_one_node_keeps_level(holder_leads):
     while (leader_of(world).name == NAMES[0]) != holder_leads:
         restart(world, leader_of(world).name)
     world.run_for(5)
-    assert world.consistency.state.level == 1
+    assert world.consistency.state.level == PRESENT_LEVEL
     restart(world, NAMES[0], hold_event_level=False)
-    world.run_until(lambda: world.consistency.state.level == 2)
+    world.run_until(lambda: world.consistency.state.level == NEXT_LEVEL)
 
 
 def test_holding_node_joins_raised_cluster():
-    world = three_nodes()
+    world = upgraded()
     name = followers(world)[0].name
     world.crash(name)
     world.wipe(name)
@@ -119,14 +123,14 @@ def test_report_before_rollback_raises_no_level():
     world.run_for(1)
     # The leader keeps its term: it has the reports of both followers, one of which then changes its mind.
     world.crash(rolled_back.name)
-    rolled_back.settings = msgspec.structs.replace(rolled_back.settings, event_level=1)
+    rolled_back.settings = msgspec.structs.replace(rolled_back.settings, event_level=PRESENT_LEVEL)
     world.crash(NAMES[2])
     world.hosts[NAMES[2]].settings = msgspec.structs.replace(world.hosts[NAMES[2]].settings, hold_event_level=False)
     term = leader.raft.term
     world.boot(NAMES[2])
     world.run_for(5)
     assert (leader_of(world), leader.raft.term) == (leader, term)
-    assert world.consistency.state.level == 1
+    assert world.consistency.state.level == PRESENT_LEVEL
     world.boot(rolled_back.name)
     world.run_until(lambda: all_ready(world))
 
@@ -178,10 +182,10 @@ def test_follower_that_has_not_seen_the_rise_refuses_nothing():
     leader, follower, last = world.hosts.values()
     assert REFUSED in world.request(follower.name, EVICT).detail
     world.crash(last.name)
-    last.settings = msgspec.structs.replace(last.settings, event_level=2)
+    last.settings = msgspec.structs.replace(last.settings, event_level=NEXT_LEVEL)
     world.boot(last.name)
-    world.run_until(lambda: leader.machine.committed_level == 2)
-    assert follower.machine.committed_level == 1
+    world.run_until(lambda: leader.machine.committed_level == NEXT_LEVEL)
+    assert follower.machine.committed_level == PRESENT_LEVEL
     assert DECIDED in world.request(follower.name, EVICT).detail
 
 
@@ -190,11 +194,11 @@ def test_restarted_follower_waits_for_its_log():
     name = followers(world)[0].name
     world.crash(name)
     world.boot(name)
-    assert world.hosts[name].machine.state.level == 1
+    assert world.hosts[name].machine.state.level < NEXT_LEVEL
     assert DECIDED in world.request(name, EVICT).detail
 
 
-@pytest.mark.parametrize(("hold", "level"), [(True, 1), (False, 2)])
+@pytest.mark.parametrize(("hold", "level"), [(True, PRESENT_LEVEL), (False, NEXT_LEVEL)])
 def test_every_node_shows_the_level(hold, level):
     world = upgraded(hold_event_level=hold)
     assert [world.request(name, ShowCluster()).event_level for name in NAMES] == [level] * 3
@@ -258,7 +262,7 @@ def test_cron_job_above_level_keeps_old_definition(is_new):
     apply_cron_job(world, restricted, "@monthly")
     definition, schedules, [problem] = cron_job_in_force(world)
     assert (definition, schedules) == ((None, []) if is_new else (before, ["@yearly"]))
-    assert problem.startswith("CronJob 'cron': Event level 2 is required for AllowedOverrides")
+    assert problem.startswith(f"CronJob 'cron': Event level {NEXT_LEVEL} is required for AllowedOverrides")
     # The leader stays, so the rise of the level alone must make it decide again.
     leader = leader_of(world)
     while leader.settings.hold_event_level:
@@ -273,7 +277,7 @@ def test_cron_job_above_level_keeps_old_definition(is_new):
 
 @pytest.mark.parametrize("role", [None, Role.ADMIN, Role.OPERATE])
 def test_only_administrators_get_advice_about_nodes(role, monkeypatch):
-    world = three_nodes(MachineSettings(event_level=1))
+    world = upgraded(hold_event_level=True)
     pause, actor = RestrictQueue(QueuePaused("default")), Actor(ActorKind.INTERNAL, role=role)
     monkeypatch.setattr(world.consistency.audit_checker, "actor_for", lambda _: actor)
     refusal = world.request(leader_of(world).name, pause)

@@ -6,22 +6,16 @@ import msgspec
 import pytest
 
 from slimjobs.core.audit.schedules import ScheduleAudit
-from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide import commands
-from slimjobs.core.decide.definitions import decide_discovery
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
 from slimjobs.core.machine.cluster.messages import validate_request
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.requests.queries import ListFires
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.node.backups.document import head_of, read
-from slimjobs.core.ports import FoundDefinition
 from slimjobs.deploy.simulation.timeline import SECOND
-from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import Plan
-from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.ledger import ROWS_KEPT
 from slimjobs.projections.schedules.tables import Schedules
 from tests.core.decide.support.log_builder import run_of
@@ -165,23 +159,6 @@ def test_instant_of_a_pause_does_not_fire_later():
     world.request(commands.PauseSchedule("fib", ID, paused=False, internal=True))
     world.settle()
     assert audit(world) == [(FIRST, "Skipped"), (FIRST, "MadeUp")]
-
-
-def test_level_1_refuses_make_ups_and_calendar_days():
-    world, declared = new_world(event_level=1), DeclaredSchedule(parse_cron("0 0 * * friL"), Overrides())
-    plan = declared.plan("UTC")
-    head = head_of(Backup("old", 1, 1, (BackupSchedule(b"schedule-2", "fib", plan, FIRST),)))
-    assert head.format == 2
-    assert "level 2 is required for making up" in make_up(world, FIRST - HOUR).detail
-    for command in (
-        commands.AddSchedule(b"schedule-2", "fib", plan, internal=True),
-        commands.Configure({}, {"fib": (plan,)}),
-        commands.RestoreBackup(read(head)),
-    ):
-        assert "level 2 is required for L and # in a schedule" in world.request(command).detail
-    found = FoundDefinition("monthly", Definition(image="a"), (declared,))
-    [refused] = decide_discovery(world.machine.state, [found], TimetableCache(), "UTC", world.now.wall_ms)
-    assert "level 2 is required for L and # in a schedule" in refused.problems[0]
 
 
 def test_forwarded_request_with_an_impossible_instant_is_invalid():

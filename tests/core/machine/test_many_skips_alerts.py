@@ -6,7 +6,6 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.definitions import Parameter
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from tests.core.machine.support.alert_scene import AlertScene, counts, summaries
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, plan
@@ -72,9 +71,8 @@ def broken_rules(received):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("event_level", [EVENT_LEVEL, 9, 8, 6])
-def test_three_skips_are_sent_at_once_and_further_ones_every_hour(event_level):
-    scene = refusing_scene(each_minute(120), event_level=event_level)
+def test_three_skips_are_sent_at_once_and_further_ones_every_hour():
+    scene = refusing_scene(each_minute(120))
     received = scene.wait(10 * HOUR)
     assert [int(each.second - HOUR) // MINUTE for each in received] == [0, 1, 2, 62, 122]
     assert total(received, "Began") == 120

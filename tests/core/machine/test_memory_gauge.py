@@ -13,7 +13,7 @@ from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.views import RunPage
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
+from tests.core.machine.support.cluster_steps import followers, leader_of, three_nodes
 from tests.core.machine.support.requests import delete, trigger
 from tests.simulation.engine.world import World, definition
 
@@ -129,16 +129,6 @@ def test_short_follower_stops_new_work(end):
     world.deliver(follower, PLENTY) if end == "recovers" else world.crash(follower)
     world.run_for(4)
     assert isinstance(world.request(leader, blocked(5)), commands.RunsAccepted)
-
-
-def test_refusal_reaches_a_node_of_level_1():
-    world = three_nodes(OLDER)
-    leader = leader_of(world).name
-    world.request(leader, blocked(1, 2, 3))
-    world.deliver(leader, SHORT)
-    refusal = world.request(followers(world)[0].name, blocked(4))
-    assert "Memory is short" in refusal.detail
-    assert not refusal.memory
 
 
 def test_batch_refused_if_follower_lacks_memory():

@@ -165,12 +165,6 @@ def test_time_before_the_new_start_is_not_passed_over():
     assert passed_over(scene) is None
 
 
-def test_edit_is_accepted_below_level_9_and_records_nothing():
-    scene, result = moved_to_eight(event_level=8)
-    assert result.row.plan.expression == "0 8 * * *"
-    assert passed_over(scene) is None
-
-
 @pytest.mark.parametrize(("hour", "expected"), [(8, "15 08:00"), (7, "15 07:00")])
 def test_extension_passes_over_no_time_of_the_days_without_a_schedule(hour, expected):
     scene = Scene()

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleFired
-from tests.core.machine.support.subscriptions import ACME, events, report, subscribe
+from tests.core.machine.support.subscriptions import events, report, subscribe
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, Scene
 
 WIDE = replace(JOB, number_parallel_job=2)
@@ -71,11 +71,3 @@ def test_declared_schedule_waits_for_the_run_of_its_predecessor():
     scene.declare([FORBID])
     scene.wait(DAY)
     assert scene.active() == [run]
-
-
-@pytest.mark.parametrize("excuse", [dismiss, later_success])
-def test_state_below_level_10_is_that_of_older_nodes(excuse):
-    scene, _ = with_active_run(event_level=9)
-    excuse(scene)
-    subscribe(scene, FORBID)
-    assert scene.state.schedules.by_id[ACME].unfinished == ()

@@ -91,9 +91,8 @@ def test_running_job_holds_slot_until_it_ends():
     world.check_log()
 
 
-@pytest.mark.parametrize("event_level", [1, 2])
-def test_run_admitted_before_list_respects_cap(event_level):
-    world = successor(cap=3, event_level=event_level)
+def test_run_admitted_before_list_respects_cap():
+    world = successor(cap=3)
     old = [foreign(world), foreign(world)]
     runs = [trigger(world) for _ in range(4)]
     assert list(world.machine.state.active) == runs[:3]
@@ -102,7 +101,7 @@ def test_run_admitted_before_list_respects_cap(event_level):
     [why] = world.request(ShowRun("fib", runs[1], True)).why
     assert (why.kind, "2 by running Jobs from before" in why.detail) == (WhyKind.CAP, True)
     assert "2 Jobs (2 running) of cluster old" in problems(world)[0]
-    assert bool(world.machine.state.foreign_clusters) == (event_level == 2)
+    assert world.machine.state.foreign_clusters
 
     world.crash()
     assert started(world) == {runs[0]}

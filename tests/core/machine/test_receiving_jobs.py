@@ -106,9 +106,8 @@ def records(world):
     return [(index, decode_record(each.payload)) for index, each in entries if each.kind is EntryKind.RECORD]
 
 
-@pytest.mark.parametrize("level", [3, 4])
-def test_run_and_delivery_share_a_record(level):
-    world = receiving(MachineSettings(event_level=level))
+def test_run_and_delivery_share_a_record():
+    world = receiving()
     failed = failures(world, 3)
     for _ in failed:
         assert len(world.deliveries) == 1  # or a slow query of the history would change the order
@@ -116,16 +115,8 @@ def test_run_and_delivery_share_a_record(level):
     work(world)
     pairs = [record.events[:2] for _, record in records(world) if record.cause == "notifications"]
     assert [delivered.notification for delivered, _ in pairs] == [enqueued.run for _, enqueued in pairs]
-    assert (reported(world), len(pairs), world.machine.state.level) == (failed, 3, level)
+    assert (reported(world), len(pairs)) == (failed, 3)
     world.check_log()
-
-
-def test_level_without_owners_starts_no_run():
-    world = receiving(MachineSettings(event_level=2))
-    failures(world)
-    deliver(world)
-    assert not runs_of(world)
-    assert "needs event level 3" in problems(world)
 
 
 @pytest.mark.parametrize("kept", [0, 1])

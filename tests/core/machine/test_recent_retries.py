@@ -1,6 +1,5 @@
 """Bulk retries that race in a simulated cluster: only one of them repeats a run."""
 
-import msgspec
 import pytest
 
 from slimjobs.core.decide.commands import IdempotencyKey, RunRequest, RunsAccepted, Trigger
@@ -8,7 +7,6 @@ from slimjobs.core.decide.errors import SELECTION_OUTDATED, Unavailable, Unavail
 from slimjobs.core.machine.requests import recent_retries
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.machine.requests.recent_retries import RecentRetries
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import RunId
 from tests.simulation.engine.cluster_world import ClusterWorld
 from tests.simulation.engine.world import definition
@@ -17,10 +15,8 @@ NAMES = ("node-0", "node-1", "node-2")
 ORIGINAL, OTHER = RunId(b"original-1"), RunId(b"original-2")
 
 
-def cluster(level=EVENT_LEVEL):
+def cluster():
     world = ClusterWorld(NAMES, {"fib": definition(cap=2)})
-    for host in world.hosts.values():
-        host.settings = msgspec.structs.replace(host.settings, event_level=level)
     world.boot_all()
     world.run_until(lambda: all(host.process is not None and host.process.ready for host in world.hosts.values()))
     return world
@@ -62,32 +58,21 @@ def test_new_leader_refuses_earlier_selection_but_repeats_its_results():
     assert isinstance(world.request(survivor, retry(4, now(world), OTHER)), RunsAccepted)
 
 
-@pytest.mark.parametrize(
-    ("level", "refusal"), [(5, SELECTION_OUTDATED), (4, Unavailable("other requests are retrying the same runs"))]
-)
-def test_requests_in_flight_during_a_change_of_leader_select_again(level, refusal):
-    world = cluster(level=level)
+def test_requests_in_flight_during_a_change_of_leader_select_again():
+    world = cluster()
     index, former = now(world), world.leader.name
     world.request(former, retry(1, index))
     tokens = [world.call(name, retry(number, index)) for number, name in enumerate(followers(world), 2)]
     world.crash(former)
     world.run_for(5)
     at_nodes = {world.value_of(token) for token in tokens}
-    assert at_nodes == {SELECTION_OUTDATED, refusal}  # the new leader's own, and the one that it sent
+    assert at_nodes == {SELECTION_OUTDATED}  # the new leader's own, and the one that it sent
     assert all(map(is_selection_outdated, at_nodes))
 
 
 def test_outdated_selection_is_recognised_by_its_kind():
     assert is_selection_outdated(Unavailable("other words", kind=UnavailableKind.SELECTION_OUTDATED))
     assert not is_selection_outdated(Unavailable(SELECTION_OUTDATED.why, kind=UnavailableKind.BUSY))
-
-
-def test_below_level_3_only_requests_at_the_leader_are_checked():
-    world = cluster(level=2)
-    index = now(world)
-    assert isinstance(world.request(followers(world)[0], retry(1, index)), RunsAccepted)
-    assert world.request(world.leader.name, retry(2, index)) == SELECTION_OUTDATED
-    assert isinstance(world.request(followers(world)[0], retry(3, index)), RunsAccepted)
 
 
 @pytest.mark.parametrize(("selected_at", "is_outdated"), [(10, True), (11, False), (13, False)])

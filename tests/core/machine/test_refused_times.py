@@ -15,7 +15,6 @@ from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.leader import scheduler
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.waiting_times import TRIES_PER_TURN
-from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides, ParameterValue
 from slimjobs.eventlog.events.runs import RunEnqueued, RunSucceeded
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleAdded, ScheduleMadeUp, ScheduleSkipped
@@ -244,12 +243,6 @@ def test_schedule_of_an_external_caller_owes_nothing():
     scene.wait(9 * HOUR + MINUTE)
     roll_back(scene)
     assert events(scene, RunEnqueued) == []
-
-
-def test_time_does_not_wait_below_level_9():
-    scene = refused_by_deployment(event_level=8)
-    roll_back(scene)
-    assert scheduled_runs(scene) == {}
 
 
 def test_full_restore_ends_the_waiting_and_keeps_the_time_owed():
@@ -482,10 +475,10 @@ def test_make_up_does_not_replace_a_newer_run_of_its_key():
 
 def test_time_that_was_refused_below_level_9_never_waits():
     """A full backup from then may be restored after the former cluster has made the time up."""
-    scene = refused_by_deployment(event_level=8)
-    state = restore(snapshot_frames(scene.state))
-    apply_events(state, (LevelRaised(9),))
-    assert waiting_time(state, state.schedules.by_id[ACME], TimetableCache(), scene.world.now.wall_ms) is None
+    scene = Scene().upgrade_from("8-time-refused-by-deployment", 1)
+    assert ("ScheduleSkipped", "dump") in scene.faults()
+    assert waiting_time(scene.state, scene.state.schedules.by_id[ACME], TimetableCache(), scene.state.at) is None
+    assert scheduled_runs(scene) == {}
 
 
 def test_make_up_by_hand_gets_the_run_of_the_leader_after_an_edit_of_a_declared_schedule():

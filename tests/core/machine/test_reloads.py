@@ -42,15 +42,12 @@ def problems(world):
     return world.machine.problems(world.now)
 
 
-@pytest.mark.parametrize("level", [3, 4])
-def test_renamed_pool_limits_the_runs_of_the_old_job_until_they_have_ended(level):
-    world = started(OLD, MachineSettings(event_level=level), db=1)
+def test_renamed_pool_limits_the_runs_of_the_old_job_until_they_have_ended():
+    world = started(OLD, db=1)
     world.request(trigger(1, 2, 3, 4, 5))
     assert [reload(world, NEW, database=1).changed for _ in range(2)] == [True, False]
     assert list(world.machine.state.active) == [run_of(1)]
     world.settle()
-    if level == 3:
-        reload(world, NEW, database=1)
     assert (len(world.machine.state.queued), world.machine.state.pools.slots) == (0, {"database": 1})
     world.check_log()
 
@@ -160,9 +157,3 @@ def test_many_new_schedules_are_timed_over_several_turns(monkeypatch):
         assert (max(searches), sum(searches)) == (MAX_INSTANTS_PER_TURN, len(plans))
     expected = [Timetable(parse_cron(each.expression), "UTC").next_after(world.now.wall_ms) for each in plans]
     assert [each.next_due for each in world.machine.state.schedules.of("fib")] == expected
-
-
-def test_min_hold_needs_its_event_level():
-    world = started(OLD, MachineSettings(event_level=4), db=1)
-    refusal = world.request(commands.Configure({}, pools=(("db", 1),), min_hold_seconds=(("db", 60),)))
-    assert "Event level 5 is required for MinHoldSeconds" in refusal.detail

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.definitions import Overrides, Parameter, ParameterValue, Requeue
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 from slimjobs.projections.notifications import deferred_failures
@@ -66,13 +65,6 @@ def test_nothing_is_sent_if_the_newer_run_succeeds(defer, jobs):
     assert scene.faults() == []
     assert scene.wait(2 * DAY) == []
     assert not scene.state.deferred_failures
-
-
-@either_order
-def test_level_8_sends_the_failure_at_once(defer):
-    scene = AlertScene(jobs=JOBS, event_level=8)
-    defer(scene)
-    assert summaries(scene.wait(MINUTE)) == BEGAN
 
 
 @either_order
@@ -157,14 +149,6 @@ def test_nothing_is_sent_or_listed_if_the_newer_run_has_succeeded_already(pause)
     assert scene.faults() == []
     assert scene.wait(2 * DAY) == []
     assert not scene.state.deferred_failures
-
-
-def test_level_8_sends_a_failure_after_the_success_of_the_newer_run():
-    scene = AlertScene(jobs=PARALLEL, event_level=8)
-    failed = request(scene, "acme")
-    scene.succeed(request(scene, "acme"))
-    scene.fail(failed)
-    assert summaries(scene.wait(MINUTE)) == BEGAN
 
 
 @pytest.mark.parametrize("has_same_input", [False, True])
@@ -519,16 +503,15 @@ def test_failure_of_a_removed_schedule_is_sent_if_the_newer_run_is_cancelled():
     assert only_entry(scene.wait(MINUTE))["Id"] == run_id_text(failed)
 
 
-@pytest.mark.parametrize(("level", "expected"), [(7, []), (8, [FAILED]), (EVENT_LEVEL, [FAILED])])
-def test_policy_replace_makes_a_failure_final_too(level, expected):
-    scene = AlertScene([plan("0 * * * *", concurrency=ConcurrencyPolicy.REPLACE)], JOBS, event_level=level)
+def test_policy_replace_makes_a_failure_final_too():
+    scene = AlertScene([plan("0 * * * *", concurrency=ConcurrencyPolicy.REPLACE)], JOBS)
     assert scene.wait(HOUR) == []
     scene.fail()
     scene.succeed_once("dump", "another customer")
     received = scene.wait(HOUR)
-    assert ([fault for each in received for fault in each.summary["Began"]], scene.faults()) == (expected, expected)
+    assert ([fault for each in received for fault in each.summary["Began"]], scene.faults()) == ([FAILED], [FAILED])
     scene.succeed()
-    assert outcomes(scene.wait(MINUTE)) == ["Resolved"] * len(expected)
+    assert outcomes(scene.wait(MINUTE)) == ["Resolved"]
 
 
 def test_replaced_group_makes_the_failure_of_its_item_final():

@@ -1,25 +1,23 @@
 """Pauses and limits of queues, on one machine and in a cluster."""
 
-import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import Configure, DeclaredDefinition, QueueRestricted, ResetClock, RestrictQueue
-from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, UnknownQueue
+from slimjobs.core.decide.commands import QueueRestricted, ResetClock, RestrictQueue
+from slimjobs.core.decide.errors import Invalid, OutcomeUnknown, UnknownQueue
 from slimjobs.core.machine.disk_gauge import FLOOR_SHARE, HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import CheckTrigger, ShowGauges
 from slimjobs.core.ports import Unavailable
 from slimjobs.deploy.simulation.timeline import SECOND
-from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import RunStatus, WhyKind
 from tests.core.decide.support.log_builder import run_of
-from tests.core.machine.support.cluster_steps import OLDER, followers, leader_of, three_nodes
+from tests.core.machine.support.cluster_steps import followers, leader_of, three_nodes
 from tests.core.machine.support.requests import delete, show, trigger
 from tests.core.machine.support.world_steps import ASLEEP, ON_CACHE, configure, run_until
-from tests.simulation.engine.world import DEFAULT, World, definition
+from tests.simulation.engine.world import World, definition
 
 PAUSE, RESUME = QueuePaused("fib"), QueueResumed("fib")
 
@@ -231,11 +229,3 @@ def test_next_leader_ends_the_pause():
     world.crash(leader.name)
     world.run_until(lambda: run_of(1) in world.consistency.state.active, 60)
     assert world.consistency.state.active[run_of(1)].admitted_at >= until
-
-
-def test_new_requests_need_level_2():
-    world = three_nodes(OLDER)
-    chained = DeclaredDefinition(msgspec.structs.replace(DEFAULT, on_success=("fib",)), Source.CONFIGURATION)
-    for host in world.hosts:
-        for request in (RestrictQueue(PAUSE), CheckTrigger(trigger(1)), Configure({"default": chained})):
-            assert isinstance(world.request(host, request), NotPossible)

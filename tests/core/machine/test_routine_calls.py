@@ -25,6 +25,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import Delete, Phase
 from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.raft import Index, NodeId
 from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice
 from slimjobs.eventlog.storage.requests import FreeSpace
@@ -68,7 +69,7 @@ def test_founder_with_fast_disk_adds_peers() -> None:
     turn(Started())
     for number, name in enumerate(NAMES[1:], 100):
         connected = Hello(
-            PROTOCOL, "", name, NodeId(number), empty=True, guest=False, level=1, version="1", has_log=False
+            PROTOCOL, "", name, NodeId(number), empty=True, guest=False, level=EVENT_LEVEL, version="1", has_log=False
         )
         turn(PeerConnected(connected))
     write_all()

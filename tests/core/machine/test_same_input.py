@@ -101,11 +101,10 @@ CASES = ALIKE | RESPELLED | DIFFERENT
 
 
 @pytest.mark.parametrize("owing", [failed, skipped])
-@pytest.mark.parametrize(("level", "same"), [(6, ALIKE), (7, ALIKE | RESPELLED)], ids=["level 6", "level 7"])
 @pytest.mark.parametrize("case", CASES)
-def test_only_the_same_input_settles(case, level, same, owing):
+def test_only_the_same_input_settles(case, owing):
     for scheduled, by_hand in (CASES[case], CASES[case][::-1]):
-        assert is_settled_by(owing(scheduled, event_level=level), by_hand) is (case in same)
+        assert is_settled_by(owing(scheduled), by_hand) is (case in ALIKE | RESPELLED)
 
 
 def test_parameter_that_is_no_longer_declared_is_another_input():
@@ -173,14 +172,12 @@ def test_group_has_its_own_defaults(days, expected):
     assert scene.faults() == expected
 
 
-@pytest.mark.parametrize("owing", [failed, skipped])
-def test_time_that_is_owed_at_level_6_is_settled_by_a_run_after_the_rise(owing):
-    scene = owing(parameters(DAYS="30"), event_level=6)
-    assert not is_settled_by(scene, NOTHING)
-    before = scene.faults()
-    scene.world.settings = replace(scene.world.settings, event_level=7)
-    scene.outage(0)
-    assert (scene.state.level, scene.faults()) == (7, before)
+@pytest.mark.parametrize(("owing", "faults"), [("failed", FAILED), ("skipped", SKIPPED)])
+def test_time_that_is_owed_at_level_6_is_settled_by_a_run_after_the_rise(owing, faults):
+    """The log already has the same run by hand. That level compared input as it was spelled."""
+    scene = Scene((nightly(parameters(DAYS="30")),), {"dump": dump()})
+    scene.upgrade_from(f"6-{owing}-time-with-spelled-out-default")
+    assert scene.faults() == faults
     assert is_settled_by(scene, NOTHING)
 
 

@@ -101,7 +101,7 @@ def test_external_author_survives_backup_and_restore():
     old.request(commands.AddSchedule(ID, "fib", PLAN, internal=False))
     content = document(head_of(old.request(ShowBackup()).backup))
     written = json.loads(content)
-    assert (written["Format"], written["Schedules"][0]["Author"]) == (2, "External")
+    assert written["Schedules"][0]["Author"] == "External"
     new = new_world(allowed_overrides=())
     new.request(commands.RestoreBackup(read(read_head(content))))
     assert new.machine.state.schedules.by_id[ID].author is schedule_events.Author.EXTERNAL
@@ -112,7 +112,6 @@ def test_owner_survives_backup_and_restricts_every_firing():
     old = new_world()
     old.request(commands.AddSchedule(ID, "fib", PLAN, internal=False, grant=Grant(Role.OPERATE, "ops")))
     content = document(head_of(old.request(ShowBackup()).backup))
-    assert json.loads(content)["Format"] == 3
     new = new_world(visibility=Visibility.PRIVATE, allowed_overrides=("Args", "Environments"))
     new.request(commands.RestoreBackup(read(read_head(content))))
     run = next_instant(new).run
@@ -140,11 +139,11 @@ def test_schedule_of_a_role_does_not_fall_back_to_default(visibility, grant):
     assert isinstance(next_instant(world), schedule_events.ScheduleFired)
 
 
-def test_backup_without_external_authors_has_format_1():
+def test_backup_names_no_administrator_as_an_author():
     world = new_world()
     world.request(commands.AddSchedule(ID, "fib", UNSAFE, internal=True))
     content = document(head_of(world.request(ShowBackup()).backup))
-    assert (json.loads(content)["Format"], b"Author" in content) == (1, False)
+    assert b"Author" not in content
 
 
 @pytest.mark.parametrize("visibility", Visibility)

@@ -3,14 +3,9 @@
 from msgspec.structs import replace
 
 from slimjobs.core.audit.schedules import ScheduleAudit
-from slimjobs.core.configuration.cron import parse_cron
-from slimjobs.core.configuration.document.schedules import DeclaredSchedule
 from slimjobs.core.decide import commands
-from slimjobs.core.decide.definitions import decide_discovery
-from slimjobs.core.decide.errors import Invalid, NotPossible
+from slimjobs.core.decide.errors import Invalid
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.ports import FoundDefinition
-from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleSkipped
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
@@ -139,26 +134,6 @@ def test_declared_schedules_keep_their_pauses_when_all_get_an_end():
     scene.declare([replace(each, not_after="2023-12-31") for each in both])
     paused = {each.plan.expression: each.is_paused for each in scene.state.schedules.of("dump")}
     assert paused == {"0 9 * * *": False, "0 21 * * *": True}
-
-
-def test_bounds_need_level_9():
-    scene = Scene(event_level=8)
-    refusal = answer(scene, commands.SetSchedule(ACME, "dump", report(not_after="2023-12-31"), True, alias="acme"))
-    assert isinstance(refusal, NotPossible)
-    assert "NotBefore and NotAfter of a schedule" in refusal.detail
-
-
-def test_configuration_cron_job_and_backup_with_bounds_need_level_9():
-    scene = Scene(event_level=8)
-    bounded = report(not_before="2023-12-01")
-    needed = "level 9 is required for NotBefore and NotAfter of a schedule"
-    backup = Backup("old", 1, 1, (BackupSchedule(ACME, "dump", bounded, NINE),))
-    for command in commands.Configure({}, {"dump": (bounded,)}), commands.RestoreBackup(backup):
-        assert needed in answer(scene, command).detail
-    declared = DeclaredSchedule(parse_cron("0 9 * * *"), Overrides(), not_before="2023-12-01")
-    found = FoundDefinition("campaign", JOB, (declared,))
-    [refused] = decide_discovery(scene.state, [found], TimetableCache(), "UTC", NINE)
-    assert needed in refused.problems[0]
 
 
 def restore(scene, saved):

@@ -9,7 +9,6 @@ from slimjobs.core.decide.commands import Configure, DeclaredDefinition
 from slimjobs.core.machine.inputs import DiscoveryObserved, JobObserved, ScalingEnded
 from slimjobs.core.machine.leader.leader import REASON_MIN_AGE_MS
 from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import (
     Accepted,
     Changed,
@@ -268,16 +267,6 @@ def test_service_that_others_woke_again_stays_up(world: World) -> None:
         world.turn(ScalingEnded(world.scalings.pop().number, Missing()))
     observe(world, AWAKE)
     assert (status_of(world, 1), scalings_when_idle(world)) == (RunStatus.SUCCEEDED, [])
-
-
-def test_level_1_leader_remembers_only_its_own_wakes() -> None:
-    world = World({"fib": definition(cap=2)}, settings=MachineSettings(event_level=1))
-    world.settle()
-    wake_cache(world)
-    assert (scalings_when_idle(world), world.machine.state.woken) == ([Scale("cache", "up", 0)], set())
-    world.scalings.clear()
-    restart(world, AWAKE)
-    assert scalings_when_idle(world) == []
 
 
 def test_idle_service_is_scaled_down(world: World) -> None:

@@ -226,14 +226,6 @@ def test_second_delivery_is_refused_if_the_first_has_changed_nothing(scene, alia
     assert isinstance(scene.world.request(setting(NINE, alias, repeated=True)), errors.Invalid)
 
 
-def test_older_level_refuses_an_alias_and_still_adds_a_double():
-    scene = Scene(event_level=7)
-    assert "Event level 8 is required" in scene.world.request(setting(EIGHT)).detail
-    for _ in range(2):
-        scene.send(commands.AddSchedule(scene.new_id(), "dump", EIGHT, internal=True))
-    assert len(scene.state.schedules.by_id) == 2
-
-
 def test_schedules_share_the_text_of_their_expression(scene):
     scene.send(setting(EIGHT, "globex"))
     first, second = restore(snapshot_frames(scene.state)).schedules.of("dump")

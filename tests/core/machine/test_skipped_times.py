@@ -177,13 +177,6 @@ def test_times_of_a_fault_that_has_ended_are_forgotten():
     assert skip(scene) == ("2 times since 2023-11-21 have no run", period(21, 22))
 
 
-def test_below_the_event_level_the_count_is_a_lower_bound():
-    scene = down_until(18, event_level=9)
-    assert skip(scene) == ("at least 2 times since 2023-11-15 have no run", period(15, 18))
-    assert scene.state.skipped_times == {}
-    assert scene.state.outages == []
-
-
 def test_clock_reset_takes_back_the_times_in_the_future():
     scene = down_until(28)
     scene.world.now = replace(scene.world.now, wall_ms=at(17, 12))

@@ -143,14 +143,6 @@ def test_growing_queue_is_logged_once():
     assert new_problems(before, after) == []
 
 
-@pytest.mark.parametrize("limits", [Limits(key_lifetime_ms=60_000), Limits(idempotency_keys_per_job=5)])
-@pytest.mark.parametrize("level", [1, 2])
-def test_key_setting_above_level_is_listed(limits, level):
-    world = World({"fib": RUNNABLE}, MachineSettings(limits, event_level=level))
-    world.settle()
-    assert ["need event level 2" in problem for problem in problems(world)] == [True] * (level == 1)
-
-
 def test_leaderless_node_lists_missing_members():
     world = three_nodes()
     for name in NAMES[1:]:

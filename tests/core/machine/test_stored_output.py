@@ -6,9 +6,16 @@ from msgspec.structs import replace
 from slimjobs.core import ports
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition, DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events import causes
+from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.levels import OLDEST_LEVEL
+from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.raft import Entry, EntryKind
+from tests.compatibility import frozen_logs
 from tests.core.machine.support.failing_attempts import run_id, wait, work
 from tests.simulation.engine.world import World, definition
+from tests.support.next_level import NEXT_LEVEL
 
 
 def record_effects(world):
@@ -47,16 +54,20 @@ def test_runner_hears_of_a_deletion_although_the_object_is_gone(crashes):
 
 def upgraded_with_a_waiting_run(job):
     """The level has just risen, and no node has proposed its configuration since."""
-    world = World({"job": job}, MachineSettings(event_level=3))
-    wait(world, 2)
-    world.request(trigger(0))
+    world = World({"job": job})
+    wait(world, 60)
+    world.disk = frozen_logs.disk_of("3-run-without-object")
+    restart_without_configuration(world)
+    assert world.machine.state.level > 3
+    return world
+
+
+def restart_without_configuration(world):
     world.in_flight.clear()
-    world.settings, world.call = MachineSettings(), lambda configure: None
+    world.call = lambda configure: None
     world.crash()
     del world.call
     world.settle_node()
-    assert world.machine.state.level > 3
-    return world
 
 
 @pytest.mark.parametrize(("key", "is_configured", "days"), [(0, False, 0), (0, True, 0), (None, True, 7)])
@@ -74,5 +85,38 @@ def test_output_is_stored_if_no_configuration_follows_the_new_level():
     wait(world, 10)
     effects = record_effects(world)
     world.call(trigger(1))
+    work(world)
+    assert effects[0].job.store_output_days == 7
+
+
+def test_next_leader_waits_for_the_configuration_too():
+    world = upgraded_with_a_waiting_run(definition(1))
+    restart_without_configuration(world)
+    effects = record_effects(world)
+    work(world)
+    assert effects[0].job.store_output_days == 0
+
+
+def test_wait_for_the_configuration_begins_when_a_recovered_node_starts():
+    world = World({"job": definition(1)})
+    wait(world, 3600)
+    world.disk = frozen_logs.disk_of("3-run-without-object")
+    raised = Record(frozen_logs.state_of("3-run-without-object").at, causes.RECOVER, (LevelRaised(OLDEST_LEVEL),))
+    index = max(world.disk.log) + 1
+    world.disk.log[index] = Entry(index, 1, EntryKind.RECORD, encode_record(raised))
+    restart_without_configuration(world)
+    effects = record_effects(world)
+    work(world)
+    assert effects[0].job.store_output_days == 0
+
+
+def test_output_is_stored_right_after_the_rise_from_a_level_that_had_the_setting():
+    world = World({"job": definition(1)})
+    wait(world, 2)
+    world.request(trigger(0))
+    world.settings = MachineSettings(event_level=NEXT_LEVEL)
+    restart_without_configuration(world)
+    assert world.machine.state.level == NEXT_LEVEL
+    effects = record_effects(world)
     work(world)
     assert effects[0].job.store_output_days == 7

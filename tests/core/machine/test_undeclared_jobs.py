@@ -211,12 +211,6 @@ def test_declared_schedules_and_those_added_after_the_removal_are_no_fault():
     assert scene.faults() == []
 
 
-def test_level_9_reports_nothing():
-    scene = after_removal(event_level=9)
-    assert scene.faults() == []
-    assert scene.state.removed_jobs == {}
-
-
 def test_only_callers_that_may_read_the_job_see_the_fault():
     scene = after_removal()
     assert scene.faults(Rights(False, Grant(Role.READ, "hr", ("payroll",)))) == [UNDECLARED]

@@ -7,6 +7,7 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.startup import open_machine, start_of
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.eventlog.storage.store import StorageOptions
@@ -49,20 +50,18 @@ def test_snapshot_and_recovery_keep_the_check(log, checks, recovered):
     assert machine.hello.checks_addresses is checks
 
 
-def peer(name, cluster, level, checks=False):
-    return Hello(PROTOCOL, cluster, name, ord(name), not cluster, False, level, "test", checks_addresses=checks)
+def peer(name, cluster, checks=False):
+    return Hello(PROTOCOL, cluster, name, ord(name), not cluster, False, EVENT_LEVEL, "test", checks_addresses=checks)
 
 
 @pytest.mark.parametrize(
     ("dialed", "checks"),
     [
         ([], True),
-        ([peer("a", "", 2), peer("c", "", 2)], True),
-        ([peer("a", "c1", 2, checks=True)], True),
-        ([peer("a", "c1", 2, checks=True), peer("c", "", 1)], True),
-        ([peer("a", "c1", 2)], False),
-        ([peer("a", "c1", 1)], False),
-        ([peer("a", "", 2), peer("c", "", 1)], False),
+        ([peer("a", ""), peer("c", "")], True),
+        ([peer("a", "c1", checks=True)], True),
+        ([peer("a", "c1", checks=True), peer("c", "")], True),
+        ([peer("a", "c1")], False),
     ],
 )
 def test_empty_node_follows_the_peers_that_it_dialed(dialed, checks):

@@ -12,12 +12,11 @@ from slimjobs.eventlog.transport.frames import FrameReader, frame
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello
 from tests.deploy.cluster.support.load import Load
 from tests.eventlog.transport.support.certificates import Authority
-from tests.support.builds import CURRENT, extract_release
+from tests.support.builds import CURRENT, FIRST_CODE, extract_release
 from tests.support.clusters import Cluster, cluster
 from tests.support.jobs import ENDLESS
 from tests.support.network import Network
-from tests.support.nodes import Node, configuration
-from tests.support.nodes import node as single_node
+from tests.support.nodes import configuration
 from tests.support.ports import LOOPBACK
 
 pytestmark = pytest.mark.slow
@@ -31,7 +30,7 @@ TLS_ALERT = 21
 
 def send_hello(nodes, member, source):
     """Sends a plaintext Hello as node-2 from this address. Returns the Hello or the refusal; None if it closes."""
-    hello = Hello(PROTOCOL, "", "node-2", 77, empty=True, guest=False, level=2, version="test")
+    hello = Hello(PROTOCOL, "", "node-2", 77, empty=True, guest=False, level=EVENT_LEVEL, version="test")
     frames = FrameReader()
     with socket.create_connection((LOOPBACK, nodes.raft_ports[member.name]), 10, (source, 0)) as connection:
         connection.sendall(frame(msgspec.msgpack.encode(hello)))
@@ -84,10 +83,12 @@ def test_new_cluster_checks_addresses(tmp_path):
 def test_upgraded_cluster_behind_nat_warns_and_replaces_a_member(tmp_path):
     settings = {"SlimFaas__JobsConfiguration": configuration(JOBS)}
     with Cluster(tmp_path, settings, network=partial(Network, source=OTHER_ADDRESS)) as nodes:
-        nodes["node-2"].build = extract_release(tmp_path / "released")
-        assert nodes.start().ready().view()["EventLevel"] == 1
-        nodes["node-2"].stop()
-        nodes["node-2"].start(CURRENT)
+        first_release = extract_release(tmp_path / "released", release=FIRST_CODE)
+        for member in nodes:
+            member.start(first_release)
+        nodes.ready().stop()
+        for member in nodes:
+            member.start(CURRENT)
         nodes.until(lambda: nodes.ready().view()["EventLevel"] == EVENT_LEVEL, "the level has risen")
 
         node = nodes["node-1"]
@@ -106,14 +107,6 @@ def test_upgraded_cluster_behind_nat_warns_and_replaces_a_member(tmp_path):
 
         start_alone(node, **{SETTING: "true"})
         assert_refuses_other_address(nodes, node)
-
-
-def test_release_names_the_event_level_of_a_new_cluster(tmp_path):
-    with single_node(tmp_path / "data") as founder:
-        founder.ready().stop()
-    with Node({"SlimData__Directory": str(tmp_path / "data")}, build=extract_release(tmp_path / "released")) as old:
-        assert old.exit_code() != 0
-    assert f"the cluster uses event level {EVENT_LEVEL}, but this node supports only 1" in str(old.messages)
 
 
 def test_move_to_tls_under_load(tmp_path):

@@ -11,7 +11,6 @@ from msgspec import msgpack
 
 from slimjobs.core import ports
 from slimjobs.core.configuration.document.jobs import read_configuration
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backups.recovery import recover_directory
 from slimjobs.core.node.history.queries import superseded
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -165,18 +164,6 @@ async def test_group_retry_is_refused_if_a_repair_may_have_succeeded(operator, t
     with closing(sqlite3.connect(tmp_path / "data" / "history.sqlite", isolation_level=None)) as store:
         store.execute("UPDATE runs SET reason = 'OutcomeUnknown' WHERE retry_of IS NOT NULL")
     assert "lacks the outcome" in (await operator.post(f"/runs/{group}/retry")).json["detail"]
-
-
-async def test_at_level_3_a_repaired_group_holds_up_no_other(tmp_path, orchestrator, monkeypatch):
-    monkeypatch.setattr(live_node, "SETTINGS", MachineSettings(event_level=3))
-    async with operating(tmp_path, orchestrator) as operator:
-        group, ann = await operator.failed_group("ann")
-        await operator.failed_group("bob")
-        await operator.retry(ann, 0)
-        assert "level 4" in (await operator.post(f"/runs/{group}/retry")).json["detail"]
-        for _ in range(2):
-            assert (await operator.post("/runs/retry?status=Failed", headers=KEY)).json["Count"] == 1
-        assert await operator.unfinished() == [["bob"]]
 
 
 async def test_explicit_retries_repeat_done_work(operator):

@@ -8,11 +8,10 @@ import pytest
 import trio
 
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.http.context import ApiSettings
-from tests.http.support.client import LOOPBACK, running
-from tests.http.support.live_node import FakeOrchestrator, node_on_disk, node_with_history
+from tests.http.support.client import running
+from tests.http.support.live_node import FakeOrchestrator, node_with_history
 from tests.http.support.roles import signed_in
 from tests.http.support.runs import until
 
@@ -187,16 +186,3 @@ async def test_passed_over_time_is_no_longer_returned_after_the_next_run(clients
     clock.wall_ms = ms("2400-02-11T08:00+01:00")
     fired = await until(clients.read, PATH, lambda response: response.json["LastExecutionTimestamp"] > 0)
     assert "PassedOver" not in fired.json
-
-
-async def test_bounds_are_refused_below_level_9(tmp_path):
-    (tmp_path / "data").mkdir()
-    async with (
-        node_on_disk(tmp_path / "data", DEFINITIONS, MachineSettings(event_level=8)) as node,
-        running(node, ApiSettings(trusted_networks=LOOPBACK)) as client,
-    ):
-        for method, path in ("POST", JOB), ("PUT", PATH):
-            response = await send(client, method, path, TRIAL)
-            assert response.status == 409
-            assert "level 9 is required for NotBefore and NotAfter of a schedule" in response.json["detail"]
-        assert (await client.get(JOB)).json == []

@@ -7,8 +7,6 @@ from slimjobs.core.ports import ObservedJob
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events import runs as run_events
 from slimjobs.eventlog.events.actors import Actor, ActorKind
-from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
-from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleFired
 from tests.simulation.checkers.invariants import CheckCounter, Invariant
@@ -16,17 +14,11 @@ from tests.simulation.engine.orchestrator import output_of
 
 
 class AuditChecker:
-    """`may_skip_output`: a leader has reported a short disk.
-
-    Right after an upgrade a follower may still forward without actors, so they are required only in a cluster that was
-    founded at level 2.
-    """
+    """`may_skip_output`: a leader has reported a short disk."""
 
     def __init__(self, checked: CheckCounter) -> None:
         self.may_skip_output = False
         self._checked = checked
-        self._level = FIRST_LEVEL
-        self._requires_actors = False
         self._requests: dict[tuple[type, run_events.RunId], set[str]] = {}
         self._count = 0
         self._next_tries: dict[run_events.RunId, run_events.RunId] = {}
@@ -74,10 +66,7 @@ class AuditChecker:
         for position, event in enumerate(record.events):
             actor = record.actor_at(position)
             match event:
-                case LevelRaised(level):
-                    self._level = level
-                    self._requires_actors |= type(record.events[0]) is ClusterFounded
-                case ScheduleFired(schedule, instant) if self._level > FIRST_LEVEL:
+                case ScheduleFired(schedule, instant):
                     self._checked.count(Invariant.ACTOR)
                     assert actor == Actor(ActorKind.SCHEDULE, schedule=schedule, instant=instant), record
                 case run_events.RunEnqueued(group=bytes() as group) if not event.requeues:
@@ -103,7 +92,7 @@ class AuditChecker:
                         self._stopping.add(run)
                 case run_events.AttemptEnded(run, attempt, _, exit_code):
                     self._ended.add((run, attempt))
-                    if exit_code != 0 and self._level > FIRST_LEVEL and (run, attempt) not in self._kept:
+                    if exit_code != 0 and (run, attempt) not in self._kept:
                         self._output_owed.setdefault(run, set()).add(attempt)
                 case run_events.OutputKept(run, _, attempt, output, _, error):
                     self._checked.count(Invariant.OUTPUT)
@@ -123,9 +112,8 @@ class AuditChecker:
     def _check_caller(self, actor: Actor | None, request_ids: set[str], record: Record) -> None:
         self._checked.count(Invariant.ACTOR)
         if actor is None:
-            assert not (self._requires_actors and request_ids), f"{record} names no actor"
+            assert not request_ids, f"{record} names no actor"
         else:
-            assert self._level > FIRST_LEVEL, f"{record} names an actor at level 1"
             assert actor.request_id in request_ids, f"{record} names the actor of another request"
 
     def note_message(self, text: str) -> None:

@@ -6,13 +6,12 @@ The checker calculates the instants itself, independently of the machine.
 from __future__ import annotations
 
 from collections import defaultdict
-from math import inf
 
 import msgspec
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
 from slimjobs.eventlog.events import causes, schedules
-from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DefinitionRemoved, LevelRaised
+from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
@@ -28,8 +27,6 @@ from tests.simulation.checkers.invariants import CheckCounter, Invariant
 from tests.simulation.checkers.scheduled_work import ScheduledWork
 
 NEVER = -1
-OWN_RUNS_LEVEL = 10
-"""Below it, a schedule with `Allow` forgets a run whose success it no longer needs."""
 
 
 class Expected(msgspec.Struct):
@@ -61,7 +58,6 @@ class ScheduleChecker:
         self._finishing: set[RunId] = set()
         self._enqueued: dict[RunId, RunEnqueued] = {}
         self._not_awaited: set[RunId] = set()
-        self._level = 1
         self._added_as: dict[schedules.ScheduleId, schedules.ScheduleAdded] = {}
         self._catch_up_seconds: dict[str, int | None] = {}
         self._checked = checked
@@ -131,17 +127,8 @@ class ScheduleChecker:
             self.work.read(event)
 
     def _note_not_awaited(self, event: object) -> None:
-        """A schedule may forget a run that is stopped, or whose time is void. See also `OWN_RUNS_LEVEL`."""
-        forgets = self._level < OWN_RUNS_LEVEL
+        """A schedule may forget a run that is stopped, or whose time is void."""
         match event:
-            case LevelRaised(level):
-                self._level = level
-            case schedules.JobDismissed(job) if forgets:
-                self._not_awaited.update(run for run, each in self._enqueued.items() if job in (each.job, "default"))
-            case schedules.ScheduleAdded(schedule, replaces=True) if forgets:
-                since, until = event.owed_from or 0, event.owed_until or inf
-                runs = self.schedules[schedule].runs
-                self._not_awaited.update(run for run in runs if not since <= self._instant_of(run) <= until)
             case RunEnqueued(run):
                 self._enqueued[run] = event
             case RunStopping(run):
@@ -150,13 +137,6 @@ class ScheduleChecker:
                 self._not_awaited.add(next_try)
             case ClockReset():
                 self._not_awaited.update(self._enqueued)
-            case RunSucceeded(run) if forgets and run in self._enqueued:
-                done = self._enqueued[run]
-                for each in self.schedules.values():
-                    is_own = run in each.runs | each.exited | each.not_awaited
-                    may_repeat = done.retry_of is not None and done.scheduled_at is not None
-                    if is_own or may_repeat or done.overrides.args == each.plan.overrides.args:
-                        self._not_awaited |= each.runs | each.exited
 
     def _note_window(self, event: object) -> None:
         match event:
@@ -175,9 +155,6 @@ class ScheduleChecker:
         if seconds is None or drops_times or added.author is schedules.Author.EXTERNAL:
             return 0
         return 1000 * max(seconds, added.plan.starting_deadline_seconds)
-
-    def _instant_of(self, run: RunId) -> int:
-        return self._enqueued[run].scheduled_at or 0
 
     def overdue(self, at: int) -> list[schedules.ScheduleId]:
         """The schedules that should have fired or skipped an instant by this time."""

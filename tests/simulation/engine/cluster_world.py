@@ -596,7 +596,7 @@ class ClusterWorld:
             is_needed = scale.name in needed_now(self.consistency.state)
             assert not (sleeps and is_needed), "scaled down while a run needs it"
             state = host.machine.state
-            assert state.level == 1 or not sleeps or scale.name in state.woken, "scaled down, but not woken by us"
+            assert not sleeps or scale.name in state.woken, "scaled down, but not woken by us"
         delay_ns = self.random.randint(*self.effect_delay_ns)
         if self.random.random() < self.effects_late:
             delay_ns = self.random.randint(0, 20) * SECOND

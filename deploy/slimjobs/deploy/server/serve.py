@@ -13,6 +13,7 @@ import trio
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.node.configuration.memory import reserve_at_start
 from slimjobs.core.node.configuration.source import ConfigurationSource
+from slimjobs.core.node.held_level import LevelTooOldToHold
 from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment, in_container
 from slimjobs.core.node.program import StateDiverged, VersionTooOld
 from slimjobs.core.orchestrators.errors import AddressTaken, CgroupUnusable, DamagedObject, EngineAddressInvalid
@@ -98,6 +99,7 @@ EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
     VersionTooOld: ExitCode.USAGE,
     DirectoryUnusable: ExitCode.USAGE,
     NewerFormat: ExitCode.USAGE,
+    LevelTooOldToHold: ExitCode.USAGE,
     StorageError: ExitCode.DAMAGE,
     BrokenLog: ExitCode.DAMAGE,
     UnreadableSnapshot: ExitCode.DAMAGE,

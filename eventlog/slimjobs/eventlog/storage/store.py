@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -59,6 +59,8 @@ class StorageOptions(msgspec.Struct, frozen=True):
 
     retention: Retention = Retention()
     segment_bytes: int = SEGMENT_BYTES
+    check: Callable[[Iterator[bytes], Iterator[Entry]], None] | None = None
+    """Gets the snapshot's frames and the entries after it, before `open` changes anything. It raises to refuse."""
 
 
 DEFAULTS: Final = StorageOptions()
@@ -161,6 +163,10 @@ class Storage:
             undo.callback(marker.close)
             start = find_recovery_point(files, key, lambda low: scan_log(files, key, low, marker.number))
             check_terms(files, key, start.scanned, hard_state.state)
+            if context.options.check is not None:
+                frames = start.snapshot.frames() if start.snapshot else iter(())
+                low = Index(start.snapshot.header.index + 1 if start.snapshot else 1)
+                context.options.check(frames, read_entries(files, key, start.scanned.segments, low))
             clean_up(files, start, hard_state, marker)
             if removed := remove_redundant_snapshots(files, start, context.options.segment_bytes):
                 start = start._replace(snapshot=None)

@@ -14,11 +14,11 @@ from slimjobs.core.machine.inputs import PeersExpected
 from slimjobs.core.machine.settings import MachineSettings
 from tests.simulation.engine.cluster_world import ClusterWorld, Host
 from tests.simulation.engine.world import definition
+from tests.support.next_level import NEXT_LEVEL
 
 NAMES = ("node-0", "node-1", "node-2")
 DEFINITIONS = {"fib": definition(cap=2)}
 FREQUENT_SNAPSHOTS = MachineSettings(snapshot_interval_entries=20)
-OLDER = MachineSettings(event_level=1)
 
 
 def new_world(settings: MachineSettings | None = None) -> ClusterWorld:
@@ -127,9 +127,9 @@ def restart(world, name, **settings):
 
 
 def upgraded(count=3, **settings):
-    """A cluster of level 1 whose first nodes are upgraded."""
-    world = three_nodes(OLDER)
+    """A cluster whose first nodes are upgraded to a version with the next event level."""
+    world = three_nodes()
     for name in NAMES[:count]:
-        restart(world, name, event_level=2, **settings)
+        restart(world, name, event_level=NEXT_LEVEL, **settings)
     world.run_for(3)
     return world

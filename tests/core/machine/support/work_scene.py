@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, 
 from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
+from tests.compatibility import frozen_logs
 from tests.simulation.engine.world import World
 
 MINUTE, HOUR, DAY = 60, 3600, 86_400
@@ -82,6 +83,14 @@ class Scene:
         self.world.crash()
         del self.world.call
         self._flush()
+
+    def upgrade_from(self, frozen_log, seconds=0):
+        """Go on with an old log of the same jobs and schedules, so many seconds after its last record."""
+        self.world.disk = frozen_logs.disk_of(frozen_log)
+        self.world.now = replace(self.world.now, wall_ms=frozen_logs.state_of(frozen_log).at)
+        self._ids = count(1000)
+        self.outage(seconds)
+        return self
 
     def active(self, job="dump"):
         return [run for run, each in self.state.active.items() if each.job == job]

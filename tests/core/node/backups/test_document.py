@@ -172,11 +172,10 @@ def test_duplicate_key_names_its_schedule():
         read(BackupHead(1, "c1", 1, 1, checksum(raw), raw))
 
 
-def test_only_an_alias_needs_the_newest_format() -> None:
+def test_administrator_and_alias_are_read_back() -> None:
     named = msgspec.structs.replace(PLAIN, administrator="alice")
     aliased = msgspec.structs.replace(named, schedule=id_of_alias("web", "acme"), alias="acme")
     backups = [msgspec.structs.replace(BACKUP, schedules=(each,)) for each in (PLAIN, named, aliased)]
-    assert [head_of(each).format for each in backups] == [1, 4, 8]
     assert [read(read_head(document(head_of(each)))) for each in backups] == backups
 
 
@@ -190,9 +189,8 @@ def test_id_follows_an_edited_job_or_alias() -> None:
 
 
 @pytest.mark.parametrize("bound", [{"not_before": "2030-01-01"}, {"not_after": "2030-01-31T08:00:00+01:00"}])
-def test_only_a_schedule_with_bounds_needs_format_9(bound: dict[str, str]) -> None:
+def test_bounds_are_read_back(bound: dict[str, str]) -> None:
     bounded = msgspec.structs.replace(PLAIN, plan=msgspec.structs.replace(PLAIN.plan, **bound))
     backup = Backup("c1", 1, 2, (FULL, bounded))
     assert head_of(backup).format == 9
     assert read(read_head(document(head_of(backup)))) == backup
-    assert head_of(BACKUP).format == 1

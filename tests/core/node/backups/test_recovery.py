@@ -8,6 +8,7 @@ import pytest
 from slimjobs.core.node.backups.recovery import opened_storage, recover_directory
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.levels import OLDEST_LEVEL
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleSkipped
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState
@@ -20,8 +21,8 @@ MINUTE = 60_000
 CHANGE = int(datetime(2027, 10, 31, 1, tzinfo=UTC).timestamp() * 1000)  # in Paris, 03:00 becomes 02:00
 
 
-@pytest.mark.parametrize(("level", "last", "count", "next_due"), [(2, -30, 2, 60), (3, 0, 3, 30)])
-def test_recovery_in_the_repeated_hour_follows_the_level(tmp_path, monkeypatch, level, last, count, next_due):
+@pytest.mark.parametrize("level", [2, OLDEST_LEVEL])
+def test_recovery_raises_the_level_first_and_counts_the_repeated_hour(tmp_path, monkeypatch, level):
     files, plan = DirectoryOnDisk(tmp_path), Plan("*/30 0-23 * * *", "Europe/Paris")
     events = (
         ClusterFounded("old"),
@@ -40,5 +41,6 @@ def test_recovery_in_the_repeated_hour_follows_the_level(tmp_path, monkeypatch, 
     with opened_storage(files, StorageOptions()) as storage:
         records = [decode_record(each.payload) for each in storage.entries(2) if each.kind is EntryKind.RECORD]
     [skipped] = [event for record in records for event in record.events if isinstance(event, ScheduleSkipped)]
-    assert (skipped.last, skipped.count) == (CHANGE + last * MINUTE, count)
-    assert skipped.next_due == CHANGE + next_due * MINUTE
+    assert (skipped.last, skipped.count) == (CHANGE, 3)
+    assert skipped.next_due == CHANGE + 30 * MINUTE
+    assert (records[0].events == (LevelRaised(OLDEST_LEVEL),)) is (level < OLDEST_LEVEL)

@@ -56,7 +56,6 @@ def test_document_has_restrictions(schedules):
     content = document(head_of(backup))
     assert read(read_head(content)) == backup
     assert read(read_head(json.dumps(json.loads(content), indent=2).encode())) == backup
-    assert json.loads(content)["Format"] == 3
     assert json.loads(content)["Queues"] == [
         {"Job": "mail", "Reason": PAUSE.note},
         {"Job": "report", "Limit": 2, "Until": LIMIT.until_ms},
@@ -73,10 +72,9 @@ def test_checksum_covers_restrictions():
         read(read_head(content, edited=True))
 
 
-@pytest.mark.parametrize(("level", "restrictions"), [(2, (PAUSE, LIMIT)), (3, ())])
-def test_backup_keeps_released_format(level, restrictions):
-    written = json.loads(document(head_of(backup_of(write(cluster(level), *restrictions)))))
-    assert (written["Format"], list(written)) == (1, ["Format", "Cluster", "Index", "Time", "Sha256", "Schedules"])
+def test_backup_without_restrictions_has_no_queues():
+    written = json.loads(document(head_of(backup_of(cluster(3)))))
+    assert (written["Format"], list(written)) == (9, ["Format", "Cluster", "Index", "Time", "Sha256", "Schedules"])
 
 
 def test_first_part_has_the_restrictions():

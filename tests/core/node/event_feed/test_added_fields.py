@@ -1,4 +1,4 @@
-"""Fields that are added from level 6 on change no output that scripts read, unless they are declared to.
+"""Fields that are added from level 6 on appear in an event only when they are set, unless they are declared otherwise.
 
 The fields are added to the real events in a copy of the source, and a process of that copy renders them.
 """
@@ -19,9 +19,8 @@ from tests.timing import HANG_SECONDS
 
 ADDITIONS = [
     ("RunGone", "quiet", ""),
-    ("RunGone", "listed", "show_in_text=True"),
     ("RunDeleted", "constant", "show_default=True"),
-    ("RunAdmitted", "quiet", "show_default=True, show_in_text=True"),
+    ("RunAdmitted", "quiet", "show_default=True"),
     *((struct, "quiet", "") for struct in ("Actor", "Overrides", "Definition", "Subscription")),
 ]
 PROGRAM = """
@@ -56,9 +55,8 @@ enqueued = next(each for each in EVENTS if isinstance(each, runs.RunEnqueued))
 print(json.dumps({
     "default": places(),
     "set": places(quiet=0),
-    "show_in_text": [show(runs.RunGone(run)), show(runs.RunGone(run, listed=0))],
     "show_default": show(runs.RunDeleted(run)),
-    "both": show(runs.RunAdmitted(run)),
+    "same name": show(runs.RunAdmitted(run)),
 }))
 """
 
@@ -86,26 +84,20 @@ def shown(tmp_path_factory):
 @pytest.mark.parametrize(
     ("place", "count"), [("event", 1), ("actor", 1), ("only override", 1), ("definition and list", 2)]
 )
-def test_field_is_only_in_json_and_only_when_it_is_set(shown, place, count):
+def test_field_is_shown_only_when_it_is_set(shown, place, count):
     default, changed = shown["default"][place], shown["set"][place]
     assert "Quiet" not in str(default)
     assert json.dumps(changed["json"]).count('"Quiet": 0') == count
-    assert changed["text"] == default["text"]
-
-
-def test_field_can_be_declared_for_text_lines(shown):
-    default, changed = shown["show_in_text"]
-    assert "Listed" not in str(default)
-    assert " Listed=0 " in changed["text"]
+    assert changed["text"].count("Quiet") == count
 
 
 def test_field_can_be_declared_to_show_its_default(shown):
     assert shown["show_default"]["json"]["Constant"] == 7
-    assert "Constant" not in shown["show_default"]["text"]
+    assert " Constant=7" in shown["show_default"]["text"]
 
 
 def test_declaration_applies_only_to_its_own_event(shown):
-    assert shown["both"]["text"].endswith(" Quiet=7")
+    assert shown["same name"]["text"].endswith(" Quiet=7")
 
 
 def test_event_of_a_newer_node_is_shown_whole():

@@ -83,11 +83,11 @@ def test_text_line_names_run_as_name_and_id() -> None:
     ]
 
 
-def test_usage_is_only_in_json() -> None:
+def test_usage_is_in_json_and_in_text() -> None:
     [event] = (each for each in EVENTS if getattr(each, "cpu_ms", None))
     fields = render_event(HERE, Record(AT, "time", (event,)), event, "fib", viewer=EXTERNAL)
     assert format_event(fields, as_json=True).endswith('"CpuSeconds":1.5,"PeakMemoryBytes":4096}')
-    assert format_event(fields, as_json=False).endswith('Reason="Completed"')
+    assert format_event(fields, as_json=False).endswith('Reason="Completed" CpuSeconds=1.5 PeakMemoryBytes=4096')
 
 
 def test_cursor_round_trip() -> None:
@@ -111,10 +111,3 @@ def test_admission_has_no_actor() -> None:
         for at, event in enumerate(events)
     ]
     assert ["Actor" in each for each in rendered] == [True, False]
-
-
-def test_scheduled_date_leaves_the_released_line_unchanged():
-    released = {"Index": "7.0", "At": 0, "Type": "RunEnqueued", "Job": "report", "ScheduledAt": 0}
-    dated = released | {"ScheduledDate": "1970-01-01"}
-    assert format_event(dated, as_json=False) == format_event(released, as_json=False)
-    assert '"ScheduledDate":"1970-01-01"' in format_event(dated, as_json=True)

@@ -17,7 +17,6 @@ from slimjobs.core.node.history.copies import transfer
 from slimjobs.core.node.history.store.schema import wal_of
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.core.node.history.store.trimming import trim_by_age, trim_by_size
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.projections.history import rules
 from slimjobs.projections.history.views import HistoryStart, RunFilter
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
@@ -70,16 +69,16 @@ def trim(log, number):
         trim_by_age(writer, log.builder.now - 1000 * number, log.first)
 
 
-def backfill(log, chunks=10_000, level=EVENT_LEVEL, first=1):
+def backfill(log, chunks=10_000, first=1):
     """Copy from a peer whose log began at this index."""
     log.store.catch_up(log.write())
     with closing(log.peer(first)) as peer, patch.object(transfer, "CHUNK_BYTES", 1000):
-        log.store.copy_from(peer, level, chunks)
+        log.store.copy_from(peer, chunks)
 
 
 def backfill_from_later_peer(log, number):
     if log.snapshots:
-        backfill(log, level=2 + number % 2, first=log.snapshots[number % len(log.snapshots)] + 1)
+        backfill(log, first=log.snapshots[number % len(log.snapshots)] + 1)
 
 
 def install_snapshot(log, _):
@@ -160,10 +159,9 @@ def runs_without_waits(reader):
     return [(replace(reader.run(run).value, waits=()), reader.row(run).value.listed) for run in runs]
 
 
-@pytest.mark.parametrize("level", [2, 3])
 @pytest.mark.parametrize("keeps_store", [False, True])
 @pytest.mark.parametrize("seed", seeds(10, fast=1))
-def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed, keeps_store, level):
+def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed, keeps_store):
     rng, builder = random.Random(seed), LogBuilder(LIMITS)
     builder.configure(CONFIGURATIONS[0])
     with closing(LoggedDirectory(tmp_path, builder)) as log:
@@ -178,8 +176,8 @@ def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed, keeps_store
         log.drop_before(first)
         with log.history() as reader:
             assert assert_equals_fold(reader, log.records).index == first
-        backfill(log, chunks=3, level=level)
-        backfill(log, level=level)
+        backfill(log, chunks=3)
+        backfill(log)
         with log.history() as reader:
             assert assert_equals_fold(reader, log.records) == HistoryStart()
             copied = runs_without_waits(reader)

@@ -7,7 +7,7 @@ import pytest
 
 from tests.compatibility.releases import FIRST_RELEASE, Archive
 from tests.support import stall
-from tests.support.builds import CURRENT, extract_release
+from tests.support.builds import CURRENT, LAST_CODE, extract_release
 from tests.support.nodes import node, slimjobs
 from tests.support.processes import paused, until
 
@@ -128,7 +128,7 @@ def test_records_before_oldest_snapshot_of_release_are_partial(tmp_path):
 
 @pytest.mark.slow
 def test_release_serves_a_trimmed_directory_after_a_rollback(tmp_path):
-    release, directory = extract_release(tmp_path / "tree"), tmp_path / "data"
+    release, directory = extract_release(tmp_path / "tree", release=LAST_CODE), tmp_path / "data"
     settings = {
         "SlimData__HoldEventLevel": "true",
         "SlimData__SnapshotIntervalEntries": "10",
@@ -144,4 +144,3 @@ def test_release_serves_a_trimmed_directory_after_a_rollback(tmp_path):
             running.stop()
         assert slimjobs("log", "verify", "--directory", str(directory)).returncode == 0
     assert index_of(events_of(directory)[0]) > 100
-    assert "HistoryDropped" not in {event["Type"] for event in events_of(directory)}

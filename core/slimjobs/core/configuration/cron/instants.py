@@ -45,7 +45,7 @@ _STEP_SECONDS: Final = 5 * DAY_SECONDS
 class Timetable:
     """When an expression is due in a time zone. Instants are Unix ms, and whole minutes of local time.
 
-    `level` is the cluster's event level: all its nodes must find the same instants, whichever release they run.
+    `level` is for audits of old logs: it gives the instants that a cluster at that event level has fired.
     `first_ms` and `last_ms` are its bounds. No time outside them is an instant.
     """
 

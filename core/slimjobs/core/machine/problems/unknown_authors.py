@@ -48,7 +48,7 @@ def _find_problems(state: State) -> Iterator[str]:
             yield (
                 f"The schedule {schedule.job}/{schedule_id_text(schedule.schedule)} has no recorded author, and fires "
                 f"with overrides that are refused to external callers ({violation.detail}). Remove it. If it is "
-                "yours, declare it in the configuration, or add it again as an internal caller at event level 2"
+                "yours, declare it in the configuration, or add it again as an internal caller"
             )
     if count > MAX_LISTED:
         yield f"{count - MAX_LISTED} more schedules have no recorded author and such overrides"

@@ -130,7 +130,7 @@ class Forwarder:
                 local_reads.append(request)
             elif self._gate.must_wait(request.payload, request.actor):
                 yield request
-            elif self._gate.refusal(request.payload, request.actor, self._journal.committed_level):
+            elif self._gate.refusal(request.payload, request.actor, self._gate.usable_level):
                 local_reads.append(request)  # the level may have risen, so a refusal needs a linearizable read
             else:
                 self._forward(request, leader, now)
@@ -275,7 +275,7 @@ class Forwarder:
     def _serve_read(self, request: PendingRequest, now: Now) -> None:
         if isinstance(request.message, QueryRequest) and isinstance(request.payload, _LOCAL_QUERIES):
             self._read_locally(request, request.message, now)
-        elif refusal := self._gate.refusal(request.payload, request.actor, self._journal.committed_level):
+        elif refusal := self._gate.refusal(request.payload, request.actor, self._gate.usable_level):
             self._outbox.respond(request.token, self._journal.committed, refusal)
         else:
             self._forward(request, self._leader, now)

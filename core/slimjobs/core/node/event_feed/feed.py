@@ -130,7 +130,6 @@ class EventFeed:
                 )
         return RecordPage(cluster, level, settled, begin, begin, [])
 
-    # At event level 1, the log does not record what members have dropped, so any of them may still have older records.
     def _holders_before(self, begin: Index) -> str:
         state = self._machine.state
         others = sorted(name for name, node in state.members.items() if node != self._machine.hello.node)

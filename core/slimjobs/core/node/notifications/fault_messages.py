@@ -66,7 +66,7 @@ _UTC_TIME: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\+00:00")
 _BEGAN: Final = "Fault"
 _NOTICE: Final = "Notice"
 _ENDED: Final = "Ended"
-"""A fault keeps this label only if the cluster's event level is too low to tell its outcome."""
+"""The label of ends that have no common outcome, and of those that an older release has queued."""
 
 _LOSS: Final = "An earlier message could not be delivered, so this one has all faults that remain."
 

@@ -67,9 +67,7 @@ LIMIT_BODY: Final = Body(
     inherited=PAUSE_BODY.fields,
     example={"Limit": 1},
 )
-DISMISSAL_BODY: Final = Body(
-    "DismissalRequest", "A reason for other operators. It needs event level 8.", REASON, example={"Reason": "OPS-142"}
-)
+DISMISSAL_BODY: Final = Body("DismissalRequest", "A reason for other operators.", REASON, example={"Reason": "OPS-142"})
 
 
 @schema_name("Queue")
@@ -163,7 +161,7 @@ def _prefers_body(header: str) -> bool:
     return "return=representation" in preferences
 
 
-# Released callers expect 204. Older nodes ignore this header (RFC 7240), while they would refuse a query parameter.
+# Without this header (RFC 7240), the response is 204.
 PREFERS_BODY: Final[Parameter[bool]] = Parameter(
     name="Prefer",
     location="header",

@@ -106,8 +106,6 @@ def test_peer_passes_on_an_unfinished_copy(log):
         copied = unfinished.writer.tables.number("SELECT count(*) FROM runs")
         assert 0 < copied < RUNS
 
-        assert log.store.copy_from(unfinished, level=2) == 1
-        assert checked(log)[1] == 0
         log.store.copy_from(unfinished, copy=from_unfinished)
         start, runs = checked(log)
         assert (start.index, runs) == (own_first, copied)

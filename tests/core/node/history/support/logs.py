@@ -11,7 +11,6 @@ from slimjobs.core.node.history.queries.reader import HistoryReader
 from slimjobs.core.node.history.store.schema import STORE_NAME, open_for_reading, remove_store
 from slimjobs.core.node.history.store.writer import HistoryWriter, LogSource
 from slimjobs.core.ports import ObservedAttempt, Phase
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Membership
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.pages import PageReader
@@ -46,10 +45,10 @@ class Follower:
         while self.writer is None or self.writer.index < through:
             self.advance(through)
 
-    def copy_from(self, peer, level=EVENT_LEVEL, chunks=10_000, copy=None):
+    def copy_from(self, peer, chunks=10_000, copy=None):
         """Fill the gaps from another `Follower`, with at most so many chunks. Returns their number."""
         copy, count = copy or PeerCopy(), 0
-        request = copy.first_request(self.writer.progress, level)
+        request = copy.first_request(self.writer.progress)
         while request is not None and count < chunks:
             chunk, _ = export_chunk(peer.writer.tables, peer.writer.progress, request)
             request, count = copy.take(self.writer, chunk), count + 1

@@ -122,12 +122,6 @@ def test_result_is_the_surviving_pods():
     assert observed(replace(COMPLETE, wants_result=True), [kept, deleted], 0).result == kept.result
 
 
-def test_lower_event_level_gets_no_new_event():
-    leader = Leader(level=4)
-    leader.watch(gated("a"), pod("a", running()), pod("b", running()))
-    assert chosen(leader) == leader.logged(runs.RunWarned) == []
-
-
 # With gates -----------------------------------------------------------------------------------------------------------
 
 MAY_RUN = {

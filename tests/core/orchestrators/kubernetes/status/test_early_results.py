@@ -70,10 +70,9 @@ def test_new_leader_keeps_the_result_of_a_pod_that_is_gone(exited):
     assert not has_lost_result(leader)
 
 
-@pytest.mark.parametrize("level", [8, EVENT_LEVEL])
 @pytest.mark.parametrize("is_new_leader", [False, True])
-def test_result_is_recorded_once(level, is_new_leader):
-    leader = leader_after(FINISHING, level=level)
+def test_result_is_recorded_once(is_new_leader):
+    leader = leader_after(FINISHING)
     if is_new_leader:
         leader.take_over(ACTIVE, FINISHING)
     leader.watch(pod("Succeeded", wrote("42")))
@@ -81,27 +80,29 @@ def test_result_is_recorded_once(level, is_new_leader):
     assert results(leader) == [b"42"]
 
 
+def upgraded_after_the_exit():
+    """Level 8 has recorded the exit, but it left the result for the run's end."""
+    leader = leader_after(pod("Running", wrote("")), level=8)
+    leader.log.append((LevelRaised(EVENT_LEVEL),))
+    return leader
+
+
 def test_level_that_rises_after_the_exit_loses_no_result():
-    leader = leader_after(FINISHING, level=8)
-    leader.log.append((LevelRaised(9),))
+    leader = upgraded_after_the_exit()
     leader.watch(pod("Succeeded", wrote("42")))
     assert results(leader) == [b"42"]
 
 
-@pytest.mark.parametrize("is_upgraded", [False, True])
-def test_result_that_is_lost_at_level_8_gets_a_warning(is_upgraded):
-    leader = leader_after(FINISHING, level=8)
-    if is_upgraded:
-        leader.log.append((LevelRaised(9),))
+def test_result_that_is_lost_at_level_8_gets_a_warning():
+    leader = upgraded_after_the_exit()
     leader.take_over(COMPLETE)
     assert results(leader) == []
     assert has_lost_result(leader)
 
 
-@pytest.mark.parametrize("level", [8, EVENT_LEVEL])
-def test_sidecar_that_a_late_stop_kills_does_not_cost_the_result(level):
+def test_sidecar_that_a_late_stop_kills_does_not_cost_the_result():
     killed = pod("Failed", wrote("42"), sidecar=ended(143, until=51), deleted=(55, 0))
-    leader = leader_after(pod("Running", wrote("42"), sidecar=running()), killed, level=level)
+    leader = leader_after(pod("Running", wrote("42"), sidecar=running()), killed)
     assert leader.outcome(job(condition("Failed", "DeadlineExceeded"), failed=1)) == "Succeeded"
     assert results(leader) == [b"42"]
 
@@ -112,9 +113,8 @@ def test_exit_that_no_leader_saw_gets_a_warning():
     assert has_lost_result(leader)
 
 
-@pytest.mark.parametrize("level", [8, EVENT_LEVEL])
-def test_job_that_writes_no_result_gets_no_warning(level):
-    leader = leader_after(pod("Running", wrote("")), pod("Succeeded", wrote("")), level=level)
+def test_job_that_writes_no_result_gets_no_warning():
+    leader = leader_after(pod("Running", wrote("")), pod("Succeeded", wrote("")))
     assert leader.outcome(COMPLETE) == "Succeeded"
 
 
@@ -139,11 +139,10 @@ def test_new_leader_withdraws_the_result_when_it_finds_the_next_attempt():
     assert results(leader) == [b"42", b""]
 
 
-@pytest.mark.parametrize(("level", "expected"), [(8, []), (EVENT_LEVEL, [b"42"])])
-def test_success_never_gets_the_result_of_an_earlier_failure(level, expected):
+def test_success_never_gets_the_result_of_an_earlier_failure():
     failed = pod("Failed", wrote("broken", code=1))
-    leader = leader_after(failed, second_pod("Running", wrote("42", since=61, until=70)), level=level)
+    leader = leader_after(failed, second_pod("Running", wrote("42", since=61, until=70)))
     leader.take_over(COMPLETE_AT_SECOND, failed)
     assert leader.log.state.active_or_finished(leader.run).status == "Succeeded"
-    assert results(leader) == expected
-    assert has_lost_result(leader) is not bool(expected)
+    assert results(leader) == [b"42"]
+    assert not has_lost_result(leader)

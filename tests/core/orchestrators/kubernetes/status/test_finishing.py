@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from slimjobs.core.decide.runs.finishing import is_finishing
 from slimjobs.core.orchestrators.kubernetes.objects import Annotations
 from slimjobs.core.orchestrators.kubernetes.status.phases import summarize_pod
-from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import AttemptEnded, AttemptStarted
 from tests.core.orchestrators.kubernetes.support.leader import ACTIVE, Leader
 from tests.core.orchestrators.kubernetes.support.objects import (
@@ -34,8 +33,8 @@ def pod(phase, main, other=None, annotations=None, **fields):
     return summarize_pod(replace(read, metadata=metadata, spec=replace(read.spec, node_name="machine")))
 
 
-def leader_after(*states, level=EVENT_LEVEL):
-    leader = Leader(level)
+def leader_after(*states):
+    leader = Leader()
     leader.watch(pod("Running", running()), *states)
     return leader
 
@@ -111,10 +110,9 @@ def test_new_leader_knows_the_exit_from_the_log(states, is_pod_gone):
     assert leader.outcome(PAST_DEADLINE) == "Succeeded"
 
 
-@pytest.mark.parametrize("level", [7, 8, EVENT_LEVEL])
 @pytest.mark.parametrize("states", UNFINISHED.values(), ids=UNFINISHED)
-def test_new_leader_takes_no_stopped_pod_for_finished(states, level):
-    leader = leader_after(*states, level=level)
+def test_new_leader_takes_no_stopped_pod_for_finished(states):
+    leader = leader_after(*states)
     leader.take_over(PAST_DEADLINE)
     assert leader.outcome(PAST_DEADLINE) == "DeadlineExceeded"
 

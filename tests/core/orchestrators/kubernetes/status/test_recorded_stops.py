@@ -24,7 +24,7 @@ POD_LABELS = {**LABELS, objects.OWNER_UID: UID, objects.OWNER_NAME: NAME}
 
 
 def replay(changes):
-    leader, pods = Leader(level=6), {}
+    leader, pods = Leader(), {}
     for change in changes:
         if change["kind"] == "Job":
             change["metadata"] |= {"name": NAME, "uid": UID, "labels": LABELS}

@@ -106,7 +106,7 @@ EVENTS = {
 @pytest.mark.parametrize("is_late", [False, True])
 @pytest.mark.parametrize(("reason", "message", "annotations", "text"), EVENTS.values(), ids=EVENTS)
 def test_event_shows_a_stop_before_or_after_the_end(reason, message, annotations, text, is_late):
-    leader, last = Leader(level=6), pod("Succeeded", DONE, DONE, sidecar=DONE, annotations=annotations)
+    leader, last = Leader(), pod("Succeeded", DONE, DONE, sidecar=DONE, annotations=annotations)
     leader.watch(summarize_pod(last if is_late else pod("Running", running(), running())))
     assert (leader.run in leader.log.state.finished) is is_late
     for _ in range(2):
@@ -118,7 +118,7 @@ def test_event_shows_a_stop_before_or_after_the_end(reason, message, annotations
 
 
 def test_one_stop_gives_one_warning():
-    leader, last = Leader(level=6), pod("Succeeded", DONE)
+    leader, last = Leader(), pod("Succeeded", DONE)
     report(leader, *EVICTION, last)
     report(leader, *LIVENESS, last)
     leader.watch(summarize_pod(last))
@@ -128,14 +128,14 @@ def test_one_stop_gives_one_warning():
 
 @pytest.mark.parametrize("event", [LIVENESS, ("Evicted", "Evicted pod: Underutilized")], ids=["kubelet", "Karpenter"])
 def test_container_that_had_exited_before_its_deletion_is_not_in_doubt(event):
-    leader, last = Leader(level=6), pod("Succeeded", DONE, deleted=BEGUN)
+    leader, last = Leader(), pod("Succeeded", DONE, deleted=BEGUN)
     leader.watch(summarize_pod(pod("Running", DONE, sidecar=running())), summarize_pod(last))
     report(leader, *event, last, at=50)
     assert_warned(leader, "")
 
 
 def test_new_leader_does_not_repeat_a_warning():
-    leader, last = Leader(level=6), pod("Succeeded", DONE)
+    leader, last = Leader(), pod("Succeeded", DONE)
     for _ in range(2):
         leader.take_over(COMPLETE, summarize_pod(last))
         report(leader, *LIVENESS, last)
@@ -144,16 +144,9 @@ def test_new_leader_does_not_repeat_a_warning():
 
 def test_stop_of_an_earlier_attempt_gives_no_warning():
     restarted = written.pod_object("Succeeded", container(ended(0, 15, 30), ended(until=15), restarts=1))
-    leader = Leader(level=6)
+    leader = Leader()
     report(leader, *LIVENESS, restarted, at=15)
     leader.watch(summarize_pod(restarted))
     assert_warned(leader, "")
     report(leader, *LIVENESS, restarted, at=29)
     assert_warned(leader, "liveness")
-
-
-def test_no_warning_follows_the_end_while_an_older_node_could_not_apply_it():
-    leader, last = Leader(level=5), pod("Succeeded", DONE)
-    leader.watch(summarize_pod(last))
-    report(leader, *LIVENESS, last)
-    assert_warned(leader, "")

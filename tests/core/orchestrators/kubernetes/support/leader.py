@@ -3,6 +3,7 @@
 from slimjobs.core.decide.runs.observation import ObjectState, events_for_observation
 from slimjobs.core.orchestrators.kubernetes.status.object_cache import ObjectCache
 from slimjobs.core.ports import Changed
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.projections.runs.listing import attempt_warnings
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.orchestrators.kubernetes.support.objects import (
@@ -17,7 +18,7 @@ ACTIVE, COMPLETE = job(active=1), job(condition("Complete"), succeeded=1)
 class Leader:
     """Writes what it observes of one run to a log."""
 
-    def __init__(self, level=5, definition=FIB, job=ACTIVE):
+    def __init__(self, level=EVENT_LEVEL, definition=FIB, job=ACTIVE):
         self.log = LogBuilder()
         self.log.state.level = level
         self.log.configure({"fib": definition})

@@ -14,6 +14,7 @@ from slimjobs.core.configuration.settings.settings import Settings
 from slimjobs.core.node.backups.blocks import BlockReader, BrokenBackup, NewerBackup
 from slimjobs.core.node.backups.recovery import NothingToRecover, Recovered, recover_directory
 from slimjobs.core.node.backups.restoration import DirectoryNotEmpty, restore_directory
+from slimjobs.core.node.held_level import LevelTooOldToHold, check_level_can_be_held
 from slimjobs.core.node.history.api import HistoryError
 from slimjobs.deploy.cli.arguments.options import FileName, json_option, load_settings
 from slimjobs.deploy.cli.operations.cluster.ownership import as_owner_of
@@ -32,6 +33,7 @@ _EXIT_CODES: ExitCodes = {
     PermissionError: ExitCode.USAGE,
     DirectoryLocked: ExitCode.IN_USE,
     NewerFormat: ExitCode.USAGE,
+    LevelTooOldToHold: ExitCode.USAGE,
     StorageError: ExitCode.DAMAGE,
     BrokenLog: ExitCode.DAMAGE,
     UnreadableRecord: ExitCode.DAMAGE,
@@ -118,9 +120,10 @@ def _from_directory(settings: Settings, is_confirmed: bool) -> Recovered:
         raise CommandError(
             ExitCode.FAILED, f"{settings.directory} does not exist; set SlimData__Directory to the directory of the log"
         )
+    options = StorageOptions(check=check_level_can_be_held if settings.hold_event_level else None)
     try:
         with as_owner_of(settings.directory):
-            return recover_directory(prepare_directory(settings.directory), StorageOptions(), settings.node_name)
+            return recover_directory(prepare_directory(settings.directory), options, settings.node_name)
     except tuple(_EXIT_CODES) as error:
         raise CommandError(_exit_code(error, _EXIT_CODES), str(error)) from None
 

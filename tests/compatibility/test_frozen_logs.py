@@ -1,0 +1,77 @@
+"""Logs of old event levels fold to the states of their release, and a node of this version goes on from them."""
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.requests.queries import ShowStatus
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.cluster import LevelRaised
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, OLDEST_LEVEL
+from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.raft import EntryKind
+from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
+from slimjobs.projections.views import RunStatus, Status
+from tests.compatibility import frozen_logs
+from tests.simulation.engine.world import World, definition
+
+RUN = b"new-run-01"
+OF_ONE_NODE = [name for name in frozen_logs.NAMES if len(frozen_logs.state_of(name).members) == 1]
+
+
+def test_every_old_level_has_a_log_of_one_node():
+    assert {int(name.split("-")[0]) for name in OF_ONE_NODE} == set(range(FIRST_LEVEL, OLDEST_LEVEL))
+
+
+@pytest.mark.parametrize("name", frozen_logs.NAMES)
+def test_state_after_each_record_is_the_released_one(name):
+    frozen = frozen_logs.read(name)
+    assert list(frozen_logs.with_hashes((index, payload) for index, payload, _ in frozen)) == frozen
+    restored = restore(snapshot_frames(frozen_logs.state_of(name)))
+    assert state_hash(restored)[:8] == frozen[-1][2]
+
+
+def started_on(name, **disk):
+    """A node that has started on this log, and has not written to its disk yet."""
+    state = frozen_logs.state_of(name)
+    [member] = state.members
+    world = World({"new": definition(1)})
+    world.settings = replace(MachineSettings(), name=member)
+    world.disk = frozen_logs.disk_of(name)
+    vars(world.disk).update(disk)
+    world.now = Now(state.at + 1000, world.now.monotonic_ns)
+    world.crash()
+    return world
+
+
+def written_after(world, name):
+    last = frozen_logs.state_of(name).index
+    entries = (entry for index, entry in sorted(world.disk.history.items()) if index > last)
+    return [decode_record(entry.payload).events for entry in entries if entry.kind is EntryKind.RECORD]
+
+
+@pytest.mark.parametrize("name", OF_ONE_NODE)
+def test_leader_raises_the_level_before_any_decision_and_runs_a_job(name):
+    world = started_on(name)
+    token = world.call(Trigger((RunRequest(RUN, "new"),), True))
+    world.settle()
+    assert written_after(world, name)[0] == (LevelRaised(OLDEST_LEVEL),)
+    assert world.value_of(token) == RunsAccepted((RUN,))
+    assert world.machine.state.active_or_finished(RUN).status is RunStatus.SUCCEEDED
+
+
+def test_leader_without_space_for_the_new_level_serves_reads_and_decides_nothing():
+    name = "3-run-without-object"
+    world = started_on(name, writable_bytes=100)
+    world.settle()
+    assert isinstance(world.request(ShowStatus(True)), Status)
+    assert written_after(world, name) == []
+    assert world.orchestrator.objects == {}
+    assert world.wake_at is None or world.wake_at > world.now.monotonic_ns, "it spins"
+
+    world.disk.writable_bytes = 1 << 20
+    world.crash()
+    world.settle()
+    assert written_after(world, name)[0] == (LevelRaised(OLDEST_LEVEL),)
+    assert not world.unfinished()

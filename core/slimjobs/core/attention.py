@@ -84,7 +84,7 @@ class AttentionEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     make_up_command: str = ""
     """Makes up for all that the job's schedules owe. Empty unless several of them need a run."""
     orchestrator_message: str = ""
-    """Continues `text` for the callers who may read it. It travels apart, so an older node shows it to nobody."""
+    """Continues `text` for the callers who may read it."""
 
     @property
     def is_fault(self) -> bool:

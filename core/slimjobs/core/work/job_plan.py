@@ -270,7 +270,7 @@ class _Planner:
             position = bisect_right(ranges, instant, key=lambda each: each[0])
             if position and instant <= ranges[position - 1][1]:
                 return ranges[position - 1][2]
-        # An older node has only the schedule's last outcomes.
+        # A history from before 0.10.0 may lack the skip. The schedule's last outcomes may still have it.
         skips = (fire for fire in self._fires(schedule.id)["Fires"] if fire["Outcome"] == "Skipped")
         return next((skip["Reason"] for skip in skips if skip["Instant"] <= instant <= skip["Until"]), None)
 

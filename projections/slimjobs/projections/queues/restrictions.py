@@ -15,7 +15,7 @@ from slimjobs.projections.state import Queue, State
 from slimjobs.projections.views import Restriction, Why, WhyKind
 
 NOTE_PREFIX: Final = " Reason: "
-"""Separates an operator's note from the rest of a `Why`. History stores have it, and older leaders send it."""
+"""Separates an operator's note from the rest of a `Why`. History stores have it."""
 
 
 def restriction_of(event: RestrictionEvent, since: int) -> Restriction | None:

@@ -64,7 +64,6 @@ WAIT: Final[parameters.Parameter[float]] = parameters.Parameter(
     default=0.0,
     expected=f"a number of seconds from 0 to {MAX_WAIT_SECONDS:g}",
 )
-# A header, since older nodes would refuse a query parameter that they do not know.
 KNOWN_STATE: Final[parameters.Parameter[tuple[RunStatus, int] | None]] = parameters.Parameter(
     name="X-SlimFaas-Known-State",
     location="header",

@@ -112,7 +112,7 @@ CREATE TABLE dependencies (seq INTEGER PRIMARY KEY, at, name, body);
 CREATE INDEX dependencies_by_name ON dependencies (name);
 """
 
-# Releases up to 0.9.0 ignore these tables, so they need no new schema version, and a node can still roll back.
+# Stores of releases up to 0.9.0 have the same schema version, but lack these tables.
 # They do not fill them either; `upgrade` does that afterwards. `links` explains all but `skips`.
 _ADDED_TABLES: Final = """
 CREATE TABLE IF NOT EXISTS skips (seq INTEGER PRIMARY KEY, at, job, schedule, last, private, body);

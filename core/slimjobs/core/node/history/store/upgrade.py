@@ -1,4 +1,4 @@
-"""Completes a store that a release up to 0.9.0 has written to, before an upgrade or after a rollback.
+"""Completes a store that a release up to 0.9.0 has written to.
 
 Such a release keeps neither `links`, nor successors, nor skips. The links follow from the stored rows, and queries wait
 for them. The other two are read from the log again, as far as it remains, while queries go on.

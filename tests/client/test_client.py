@@ -34,7 +34,7 @@ from slimjobs.client import (
     WaitTimeout,
 )
 from slimjobs.client.blocking.base import MAX_KEYED_RETRY_SECONDS
-from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
+from slimjobs.projections.runs.idempotency_keys import GENERATED_KEY_LIFETIME_MS
 from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, foreign, problem, refuse_with, relay, replace_with
 from tests.support.documents import blocks, table
 from tests.support.jobs import ENDLESS
@@ -337,7 +337,7 @@ def test_retries_end_after_their_time(closed_url, monkeypatch):
 def test_generated_key_outlives_its_retries_only(client):
     run = client.trigger("echo")
     [used] = (each for each in client.events(types="KeyUsed") if run.id in each.raw["Ids"])
-    assert used.raw["LifetimeMs"] == SHORT_KEY_LIFETIME_MS >= 2000 * MAX_KEYED_RETRY_SECONDS
+    assert used.raw["LifetimeMs"] == GENERATED_KEY_LIFETIME_MS >= 2000 * MAX_KEYED_RETRY_SECONDS
 
 
 @pytest.mark.slow
@@ -345,9 +345,10 @@ def test_trigger_needs_no_free_key(connect, tmp_path):
     with node(tmp_path, DEFINITIONS, SlimFaas__MaxIdempotencyKeys="1") as served:
         client = connect(served.url)
         assert len({client.trigger("echo") for _ in range(3)}) == 3
+        client.trigger("echo", key="mine")
         with pytest.raises(LimitReached) as caught:
-            client.trigger("echo", key="mine")
-        assert 0 < caught.value.retry_after <= 600
+            client.trigger("echo", key="another")
+        assert 600 < caught.value.retry_after <= 24 * 3600
 
 
 def test_events_resume_in_the_middle_of_an_event(connect, served, client):

@@ -11,7 +11,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "key-is-not-in-the-record-that-enqueues",
         "core/decide/runs/trigger.py",
-        "        events.append(key_used(state, command.key, packed, _key_owner(resolved), limits))",
+        "        events.append(key_used(command.key, packed, _key_owner(resolved), limits))",
         "        pass",
         ("core/decide/runs/test_trigger.py::test_same_key_and_body_is_replayed",),
     ),

@@ -18,7 +18,7 @@ import trio
 
 from slimjobs.client import AsyncClient, Client, Conflict, ServiceUnreachable, WaitTimeout
 from slimjobs.testing import AttemptOutcome, Simulation, SimulationError
-from tests.support.builds import CURRENT, TIERED_CODE, extract_release
+from tests.support.builds import CURRENT, LAST_CODE, extract_release
 from tests.support.nodes import started
 from tests.support.processes import descendants
 from tests.timing import HANG_SECONDS
@@ -442,9 +442,8 @@ def test_closing_ends_held_requests_and_a_step(pool):
         result(step)
 
 
-@pytest.mark.parametrize("release", TIERED_CODE, ids=str)
-def test_released_client_does_not_retry_a_refused_wait(release, tmp_path):
-    build = extract_release(tmp_path, release=release)
+def test_released_client_does_not_retry_a_refused_wait(tmp_path):
+    build = extract_release(tmp_path, release=LAST_CODE)
     assert build.run("run", "--help").returncode == 0  # compiles it, which a step need not wait for
     command = [*build.program, "run", "--wait", "task", "5"]
     with held_simulation() as simulation, started(command, SLIMJOBS_URL=simulation.url) as client:

@@ -154,7 +154,6 @@ def idempotency_keys():
     log = log_with(NAMES)
     log.append(tuple(KeyUsed(bytes([n]) * 16, bytes(16), run_of(n), job) for n, job in enumerate(NAMES)))
     yield found_in(log, idempotency_keys=3, idempotency_keys_per_job=1)
-    yield found_in(LogBuilder(), key_lifetime_ms=1000)
 
 
 def renames():

@@ -9,6 +9,7 @@ level 1 have no definition, and form one group.
 
 from __future__ import annotations
 
+import enum
 import struct
 import zlib
 from array import array
@@ -22,6 +23,9 @@ import msgspec
 
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, RUN_ID_BYTES, KeyUsed
+
+GENERATED_KEY_LIFETIME_MS: Final = 600_000
+"""The lifetime of a key that a client generates for its own retries. The table tells such keys from others by it."""
 
 _DIGEST: Final = 16
 _CHUNK_ROWS: Final = 256
@@ -39,6 +43,14 @@ Packed ids take a multiple of 10 bytes, or 4 more, so the row's length shows whe
 
 _NEVER: Final = 1 << 63
 _LEVEL_1: Final = ("", DEFAULT_KEY_LIFETIME_MS)
+
+
+class KeyKind(enum.Flag):
+    """Which keys to count."""
+
+    OWN = enum.auto()
+    GENERATED = enum.auto()
+    ANY = OWN | GENERATED
 
 
 @added(4, "skipped")
@@ -108,10 +120,11 @@ class _Chunk:
 class _Group:
     """The keys of one definition and lifetime. The rows from the ordinal `first` up to `end` are in use."""
 
-    __slots__ = ("chunks", "end", "first", "lifetime_ms")
+    __slots__ = ("chunks", "end", "first", "kind", "lifetime_ms")
 
     def __init__(self, lifetime_ms: int) -> None:
         self.lifetime_ms = lifetime_ms
+        self.kind = KeyKind.GENERATED if lifetime_ms == GENERATED_KEY_LIFETIME_MS else KeyKind.OWN
         self.chunks: list[_Chunk] = []
         self.first = self.end = 0
 
@@ -162,30 +175,28 @@ class Keys:
                 return chunk.value(row)
         return None
 
-    def count(self, at: int, definition: str | None = None) -> int:
+    def count(self, at: int, definition: str | None = None, kind: KeyKind = KeyKind.ANY) -> int:
         """The number of keys that are still in use at this time: of one definition, or all."""
-        if definition is None and self.next_expiry > at:
-            return self._length
-        return sum(group.count(at) for group in self._groups_of(definition))
+        return sum(group.count(at) for group in self._groups_of(definition, kind))
 
-    def counts(self, at: int) -> dict[str, int]:
-        """The number of keys of each definition that are still in use at this time."""
+    def own_counts(self, at: int) -> dict[str, int]:
+        """The number of callers' own keys of each definition that are still in use at this time."""
         counts: defaultdict[str, int] = defaultdict(int)
         for (definition, _), group in self._groups.items():
-            if definition:
+            if definition and group.kind is KeyKind.OWN:
                 counts[definition] += group.count(at)
         return counts
 
-    def below_limit_at(self, limit: int, at: int, definition: str | None = None) -> int:
+    def below_limit_at(self, limit: int, at: int, definition: str | None = None, kind: KeyKind = KeyKind.ANY) -> int:
         """The first time from `at` on at which fewer than `limit` (at least 1) of the present keys are in use."""
-        groups = self._groups_of(definition)
+        groups = self._groups_of(definition, kind)
         if sum(group.end - group.first for group in groups) == limit:
             return max(at, min(group.next_expiry for group in groups))
         times = range(at, at + max((group.lifetime_ms for group in groups), default=0))
         return at + bisect_left(times, True, key=lambda time: sum(group.count(time) for group in groups) < limit)
 
-    def _groups_of(self, definition: str | None) -> list[_Group]:
-        return [group for (name, _), group in self._groups.items() if definition in (None, name)]
+    def _groups_of(self, definition: str | None, kind: KeyKind) -> list[_Group]:
+        return [each for (name, _), each in self._groups.items() if definition in (None, name) and each.kind in kind]
 
     # Changes, by the fold only --------------------------------------------------------------------------------------
 

@@ -1,4 +1,4 @@
-"""Limits and lifetimes of idempotency keys, at both event levels."""
+"""Limits and lifetimes of idempotency keys."""
 
 import msgspec
 import pytest
@@ -6,25 +6,28 @@ import pytest
 from slimjobs.core.decide.commands import IdempotencyKey
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import TooManyKeys
+from slimjobs.core.machine.problems.idempotency_keys import key_problems
 from slimjobs.eventlog.events.cluster import LevelRaised
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.roles import ADMINISTRATOR
 from slimjobs.eventlog.events.runs import KeyUsed
+from slimjobs.projections.metrics.gauges import gauges_of
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 
 HOUR = 3_600_000
 
 
-def log_at(level, **limits):
+def log_with(**limits):
     log = LogBuilder(Limits(**limits))
     log.configure({"fib": FIB, "other": FIB})
-    if level > 1:
-        log.append((LevelRaised(level),))
+    log.append((LevelRaised(EVENT_LEVEL),))
     return log
 
 
-def use(log, number, job="fib", internal=True):
+def use(log, number, job="fib", internal=True, generated=False):
     """Trigger with this key. Returns "new", "replayed" or the refusal."""
-    decided = log.trigger(job, key=IdempotencyKey(number.to_bytes(16), bytes(16)), internal=internal)
+    decided = log.trigger(job, key=IdempotencyKey(number.to_bytes(16), bytes(16), generated), internal=internal)
     if not isinstance(decided, Decision):
         return decided
     return "replayed" if decided.result.replayed else "new"
@@ -38,18 +41,8 @@ def change(log, **limits):
     log.limits = msgspec.structs.replace(log.limits, **limits)
 
 
-def test_default_limit_is_10000_at_level_1():
-    log = log_at(1)
-    fill(log, 10_000)
-    refused = use(log, 1)
-    assert refused == TooManyKeys(10_000, 24 * 3600)
-    log.append((LevelRaised(2),))
-    assert use(log, 1) == "new"
-
-
-@pytest.mark.parametrize("level", [1, 2])
-def test_retry_after_is_when_a_key_fits_again(level):
-    log = log_at(level, idempotency_keys=3)
+def test_retry_after_is_when_a_key_fits_again():
+    log = log_with(idempotency_keys=3)
     for number, job in enumerate(("fib", "other", "fib")):
         use(log, number, job)
         log.now += HOUR
@@ -64,7 +57,7 @@ def test_retry_after_is_when_a_key_fits_again(level):
 
 
 def test_retry_after_covers_both_limits():
-    log = log_at(2, idempotency_keys=3, idempotency_keys_per_job=2)
+    log = log_with(idempotency_keys=3, idempotency_keys_per_job=2)
     for number, job in enumerate(("other", "fib", "fib")):
         use(log, number, job)
         log.now += HOUR
@@ -73,12 +66,12 @@ def test_retry_after_covers_both_limits():
 
 
 def test_limit_of_zero_refuses_every_key():
-    assert use(log_at(2, idempotency_keys=0), 1) == TooManyKeys(0, 24 * 3600)
+    assert use(log_with(idempotency_keys=0), 1) == TooManyKeys(0, 24 * 3600)
 
 
 @pytest.mark.slow
 def test_busy_job_leaves_keys_for_others():
-    log = log_at(2)
+    log = log_with()
     fill(log, log.limits.idempotency_keys_per_job, "fib")
     assert 10_000 <= len(log.state.keys) < log.limits.idempotency_keys
     refused = use(log, 1)
@@ -88,22 +81,21 @@ def test_busy_job_leaves_keys_for_others():
 
 
 def test_undefined_names_share_the_keys_of_default():
-    log = log_at(2, idempotency_keys_per_job=2)
+    log = log_with(idempotency_keys_per_job=2)
     assert [use(log, 1, "one"), use(log, 2, "two")] == ["new", "new"]
     assert use(log, 3, "three").definition == "default"
 
 
 def test_external_callers_leave_a_tenth_of_a_jobs_keys():
-    log = log_at(2, idempotency_keys_per_job=10)
+    log = log_with(idempotency_keys_per_job=10)
     assert [use(log, number, internal=False) for number in range(12)].count("new") == 9
     assert use(log, 20) == "new"
 
 
-@pytest.mark.parametrize(("level", "hours"), [(1, 24), (2, 1)])
-def test_lifetime_setting_applies_from_level_2(level, hours):
-    log = log_at(level, key_lifetime_ms=HOUR)
+def test_lifetime_setting_applies():
+    log = log_with(key_lifetime_ms=HOUR)
     use(log, 1)
-    log.now += hours * HOUR - 1
+    log.now += HOUR - 1
     assert use(log, 1) == "replayed"
     log.now += 1
     assert use(log, 1) == "new"
@@ -111,9 +103,8 @@ def test_lifetime_setting_applies_from_level_2(level, hours):
 
 @pytest.mark.parametrize("from_snapshot", [False, True])
 def test_lowered_lifetime_shortens_no_key_in_use(from_snapshot):
-    log = log_at(1, key_lifetime_ms=48 * HOUR)
-    use(log, 1)
-    log.append((LevelRaised(2),))
+    log = log_with(key_lifetime_ms=48 * HOUR)
+    log.append((KeyUsed((1).to_bytes(16), bytes(16), bytes(10)),))  # as event level 1 has stored it
     use(log, 2)
     change(log, key_lifetime_ms=HOUR)
     use(log, 3)
@@ -126,11 +117,68 @@ def test_lowered_lifetime_shortens_no_key_in_use(from_snapshot):
         assert all(use(log, number) == "replayed" for number in kept)
 
 
-@pytest.mark.parametrize(("level", "lifetime"), [(1, 24 * HOUR), (2, 600_000)])
-def test_short_lived_key_expires_early_at_level_2(level, lifetime):
-    log, key = log_at(level), IdempotencyKey(b"s" * 16, bytes(16), is_short_lived=True)
+def test_generated_key_expires_early():
+    log, key = log_with(), IdempotencyKey(b"s" * 16, bytes(16), is_short_lived=True)
     log.trigger("fib", key=key)
-    log.now += lifetime - 1
+    log.now += 600_000 - 1
     assert log.trigger("fib", key=key).result.replayed
     log.now += 1
     assert not log.trigger("fib", key=key).result.replayed
+
+
+both_limits = pytest.mark.parametrize("limit", ["idempotency_keys", "idempotency_keys_per_job"])
+
+
+def accepted(log, numbers, **options):
+    return [use(log, number, **options) for number in numbers].count("new")
+
+
+@both_limits
+@pytest.mark.parametrize("lifetime_ms", [60_000, 600_000, 24 * HOUR], ids=["shorter", "equal", "longer"])
+@pytest.mark.parametrize("from_snapshot", [False, True])
+def test_generated_keys_take_no_room_from_other_keys(limit, lifetime_ms, from_snapshot):
+    log = log_with(key_lifetime_ms=lifetime_ms, **{limit: 6})
+    assert accepted(log, range(100, 120), generated=True) == 3
+    if from_snapshot:
+        log.state = restore(snapshot_frames(log.state))
+    assert accepted(log, range(20)) == 6
+    assert [use(log, number, generated=True) for number in range(100, 103)] == ["replayed"] * 3
+
+
+@both_limits
+@pytest.mark.parametrize(("size", "own", "generated"), [(0, 0, 0), (1, 0, 1), (6, 2, 3), (6, 4, 2), (6, 6, 0)])
+def test_generated_keys_get_half_of_a_limit_if_that_is_free(limit, size, own, generated):
+    log = log_with(**{limit: size})
+    assert accepted(log, range(own)) == own
+    assert accepted(log, range(100, 120), generated=True) == generated
+
+
+@both_limits
+def test_both_kinds_of_keys_have_a_reserve_for_internal_callers(limit):
+    log = log_with(**{limit: 20})
+    assert accepted(log, range(100, 130), generated=True, internal=False) == 9
+    assert accepted(log, range(200, 230), generated=True) == 1
+    assert accepted(log, range(30), internal=False) == 18
+    assert accepted(log, range(30, 60)) == 2
+
+
+def test_retry_after_depends_on_the_keys_that_count():
+    log = log_with(idempotency_keys=2)
+    use(log, 100, generated=True)
+    assert use(log, 101, generated=True).retry_after_seconds == 600
+    assert accepted(log, range(2)) == 2
+    assert use(log, 9).retry_after_seconds == 24 * 3600
+    assert use(log, 101, generated=True).retry_after_seconds == 24 * 3600
+
+
+@both_limits
+def test_generated_keys_raise_no_warning(limit):
+    log = log_with(**{limit: 5})
+    assert accepted(log, range(100, 103), generated=True) == 3
+    assert accepted(log, range(3)) == 3
+    assert list(key_problems(log.state, log.limits, log.now)) == []
+    gauges = gauges_of(log.state, viewer=ADMINISTRATOR, problems=0)
+    assert gauges.idempotency_keys == 3
+    assert gauges.most_keys == 3
+    use(log, 3)
+    assert len(list(key_problems(log.state, log.limits, log.now))) == 1

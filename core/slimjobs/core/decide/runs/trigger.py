@@ -106,7 +106,7 @@ def decide_trigger(
         events += enqueue_items(items, wall_ms)
     if command.key is not None:
         packed = pack_ids([requested.run for requested in command.runs])
-        events.append(key_used(state, command.key, packed, _key_owner(resolved), limits))
+        events.append(key_used(command.key, packed, _key_owner(resolved), limits))
     return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])), tuple(events))
 
 
@@ -263,7 +263,7 @@ def over_limits(
     """
     if (
         command.key is not None
-        and (too_many := too_many_keys(state, _key_owner(resolved), limits, wall_ms)) is not None
+        and (too_many := too_many_keys(state, command.key, _key_owner(resolved), limits, wall_ms)) is not None
     ):
         return too_many
     if len(state.queued) - len(leaving) + len(resolved) > limits.queued_jobs:

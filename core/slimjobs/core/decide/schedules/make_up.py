@@ -88,8 +88,8 @@ def decide_make_up(
     made_up = ScheduleMadeUp(command.schedule, instant, command.run, command.job, after_failure=after_failure)
     events: tuple[Event, ...] = (*decision.events, completed(state, schedule, made_up, calendar, at))
     definition = command.job if command.job in state.current else DEFAULT_DEFINITION
-    if command.key is None and too_many_keys(state, definition, limits, wall_ms) is None:
-        events += (key_used(state, key, command.run, definition, limits),)
+    if command.key is None and too_many_keys(state, key, definition, limits, wall_ms) is None:
+        events += (key_used(key, command.run, definition, limits),)
     return Decision(decision.result, events)
 
 

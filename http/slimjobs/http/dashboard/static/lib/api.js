@@ -10,15 +10,16 @@ const MAX_COPIES = 16;
 const NOT_MODIFIED = 304;
 
 /**
- * A request that did not succeed. `status` is 0 without a response; `errors` are those of a problem document.
- * `retryAfterMs` is set if the node is there but busy.
+ * A request that did not succeed. `status` is 0 without a response; `errors` and `type` are those of a problem
+ * document. `retryAfterMs` is set if the node is there but busy.
  */
 export class ApiError extends Error {
-  constructor(status, message, errors = [], retryAfterMs = 0) {
+  constructor(status, message, errors = [], retryAfterMs = 0, type = "") {
     super(message);
     this.status = status;
     this.errors = errors;
     this.retryAfterMs = retryAfterMs;
+    this.type = type;
   }
 
   /** Whether the same request would get the same response. */
@@ -81,7 +82,7 @@ export async function request(method, path, { query, body, headers, token = stor
   const message = problem?.detail ?? `The response was ${response.status}.`;
   // A proxy responds with 503 when the node is gone, but not with a problem document.
   const retryAfterMs = (problem && 1000 * response.headers.get("Retry-After")) || 0;
-  throw new ApiError(response.status, message, problem?.errors, retryAfterMs);
+  throw new ApiError(response.status, message, problem?.errors, retryAfterMs, problem?.type);
 }
 
 /** A GET of the service's state. */
@@ -172,26 +173,50 @@ export async function send(method, path, options) {
   return response.status === 204 ? null : bodyOf(response);
 }
 
-/** The idempotency keys of requests that are under way, or whose outcome is unknown. */
+/** The service keeps a generated key for 10 minutes. The other half is a margin for a request that is delayed. */
+const REPEAT_MINUTES = 5;
+const CHECK_FIRST = "An earlier try may have gone through. Check that before you try again, or it may be done twice.";
+
+/** For each request that is under way or whose outcome is unknown: its key, its tries, and until when it is safe. */
 const openKeys = new Map();
+
+const isOutcomeUnknown = (error) => [0, 500, 502, 504].includes(error.status);
 
 /**
  * A POST that creates something. Until it has succeeded, repeating it uses the same key, so it takes effect once.
  * The viewer may have meant the repetition as a new request, so the result then has a `remark` for the message.
+ * If no key protects a repetition, it is refused once, with a warning.
  */
 export async function create(path, { query, body } = {}) {
   const identity = JSON.stringify([path, query, body]);
+  const earlier = openKeys.get(identity);
+  if (earlier && Date.now() >= earlier.until) {
+    openKeys.delete(identity);
+    throw new ApiError(0, CHECK_FIRST);
+  }
   // `crypto.randomUUID` exists only on HTTPS and localhost.
-  if (!openKeys.has(identity)) openKeys.set(identity, crypto.getRandomValues(new Uint32Array(4)).join("-"));
+  const key = earlier?.key ?? `slimjobs-retry-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
+  const open = earlier ?? { key, until: Date.now() + REPEAT_MINUTES * 60_000, tries: 0 };
+  open.tries += 1;
+  openKeys.set(identity, open);
   try {
-    const response = await write("POST", path, { query, body, headers: { "Idempotency-Key": openKeys.get(identity) } });
+    const response = await write("POST", path, { query, body, headers: { "Idempotency-Key": key } }).catch((error) => {
+      // Another try may have used the key, and then one without it would be a duplicate.
+      if (open.tries > 1 || error.type !== "urn:slimjobs:problem:too-many-keys") throw error;
+      open.until = 0;
+      return write("POST", path, { query, body });
+    });
     const created = await bodyOf(response);
     openKeys.delete(identity);
     const isReplayed = response.headers.has("Idempotent-Replayed");
     return { ...created, remark: isReplayed && "An earlier try had already gone through, so it was not repeated. " };
   } catch (error) {
-    if (error.status !== 0 && error.status !== 502 && error.status !== 504) throw error;
-    throw new ApiError(error.status, "The service did not confirm this. Try again: it will not be done twice.");
+    if (!isOutcomeUnknown(error)) {
+      if (open.tries === 1) openKeys.delete(identity);
+      throw error;
+    }
+    const advice = open.until ? "Try again now: it will not be done twice." : "Check whether it was done.";
+    throw new ApiError(error.status, `The service did not confirm this. ${advice}`);
   }
 }
 

@@ -5,7 +5,7 @@ knowing who carries them out. The implementations are in `core.orchestrators`.
 
 - `orchestrator` has effects, their outcomes and observations. Every orchestrator implements it. This package exports
   its names, so callers write `ports.Create`.
-- `output` reads a job's output with positions, times and gaps.
+- `output` reads a job's output with positions, times and gaps. It is a part of the orchestrator's port.
 - `runner_storage` reports on a runner's own disk. Kubernetes has no counterpart.
 """
 

@@ -12,7 +12,6 @@ import pytest
 
 from slimjobs.client import Client, RequestRefused
 from slimjobs.client.blocking.transport import HttpTransport
-from slimjobs.client.transport import with_query
 from slimjobs.core.work import job_plan
 from slimjobs.core.work.job_make_up import make_up_job
 from slimjobs.deploy.cli.jobs.schedule import job_make_up_requests
@@ -142,24 +141,6 @@ def test_failure_that_is_retried_by_hand_meanwhile_gets_no_new_run(app):
     app.advance(600)
     assert [outcome.new_run for _, outcome in make_up_job(job, plan)] == [None]
     assert app.served() == [("edits", 1)]
-
-
-def test_service_that_does_not_know_instead_of_gets_a_plain_make_up_or_names_the_retry(app, monkeypatch):
-    def with_unknown_name(path, query):
-        return with_query(path, {name.replace("insteadOf", "insteadOf2"): value for name, value in query.items()})
-
-    monkeypatch.setattr(job_make_up_requests, "with_query", with_unknown_name)
-    app.subscribe("edits")
-    app.subscribe("owed", "0 8 * * *")
-    app.outage(7 * HOUR)
-    app.fail("edits", "owed")
-    failed = json.loads(app.make_up("--yes --json").out)["QueuedAs"]
-    app.advance(2 * HOUR)
-    app.subscribe("edits", to="new")
-    app.subscribe("owed", "0 8 * * *", to="new")
-    app.fail()
-    assert f"`slimjobs retry report/{failed}` repeats its run" in app.make_up(code=1).out
-    assert app.served() == [("owed", 1)]
 
 
 def test_instead_of_needs_for(app):

@@ -57,8 +57,6 @@ RELEASED_CODE = (
     TENTH_CODE,
 )
 LAST_CODE = RELEASED_CODE[-1]
-TIERED_CODE = (*(pytest.param(each, marks=pytest.mark.release_check) for each in RELEASED_CODE[:-1]), LAST_CODE)
-"""Parameters for a test that CI runs only with the last release."""
 
 # `slimjobs` is a namespace package, so an editable install adds the working tree to every process. This program limits
 # the package to one tree. At exit, it fails if it has imported a file of another.

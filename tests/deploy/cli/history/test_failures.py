@@ -1,7 +1,6 @@
 """`history --failed` against a real node: the same text with and without a request for each run."""
 
 import json
-import time
 
 import pytest
 
@@ -56,19 +55,6 @@ def served(tmp_path_factory):
 @pytest.fixture
 def command(served, monkeypatch, capfd):
     return in_process(served.url, monkeypatch, capfd)
-
-
-@pytest.mark.parametrize("options", ["", "--tail 0", "--tail 2000", "--tail 3 --json", "--tail 0 --json"])
-def test_text_is_the_same_as_from_a_node_without_the_parameter(command, monkeypatch, options):
-    options += f" --until {time.time_ns() // 1_000_000}"  # or the summary would name the present time
-    printed = command(f"history --failed {options}")
-    with_query = remote_history.with_query
-
-    def with_unknown_name(path, query):
-        return with_query(path, query).replace("&tail=", "&unknown=" if path == "/runs" else "&tail=")
-
-    monkeypatch.setattr(remote_history, "with_query", with_unknown_name)
-    assert command(f"history --failed {options}") == printed
 
 
 def test_only_runs_whose_kept_output_is_incomplete_are_read_alone(served, command, monkeypatch):

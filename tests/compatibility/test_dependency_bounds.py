@@ -129,7 +129,7 @@ def test_lowest_versions_run_jobs_metrics_and_commands(lowest, tmp_path):
 
         assert run("run", "greet", "by command", "--logs") == "by command\n"
         assert run_id in run("list", "greet")
-        assert "Succeeded" in run("show", f"greet/{run_id}")
+        assert run("show", f"greet/{run_id}").startswith(f"greet/{run_id}  succeeded")
         assert "Leader" in run("cluster", "status")
         run("schedule", "add", "greet", "30 6 * * MON-FRI", "--time-zone", "Europe/Kyiv")
         assert json.loads(run("schedule", "list", "--json"))[0]["NextExecutionTimestamp"] > 0

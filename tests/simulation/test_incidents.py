@@ -7,8 +7,8 @@ import pytest
 
 from tests.simulation.incidents import Incidents
 
-SEEDS = (2, 4, 8, 127005)
-"""The odd one has three nodes, and the others have one."""
+SEEDS = (2, 4, 8, 9, 127005)
+"""The last one has three nodes, and the others have one."""
 
 CASES = {
     "planned as Missed",

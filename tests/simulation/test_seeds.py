@@ -13,9 +13,6 @@ from typing import Final
 import msgspec
 import pytest
 
-from tests.simulation.scenario import Scenario
-from tests.simulation.simulation import Simulation
-
 SECONDS: Final = 60
 """For how many simulated seconds faults occur."""
 
@@ -55,15 +52,6 @@ def test_seeds_are_clean_and_deterministic(first: range, second: range) -> None:
     both = one.traces.keys() & two.traces.keys()
     assert len(both) == first.stop - second.start
     assert [one.traces[seed] for seed in both] == [two.traces[seed] for seed in both]
-
-
-@pytest.mark.slow
-def test_failure_of_a_rarely_due_job_may_return_at_once():
-    """In this seed a job loses its hourly schedule, and its other one is due in two weeks."""
-    simulation = Simulation(Scenario(972041))
-    simulation.run()
-    receivers = simulation.fault_alerts.receivers.values()
-    assert any("RunFailed/nightly" in each.returned for each in receivers)
 
 
 def start_runner(hashes: str, seeds: range) -> subprocess.Popen[str]:

@@ -14,7 +14,6 @@ from slimjobs.core.json.strict import BodyDocument, parse_body
 from slimjobs.core.json.tree import JsonLocation
 from slimjobs.core.node.backups.document import document, head_of, read, read_head
 from slimjobs.eventlog.events.definitions import Definition, Overrides
-from slimjobs.eventlog.events.levels import FIRST_LEVEL, addition_of
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.runs.effective import effective
@@ -165,7 +164,6 @@ def test_override_is_read_merged_and_backed_up(field):
     )
     head = read_head(document(head_of(backup)))
     assert read(head) == backup
-    assert (head.format == FIRST_LEVEL) == (addition_of(Overrides, field.name) is None)
 
 
 DIVISOR = {"name": "A", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu", "divisor": 1}}}

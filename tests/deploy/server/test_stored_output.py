@@ -79,7 +79,7 @@ def with_shared_runner(tmp_path, build=CURRENT, **settings):
 )
 def test_job_that_keeps_no_output_stores_none_by_default(keys, days):
     definition = read_configuration(configuration({"job": keys})).configuration.definitions["job"]
-    assert [store_output_days(definition, level) for level in (3, 4)] == [0, days]
+    assert store_output_days(definition) == days
 
 
 @pytest.mark.slow

@@ -177,7 +177,7 @@ async def test_runner_gets_no_job_that_needs_a_missing_ability(tmp_path):
     with free_address() as address:
         async with (
             open_runner(tmp_path, QUICK) as runner,
-            served(SimpleNamespace(carry_out=runner.carry_out), address),
+            served(SimpleNamespace(carry_out=runner.carry_out, abilities=()), address),
             open_remote(address) as remote,
         ):
             for ability, job in needy.items():

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from slimjobs.eventlog.events.aliases import ALIAS_RULE
-from tests.deploy.cli.support.commands import slimjobs_in_process, warnings_in
+from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
@@ -119,9 +119,7 @@ def test_audit_selects_one_schedule_by_alias_or_id(schedule, served):
 def test_set_warns_of_the_settings_that_it_drops(schedule, served):
     served.client.request("PUT", "/job-schedules/report/rich", {"Schedule": LEAP_DAY, "BackoffLimit": 3, "Priority": 1})
     dropping, again = (schedule("set", "--json", "--concurrency-policy=Forbid", "report/rich", LEAP_DAY) for _ in "12")
-    [warning] = warnings_in(dropping.stderr)
-    assert "BackoffLimit" in warning
-    assert again.stderr == ""
+    assert (dropping.stderr.count("\n"), "BackoffLimit" in dropping.stderr, again.stderr) == (1, True, "")
     assert json.loads(again.stdout)["ConcurrencyPolicy"] == "Forbid"
 
 

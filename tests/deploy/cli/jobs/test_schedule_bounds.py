@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 import pytest
 
 from slimjobs.testing import Simulation
-from tests.deploy.cli.support.commands import in_process, slimjobs_in_process, warnings_in
+from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
 from tests.support.builds import LAST_CODE, extract_release
 from tests.support.nodes import node
 
@@ -60,7 +60,7 @@ def test_invalid_bound_adds_no_schedule(simulation, run, bounds, cause):
 
 def test_ended_schedule_is_extended_without_a_warning(simulation, run):
     run("schedule set report/trial @daily --not-before 2030-01-01 --not-after 2030-01-05")
-    assert warnings_in(run("schedule set report/trial @daily").err) == []
+    assert run("schedule set report/trial @daily").err == ""
     simulation.advance(24 * HOUR)
     assert days(simulation) == [11]
 
@@ -94,7 +94,7 @@ def test_set_prints_the_command_for_a_passed_over_time_once(simulation, run):
     simulation.client.set_schedule("report", "acme", "0 9 * * *")
     moved = slimjobs_in_process("schedule", "set", "report/acme", "0 8 * * *", SLIMJOBS_URL=simulation.url)
     assert moved.returncode == 0
-    [warning] = warnings_in(moved.stderr)
+    [warning] = moved.stderr.splitlines()
     run(warning.rpartition(": slimjobs ")[2])
     simulation.advance(HOUR)
     assert [f"{each.scheduled_at:%d %H:%M}" for each in simulation.attempts] == ["10 08:00"]
@@ -103,8 +103,7 @@ def test_set_prints_the_command_for_a_passed_over_time_once(simulation, run):
 def test_moving_a_schedule_back_gets_no_warning(simulation):
     simulation.client.set_schedule("report", "acme", "0 9 * * *")
     simulation.client.set_schedule("report", "acme", "0 8 * * *")
-    moved = slimjobs_in_process("schedule", "set", "report/acme", "0 9 * * *", SLIMJOBS_URL=simulation.url)
-    assert warnings_in(moved.stderr) == []
+    assert slimjobs_in_process("schedule", "set", "report/acme", "0 9 * * *", SLIMJOBS_URL=simulation.url).stderr == ""
 
 
 def test_service_normalizes_a_spaced_offset_from_every_source():
@@ -130,9 +129,10 @@ def test_command_sends_a_bound_that_the_previous_release_reads(tmp_path):
     assert json.loads(done.stdout)["NotAfter"] == "2400-03-11T08:00:00Z"
 
 
-def test_set_names_each_value_that_it_has_changed(simulation, run):
+def test_terminal_is_told_each_value_that_set_has_changed(simulation, run, monkeypatch):
     settings = {"time_zone": "America/New_York", "not_after": "2099-01-31", "env": {"KEY": "hunter2"}, "paused": True}
     simulation.client.set_schedule("report", "trial", "15 9 * * *", ["a b", "\x1b[2J"], **settings)
+    monkeypatch.setattr("sys.stderr.isatty", lambda: True)
     arguments = ("set", "report/trial", "30 9 * * *", "--concurrency-policy", "Forbid")
     lines = run("schedule", arguments=arguments).err.splitlines()
     assert [line.removeprefix("slimjobs: ") for line in lines if " -> " in line] == [
@@ -146,3 +146,8 @@ def test_set_names_each_value_that_it_has_changed(simulation, run):
     ]
     assert run("schedule", arguments=arguments).err == ""
     assert run("schedule set report/new @daily").err == ""
+
+
+def test_script_is_not_told_the_changed_values(simulation, run):
+    simulation.client.set_schedule("report", "trial", "15 9 * * *", not_after="2099-01-31")
+    assert run("schedule", arguments=("set", "report/trial", "30 9 * * *")).err == ""

@@ -9,7 +9,7 @@ from slimjobs.deploy.cli.jobs.schedule.queued_runs import MAX_NAMED_RUNS
 from slimjobs.testing import Simulation
 from tests.client.support.proxy import recording_proxy
 from tests.client.support.relay import problem
-from tests.deploy.cli.support.commands import slimjobs_in_process, warnings_in
+from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
@@ -74,7 +74,7 @@ def test_nothing_is_said_without_a_queued_run(simulation, stop):
     simulation.job("report", takes=2 * HOUR)
     simulation.advance(HOUR)
     simulation.client.trigger("report")
-    assert warnings_in(succeed(simulation, "schedule", *stop).stderr) == []
+    assert succeed(simulation, "schedule", *stop).stderr == ""
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_nothing_is_said_without_a_queued_run(simulation, stop):
 def test_nothing_is_said_if_the_schedule_goes_on(simulation, change):
     simulation.client.pause_queue("report")
     simulation.advance(HOUR)
-    assert warnings_in(succeed(simulation, "schedule", *change).stderr) == []
+    assert succeed(simulation, "schedule", *change).stderr == ""
 
 
 @pytest.mark.parametrize("stop", STOPS, ids=" ".join)
@@ -96,7 +96,7 @@ def test_nothing_is_said_with_json(simulation, stop):
     [row] = printed if "--owner" in stop else [printed]
     assert row["Id"] == schedule.id
     assert len(queued(simulation)) == 1
-    assert warnings_in(done.stderr) == []
+    assert done.stderr == ""
 
 
 def test_try_that_waits_is_named(simulation):

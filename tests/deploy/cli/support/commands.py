@@ -28,11 +28,6 @@ def in_process(url, monkeypatch, capfd):
     return run
 
 
-def warnings_in(stderr):
-    """The lines, without those in which `schedule set` names the values that it has changed."""
-    return [line for line in stderr.splitlines() if not line.startswith(("slimjobs: changed ", "slimjobs: reset "))]
-
-
 def slimjobs_in_process(*arguments, **settings):
     """Like `nodes.slimjobs`, for a command that reads no stdin. Signals, pipes and imports need a real process."""
     with (

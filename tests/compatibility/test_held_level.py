@@ -1,13 +1,15 @@
 """`SlimData__HoldEventLevel` with real nodes: what waits for the next level, and which directories cannot be held."""
 
 import json
+import shutil
 
 import pytest
 
 from slimjobs.eventlog.events.levels import OLDEST_LEVEL
 from tests.compatibility.public_surface import run_command, single_node
-from tests.compatibility.releases import ARCHIVES, LAST_RELEASE, Archive, gate_marks
-from tests.support.builds import CURRENT, patched
+from tests.compatibility.releases import ARCHIVES, LAST_RELEASE, RELEASES, Archive, gate_marks
+from tests.support.builds import CURRENT, RELEASED_CODE, extract_release, patched
+from tests.support.clusters import Cluster
 from tests.support.next_level import NEXT_LEVEL, PRESENT_LEVEL
 from tests.support.nodes import configuration, node
 
@@ -150,3 +152,31 @@ def test_recovery_raises_an_older_directory(tmp_path):
     first = next(event for event in events if event["Cause"] == "recover")
     assert (first["Type"], first["Level"]) == ("LevelRaised", OLDEST_LEVEL)
     assert json.loads(run_command("log", "verify", "--json", "--directory", directory).stdout)["Usable"]
+
+
+@pytest.mark.slow
+def test_older_backup_is_not_restored_with_the_setting(tmp_path):
+    backup, directory = RELEASES[1].folder / "full.backup", tmp_path / "data"
+    refused = run_command("cluster", "recover", "--from", backup, "--directory", directory, exit_code=2, **HOLD)
+    assert f"this version writes only level {OLDEST_LEVEL}" in refused.stderr
+    assert not directory.exists()
+
+
+@pytest.mark.slow
+def test_node_that_joined_an_older_held_cluster_stops_instead_of_raising_it(tmp_path):
+    """Its empty directory passes the check at the start. The last release holds the level of the one before it."""
+    before, last = (extract_release(tmp_path / code.version, release=code) for code in RELEASED_CODE[-2:])
+    settings = {"SlimFaas__JobsConfiguration": configuration({"greet": GREET}), **HOLD}
+    with Cluster(tmp_path, settings, build=before) as cluster:
+        cluster.start().ready().stop()
+        *others, new = cluster
+        shutil.rmtree(new.directory)
+        for member in others:
+            member.start(last)
+        new.start(CURRENT)
+        cluster.ready().lead_with(others[0])
+        others[0].try_request("POST", "/cluster/transfer", {"To": new.name})
+        assert new.exit_code() == 2
+        assert "SlimData__HoldEventLevel is set" in new.output
+        assert cluster.request("POST", "/job/greet", via=others[0]).status == 202
+        assert cluster.request("GET", "/cluster", via=others[0]).body["EventLevel"] == OLDEST_LEVEL - 1

@@ -166,18 +166,6 @@ async def test_unknown_name_is_rejected(caplog: pytest.LogCaptureFixture) -> Non
     assert x.events == []
 
 
-@pytest.mark.parametrize("peers", [[], [PeerAddress("b", "127.0.0.1", 1)]], ids=["no peers", "name of a peer"])
-async def test_guest_hello_is_rejected(peers):
-    here = await new_listener("a")
-    a = TransportNode("a", 1, peers)
-    hello = frame(msgspec.msgpack.encode([PROTOCOL, "c", "b", 2, False, True, 1, "1"]))
-    with trio.fail_after(5):
-        async with running((a, here.listeners)):
-            response = await exchange(here.address, hello + frame(msgspec.msgpack.encode([1, "a request"])))
-    assert response == frame(msgspec.msgpack.encode("this port is for peers only; clients use HTTP"))
-    assert a.events == []
-
-
 @pytest.mark.parametrize("name", ["a", "b"], ids=["its own name", "a former peer"])
 async def test_node_without_peers_accepts_none(name):
     here = await new_listener("a")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-import msgspec
 import pytest
 import trio
 
@@ -105,17 +104,6 @@ async def test_address_check_applies_to_plaintext_only(a_files, b_files):
         async with running((a, here.listeners), (b, [])):
             await b.connected(a)
             assert b"127.0.0.1 is not an address of b" in await exchange(here.address, HELLO)
-
-
-async def test_guest_hello_is_rejected_with_certificate(a_files, b_files, caplog):
-    here = await new_listener("a")
-    a = TransportNode("a", 1, [PeerAddress("b", "127.0.0.1", 1)], tls=a_files)
-    b = TransportNode("b", 2, [here.address], tls=b_files)
-    b.hello = msgspec.structs.replace(b.hello, guest=True)
-    with trio.fail_after(5):
-        async with running((a, here.listeners), (b, [])):
-            await logged(caplog, "the peer rejected it: 'this port is for peers only; clients use HTTP'")
-    assert b.events == []
 
 
 async def test_client_rejects_other_authority(

@@ -90,6 +90,7 @@ class StopReason(enum.Enum):
 
     STATE_DIVERGED = "this node's state differs from the majority's"
     TOO_OLD = "the log has events that this version does not support"
+    LEVEL_NOT_HELD = "SlimData__HoldEventLevel is set, but this node would have to raise the event level"
 
 
 class Stop(msgspec.Struct, frozen=True):

@@ -14,6 +14,7 @@ from slimjobs.core.machine.inputs import (
     Now,
 )
 from slimjobs.core.machine.outputs import Stop, StopReason
+from slimjobs.eventlog.events.levels import OLDEST_LEVEL
 from slimjobs.eventlog.events.record import UnreadableRecord, runs_of
 from slimjobs.eventlog.events.runs import RunDeleted, RunFailed, RunId, RunSucceeded
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, NodeId, Ready, Role, Term
@@ -135,12 +136,21 @@ class RaftDriver:
                 self._apply_record(entry)
                 continue
             if entry.kind is EntryKind.NO_OP and entry.term == raft.term and raft.role is Role.LEADER:
+                if self._must_break_hold:
+                    self._stop(StopReason.LEVEL_NOT_HELD, f"it cannot lead at level {self._journal.state.level}")
+                    return
                 self._parts.forwarder.requeue_all()
                 self._parts.executor.on_elected()
                 self._parts.holdups.on_elected(now.wall_ms)
                 self._leader.on_elected(now)
             self._journal.applied_index = entry.index
             self.is_full_pass = True
+
+    # A node refuses an old directory at its start. But with an empty one, it may have joined an old cluster since.
+    @property
+    def _must_break_hold(self) -> bool:
+        state = self._journal.state
+        return self._parts.settings.hold_event_level and bool(state.cluster) and state.level < OLDEST_LEVEL
 
     def _apply_record(self, entry: Entry) -> None:
         try:

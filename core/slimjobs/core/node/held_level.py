@@ -20,7 +20,7 @@ class LevelTooOldToHold(Exception):
 
     def __init__(self, level: int) -> None:
         super().__init__(
-            f"SlimData__HoldEventLevel is set, but the data directory has event level {level}, and this version writes "
+            f"SlimData__HoldEventLevel is set, but the data has event level {level}, and this version writes "
             f"only level {OLDEST_LEVEL} or higher. Nothing was changed. To upgrade without a way back, take a full "
             "backup with the old version, stop all nodes, and start this version without the variable"
         )

@@ -15,7 +15,7 @@ from slimjobs.core.node.configuration.memory import reserve_at_start
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.held_level import LevelTooOldToHold
 from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment, in_container
-from slimjobs.core.node.program import StateDiverged, VersionTooOld
+from slimjobs.core.node.program import LevelNotHeld, StateDiverged, VersionTooOld
 from slimjobs.core.orchestrators.errors import AddressTaken, CgroupUnusable, DamagedObject, EngineAddressInvalid
 from slimjobs.core.orchestrators.kubernetes.api_server.access import Access, AccessUnusable, PodAccess, find_access
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -100,6 +100,7 @@ EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
     DirectoryUnusable: ExitCode.USAGE,
     NewerFormat: ExitCode.USAGE,
     LevelTooOldToHold: ExitCode.USAGE,
+    LevelNotHeld: ExitCode.USAGE,
     StorageError: ExitCode.DAMAGE,
     BrokenLog: ExitCode.DAMAGE,
     UnreadableSnapshot: ExitCode.DAMAGE,

@@ -102,8 +102,6 @@ class Handshake:
     def _check_hello(self, hello: Hello, certificate: Certificate | None) -> str:
         if hello.protocol != PROTOCOL:
             return f"{hello.name!r} speaks protocol {hello.protocol}, {self._own_hello().name!r} {PROTOCOL}"
-        if hello.guest:
-            return "this port is for peers only; clients use HTTP"
         if certificate is not None:
             peer = self._peers.get(hello.name)
             if peer is None or not certifies(certificate, peer.name, peer.host):

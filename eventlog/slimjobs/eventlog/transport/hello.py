@@ -32,7 +32,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
 
     - `cluster` is empty as long as the node belongs to none.
     - `empty`: its directory never had any data, not even damaged.
-    - `guest`: always false. Release 0.1.0 accepted clients that set it; they are now rejected.
+    - `guest`: always false, and ignored. It keeps its place in the array.
     - `level` is the highest event level that it understands.
     - `has_log`: its log has entries, so it belongs to a cluster.
     - `backup` is the time (Unix ms) and index, in any log, of the backup that it could restore.

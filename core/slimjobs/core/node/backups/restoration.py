@@ -23,7 +23,7 @@ from slimjobs.eventlog.storage.errors import OutOfSpace
 from slimjobs.eventlog.storage.files import LOCK, DirectoryOnDisk, open_file
 from slimjobs.eventlog.storage.identity import IDENTITY
 from slimjobs.eventlog.storage.requests import SnapshotRefused
-from slimjobs.eventlog.storage.store import Storage, StorageOptions
+from slimjobs.eventlog.storage.store import DEFAULTS, Storage, StorageOptions
 
 _IGNORED: Final = frozenset({LOCK, "lost+found"})
 """What a directory may have and still count as empty."""
@@ -33,7 +33,7 @@ class DirectoryNotEmpty(Exception):
     """The directory has data that a recovery would destroy. The message names some."""
 
 
-def restore_directory(backup: BlockReader, directory: Path, name: str) -> Recovered:
+def restore_directory(backup: BlockReader, directory: Path, name: str, options: StorageOptions = DEFAULTS) -> Recovered:
     """Restore a backup into an empty or missing directory, for the node `name` as the only member of a new cluster.
 
     After an error it is empty or missing again. Raises `BrokenBackup`, `DirectoryNotEmpty`, `HistoryError`, `OSError`,
@@ -44,7 +44,7 @@ def restore_directory(backup: BlockReader, directory: Path, name: str) -> Recove
         raise NewerBackup(f"it has event level {level}, but this version supports only {EVENT_LEVEL}: use a later one")
     with _staged(directory) as files:
         _unpack(backup, files)
-        return recover_directory(files, StorageOptions(), name, is_backup=True)
+        return recover_directory(files, options, name, is_backup=True)
 
 
 @contextmanager

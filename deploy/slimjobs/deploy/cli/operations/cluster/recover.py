@@ -120,10 +120,9 @@ def _from_directory(settings: Settings, is_confirmed: bool) -> Recovered:
         raise CommandError(
             ExitCode.FAILED, f"{settings.directory} does not exist; set SlimData__Directory to the directory of the log"
         )
-    options = StorageOptions(check=check_level_can_be_held if settings.hold_event_level else None)
     try:
         with as_owner_of(settings.directory):
-            return recover_directory(prepare_directory(settings.directory), options, settings.node_name)
+            return recover_directory(prepare_directory(settings.directory), _options(settings), settings.node_name)
     except tuple(_EXIT_CODES) as error:
         raise CommandError(_exit_code(error, _EXIT_CODES), str(error)) from None
 
@@ -134,11 +133,15 @@ def _from_backup(settings: Settings, backup: Path) -> Recovered:
             nullcontext(sys.stdin.buffer) if str(backup) == "-" else backup.open("rb") as file,
             as_owner_of(settings.directory),
         ):
-            return restore_directory(BlockReader(file.read), settings.directory, settings.node_name)
+            return restore_directory(BlockReader(file.read), settings.directory, settings.node_name, _options(settings))
     except tuple(_RESTORE_EXIT_CODES) as error:
         code = _exit_code(error, _RESTORE_EXIT_CODES)
         reason = f"{error.filename}: {error.strerror}" if isinstance(error, OSError) and error.filename else error
         raise CommandError(code, f"the backup cannot be restored: {reason}", "Nothing was changed.") from None
+
+
+def _options(settings: Settings) -> StorageOptions:
+    return StorageOptions(check=check_level_can_be_held if settings.hold_event_level else None)
 
 
 def _exit_code(error: BaseException, codes: ExitCodes) -> ExitCode:

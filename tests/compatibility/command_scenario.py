@@ -55,9 +55,10 @@ metadata: {name: report, annotations: {SlimFaas/Job: "true"}}
 spec:
   schedule: 0 3 * * *
   suspend: true
-  jobTemplate: {spec: {template: {spec: {containers: [{name: a, image: "a:1", env: [{name: A, value: n}]}]}}}}
+  jobTemplate: {spec: {template: {spec: {containers: [{name: a, image: "a:1", env: [{name: A, value: "n"}]}]}}}}
 """,
 }
+CONFIGURATIONS["unquoted.yaml"] = CONFIGURATIONS["cron-job.yaml"].replace('"n"', "n")
 CRONTABS = {
     "user.crontab": "REGION=west\n# The nightly report\n0 3 * * MON-FRI ./report --all\n@hourly date +\\%F\n",
     "pipe.crontab": "0 2 * * * pg_dump shop | gzip > shop.gz\n",

@@ -10,7 +10,12 @@ INTENDED_BREAKS: dict[str, dict[str, str]] = {
     "commands": {},
     "metrics": {},
     "openapi": {},
-    "output": {},
+    "output": {
+        "configurations: check unquoted.yaml": "Put them in quotes.",
+        "configurations: check unquoted.yaml --json": "Put them in quotes.",
+        "configurations: check --strict unquoted.yaml": "Put them in quotes.",
+        "configurations: check --strict unquoted.yaml --json": "Put them in quotes.",
+    },
     "python": {},
     "settings": {},
 }

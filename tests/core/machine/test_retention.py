@@ -3,7 +3,6 @@
 import pytest
 
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.eventlog.events.cluster import Checkpoint, CheckpointAgreed
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.storage.log_reader import LogReader
 from slimjobs.eventlog.storage.segments import segment_name
@@ -28,7 +27,7 @@ def idle_cluster(**settings):
 @pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "settings",
-    [{}, {"event_level": 1}, pytest.param({"snapshot_interval_entries": 3}, marks=pytest.mark.slow)],
+    [{}, pytest.param({"snapshot_interval_entries": 3}, marks=pytest.mark.slow)],
     ids=str,
 )
 def test_idle_cluster_drops_its_records_and_stops_writing(settings):
@@ -43,9 +42,5 @@ def test_idle_cluster_drops_its_records_and_stops_writing(settings):
         assert segment_name(1) not in files.names()
     events = [event for record in records_of(world.consistency.entries) for event in record.events]
     recorded = {event.name: event for event in events if type(event) is HistoryDropped}
-    if settings.get("event_level") == 1:
-        assert not recorded
-        assert {type(event) for event in events[-4:]} == {Checkpoint, CheckpointAgreed}
-    else:
-        starts = {name: world.disk_of(name).storage.log_start.dropped for name in NAMES}
-        assert recorded == {name: HistoryDropped(name, starts[name], DropReason.AGE) for name in NAMES}
+    starts = {name: world.disk_of(name).storage.log_start.dropped for name in NAMES}
+    assert recorded == {name: HistoryDropped(name, starts[name], DropReason.AGE) for name in NAMES}

@@ -13,13 +13,17 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.queues import QueuePaused
 from tests.core.machine.support.cluster_steps import followers, leader_of, three_nodes
+from tests.core.machine.support.requests import records_of
 from tests.http.support.live_node import live_node
 
 LIST = ShowAttention((), (), internal=True)
 
 
 class DeposedLeader(MachineService):
-    """After so many responses, it is cut off and logs a pause that is never committed. It returns as a follower."""
+    """After so many responses, it is cut off and logs a pause that it cannot commit.
+
+    It returns as a follower, and forwards that pause to the new leader.
+    """
 
     def __init__(self, responses):
         self._world = three_nodes()
@@ -27,6 +31,10 @@ class DeposedLeader(MachineService):
         self.responses_left = responses
         clock = SimpleNamespace(now=lambda: self._host.clock.now(self._world.timeline.now_ns))
         super().__init__(self._host.machine, clock, bytes)
+
+    def is_pause_committed(self, index):
+        entries = (entry for entry in self._world.consistency.entries if entry.index <= index)
+        return any(type(event) is QueuePaused for record in records_of(entries) for event in record.events)
 
     def _post(self, item):
         self._world.deliver(self._host.name, item)
@@ -56,7 +64,8 @@ async def test_deposed_leader_answers_from_its_rebuilt_state(responses, stale):
     reply = await service.query(LIST, stale)
     assert service.responses_left < 0
     assert isinstance(reply.value, AttentionList)
-    assert "QueuePaused" not in [each.kind for each in reply.value.entries]
+    is_paused = "QueuePaused" in [each.kind for each in reply.value.entries]
+    assert is_paused == service.is_pause_committed(reply.index)
 
 
 @pytest.mark.parametrize("query", [LIST, ShowGauges(True)])

@@ -47,7 +47,8 @@ def test_reset_clock_keeps_the_log_readable(tmp_path):
     replayed = output("replay", "--at", str(now_ms()), "--job", "asleep", *directory)
     assert late in replayed
     assert early not in replayed
-    lines = output("explain", f"asleep/{early}", *directory).splitlines()
+    steps, _comparison = output("explain", f"asleep/{early}", *directory).split("\n\n")
+    lines = steps.splitlines()
     words = ("RunEnqueued", "waited", "ClockReset", "RunDeleted")
     assert [word for word, line in zip(words, lines, strict=True) if word in line] == list(words)
     assert "waited -" not in lines[1]

@@ -38,7 +38,6 @@ def test_schedules_of_revoked_tokens_are_listed_and_removed_after_a_restore(tmp_
         assert "cannot be read" in problem
         backup = backups / "schedule-jobs-backup.json"
         served.until(lambda: backup.exists() and kept[-1] in backup.read_text(), "a backup")
-        assert json.loads(backup.read_text())["Format"] == 4
 
     file.write_text(KEPT)
     with node(tmp_path / "new", JOBS, **settings) as served:

@@ -73,7 +73,7 @@ def test_idle_nodes_on_kubernetes_accept_a_large_group(receiver, quiet_plane, tm
 
 
 @pytest.mark.parametrize("size", [1, 3], ids=["own-runner", "shared-runner"])
-def test_nodes_start_where_the_last_release_was_killed(size, tmp_path):
+def test_nodes_start_where_an_old_release_was_killed(size, tmp_path):
     script = f'flock --shared {tmp_path}/gate echo "$SLIMFAAS_JOB_ID $#" >> {tmp_path}/ledger'
     job = {"Command": ["sh", "-c", script, "sh"], "NumberParallelJob": RUNS, "BackoffLimit": 5}
     jobs = json.dumps({"Configurations": {"wide": job}})
@@ -105,6 +105,9 @@ def test_nodes_start_where_the_last_release_was_killed(size, tmp_path):
         for node in cluster:
             node.kill()
             node.build, node.cgroup = CURRENT, stack.enter_context(memory_group(POD_MIB))  # without a counted kill
+        if size > 1:  # the new nodes refuse a runner of that release
+            cluster.runner.stop()
+            cluster.runner.build = CURRENT
         cluster.start().ready()
         post("/queues/wide/resume")  # the leader may have been killed before it had written that
 

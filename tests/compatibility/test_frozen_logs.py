@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.requests.queries import ShowStatus
+from slimjobs.core.machine.requests.queries import ShowCluster, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, OLDEST_LEVEL
@@ -59,6 +59,16 @@ def test_leader_raises_the_level_before_any_decision_and_runs_a_job(name):
     assert written_after(world, name)[0] == (LevelRaised(OLDEST_LEVEL),)
     assert world.value_of(token) == RunsAccepted((RUN,))
     assert world.machine.state.active_or_finished(RUN).status is RunStatus.SUCCEEDED
+
+
+def test_read_that_waits_for_the_commit_of_the_new_level_shows_that_level():
+    world = started_on("3-run-without-object")
+    while world.machine.state.level < OLDEST_LEVEL:
+        world.write()
+    assert world.machine.committed_level == 3
+    token = world.query(ShowCluster())
+    world.settle_node()
+    assert world.value_of(token).event_level == OLDEST_LEVEL
 
 
 def test_leader_without_space_for_the_new_level_serves_reads_and_decides_nothing():

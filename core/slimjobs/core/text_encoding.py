@@ -1,6 +1,6 @@
 """Decides the encoding of files and request bodies: UTF-8, unless a byte order mark names another one.
 
-Nothing is guessed. Without a mark, the UTF-16 of `ab` cannot be told from the output of `find -print0`.
+Nothing is guessed. Without a mark, the UTF-16 of `ab` looks the same as the output of `find -print0`.
 """
 
 from __future__ import annotations

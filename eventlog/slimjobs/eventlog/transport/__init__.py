@@ -7,5 +7,6 @@ there is no connection or its buffer is full, the message is dropped, and the se
 The package knows neither consensus nor jobs, and may not import `storage`; the caller's codec converts messages to
 bytes and back. Read `hello` (a node's identity), `frames` (the wire format), `link` (one connection), `handshake` (how
 it begins, with `tls` if configured), `outgoing` and `incoming` (dialed and accepted connections), `router` (messages to
-links and back) and `transport` (the entry point). `limits` has every limit and timeout.
+links and back) and `transport` (the entry point). `limits` has every limit and timeout. `socket_owners`
+finds the user at the other end of a local connection, also for the REST API.
 """

@@ -1,8 +1,8 @@
 """Finds the user at the other end of a TCP connection within this machine. `SO_PEERCRED` is only for Unix sockets.
 
-If curl connects from port 40000 to a node's port 5000, the node asks Linux for the socket that leads from 40000 to 5000,
-and gets the user who has created it. `sock_diag` answers in microseconds. Some sandboxes have only `/proc/net/tcp`,
-which lists all sockets and takes milliseconds.
+If curl connects from port 40000 to a node's port 5000, the node asks Linux for the socket that leads from 40000 to
+5000, and gets the user who has created it. `sock_diag` answers in microseconds. Some sandboxes have only
+`/proc/net/tcp`, which lists all sockets and takes milliseconds.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _RESPONSE: Final = struct.Struct("=4xH10x xB62xII")
 """The type in `nlmsghdr`, and the state, the user and the inode in `inet_diag_msg`."""
 
 _CONNECTED: Final = (1, 4, 5, 8)
-"""ESTABLISHED, FIN_WAIT1, FIN_WAIT2 and CLOSE_WAIT. If no connection matches, `sock_diag` returns a listening socket."""
+"""ESTABLISHED, FIN_WAIT1, FIN_WAIT2 and CLOSE_WAIT. Without a match, `sock_diag` may return a listening socket."""
 
 _IPV4_MAPPED: Final = bytes(10) + b"\xff\xff"
 _OVERFLOW_UID: Final = 65534
@@ -35,9 +35,9 @@ _OVERFLOW_UID: Final = 65534
 class Connection(Protocol):
     """A connected socket of the standard library or of trio."""
 
-    def getpeername(self) -> Any: ...  # noqa: ANN401
+    def getpeername(self) -> Any: ...
 
-    def getsockname(self) -> Any: ...  # noqa: ANN401
+    def getsockname(self) -> Any: ...
 
 
 class _End(NamedTuple):

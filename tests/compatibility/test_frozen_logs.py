@@ -8,7 +8,7 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import ShowCluster, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import LevelRaised
-from slimjobs.eventlog.events.levels import FIRST_LEVEL, OLDEST_LEVEL
+from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, OLDEST_LEVEL
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
@@ -68,7 +68,7 @@ def test_read_that_waits_for_the_commit_of_the_new_level_shows_that_level():
     assert world.machine.committed_level == 3
     token = world.query(ShowCluster())
     world.settle_node()
-    assert world.value_of(token).event_level == OLDEST_LEVEL
+    assert world.value_of(token).event_level == EVENT_LEVEL
 
 
 def test_leader_without_space_for_the_new_level_serves_reads_and_decides_nothing():

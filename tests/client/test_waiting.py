@@ -81,9 +81,12 @@ def test_status_and_a_retry_that_is_not_doubled(connect, served):
     client.start(run)
     ended = client.status(run, wait=timedelta(minutes=1))
     assert (ended.id, ended.has_ended, ended.succeeded, ended.exit_code, ended.tries) == (run.id, True, False, 3, 1)
-    assert client.retry(run, skip_retried=True).id == client.status(run).retried_as
-    with pytest.raises(Conflict):
-        client.retry(run, skip_retried=True)
+    retry = client.retry(run)
+    assert retry.id == client.status(run).retried_as
+    with pytest.raises(Conflict) as refused:
+        client.retry(run)
+    assert refused.value.problem["RetriedAs"] == retry.id
+    assert client.retry(run, skip_retried=False).id != retry.id
     for unknown in ("a" * 16, "no-id", f"held/{run.id}"):
         with pytest.raises(NotFound):
             client.status(unknown, wait=1)

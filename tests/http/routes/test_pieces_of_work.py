@@ -39,6 +39,7 @@ JOBS = {
 GROUP_RETRIES = ["/runs/{}/retry", "/runs/retry?status=Failed", "/runs/retry?id={}"]
 SETTINGS = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
 SKIP = "?skipRetried=true"
+ANYWAY = "?skipRetried=false"
 KEY = {"idempotency-key": "once"}
 
 
@@ -59,8 +60,8 @@ class Operator:
     async def unfinished(self, job="letter"):
         return await self.listed(f"job={job}&status=Queued,Pending,Running", "Args")
 
-    async def retry(self, run, exit_code=None):
-        new = (await self.post(f"/runs/{run}/retry")).json["Id"]
+    async def retry(self, run, exit_code=None, query=""):
+        new = (await self.post(f"/runs/{run}/retry{query}")).json["Id"]
         if exit_code is not None:
             await self.end(new, exit_code)
         return new
@@ -145,7 +146,8 @@ async def test_repaired_group_respects_a_pause(operator):
     assert (await operator.post(f"/runs/{group}/retry")).status == 409
     assert (await operator.post(f"/runs/{cancelled}/cancel")).status == 200
     await in_status(operator.client, cancelled, "Failed")
-    retry = await operator.retry(group)
+    assert (await operator.post(f"/runs/{group}/retry")).json["RetriedAs"] == cancelled
+    retry = await operator.retry(group, query=ANYWAY)
     await operator.post("/queues/letters/resume")
     await in_status(operator.client, retry, "Succeeded")
 
@@ -169,7 +171,7 @@ async def test_group_retry_is_refused_if_a_repair_may_have_succeeded(operator, t
 async def test_explicit_retries_repeat_done_work(operator):
     _, ann = await operator.failed_group("ann")
     await operator.retry(ann, 0)
-    await operator.retry(ann)
+    await operator.retry(ann, query=ANYWAY)
     assert await operator.count("job=letters&includeRetried=true") == 1
     assert await operator.unfinished() == [["ann"]] * 2
 
@@ -187,8 +189,48 @@ async def test_bulk_retry_sees_the_other_retries_of_a_run(operator, other, count
     run = await trigger(operator.client, "letter")
     await operator.end(run, 1)
     await operator.retry(run, other)
-    await operator.retry(run, 1)
+    await operator.retry(run, 1, ANYWAY)
     assert await operator.count() == count
+
+
+async def test_refusal_leads_to_the_retry_with_which_to_go_on(operator):
+    await operator.end(first := await trigger(operator.client, "letter"), 1)
+    second = await operator.retry(first, 1)
+    third = await operator.retry(second, 1)
+    for run in (first, second):
+        refused = await operator.post(f"/runs/{run}/retry")
+        assert (refused.status, refused.json["RetriedAs"]) == (409, third)
+        assert f"letter/{third}" in refused.json["detail"]
+        assert "skipRetried=false" in refused.json["detail"]
+    fourth = await operator.retry(third)
+    assert await operator.listed("job=letter") == [first, second, third, fourth]
+
+
+@pytest.mark.parametrize("exit_code", [0, None])
+async def test_refusal_names_the_retry_that_has_the_work_before_a_newer_failure(operator, exit_code):
+    await operator.end(first := await trigger(operator.client, "letter"), 1)
+    with_the_work = await operator.retry(first, exit_code)
+    failed_again = await operator.retry(first, 1, ANYWAY)
+    for run in (first, failed_again):
+        assert (await operator.post(f"/runs/{run}/retry")).json["RetriedAs"] == with_the_work
+
+
+async def test_refusal_names_the_run_that_has_replaced_a_try(operator):
+    await operator.end(old := await trigger(operator.client, "publish", {"ConcurrencyKey": "page"}), 1)
+    newer = await trigger(operator.client, "publish", {"ConcurrencyKey": "page"})
+    refused = await operator.post(f"/runs/{old}/retry")
+    assert refused.status == 409
+    assert f"publish/{newer}" in refused.json["detail"]
+
+
+async def test_runs_that_are_named_by_id_are_retried_once(operator):
+    await operator.end(repaired := await trigger(operator.client, "letter"), 1)
+    await operator.retry(repaired, 0)
+    first, second, third = await operator.tries()
+    await operator.stop("cancel", third)
+    response = await operator.post(f"/runs/retry?id={repaired},{first},{second},{third}")
+    assert response.json == {"Count": 1, "SkippedRetried": 3, "SkippedCancelled": 0}
+    assert await operator.listed("job=flaky", "RetryOf") == ["", first, second, third]
 
 
 async def test_repeating_a_success_is_new_work(operator):
@@ -214,7 +256,7 @@ async def test_retry_that_races_with_the_selection_is_noticed(operator, monkeypa
 
     async def overtaken(*arguments, **keywords):
         monkeypatch.undo()
-        assert (await other.post(f"/runs/{runs[rival]}/retry")).status == 202
+        assert (await other.post(f"/runs/{runs[rival]}/retry{ANYWAY}")).status == 202
         return await command(*arguments, **keywords)
 
     monkeypatch.setattr(operator.node, "command", overtaken)
@@ -238,7 +280,7 @@ async def test_replayed_bulk_retry_has_the_first_counts(operator):
 @pytest.mark.parametrize(("action", "status", "again"), [("cancel", "Failed", 409), ("delete", "Deleted", 404)])
 async def test_stopping_a_run_ends_its_tries_but_no_retry(operator, action, status, again, is_listed):
     first, second, third = await operator.tries()
-    assert await operator.count(f"id={first}") == 1  # only a bulk retry takes a run whose try waits
+    assert await operator.count(f"id={first}&includeRetried=true") == 1  # only this takes a run whose try waits
     *_, manual = await operator.listed("job=flaky")
     if not is_listed:
         assert (await operator.post(f"/runs/delete?id={first},{second}")).json["Count"] == 2
@@ -252,7 +294,7 @@ async def test_stopping_a_run_ends_its_tries_but_no_retry(operator, action, stat
 
 async def refusals(operator, *runs):
     """Retry each run by its id, with and without `skipRetried`. Returns the details of the 409s."""
-    responses = [await operator.post(f"/runs/{run}/retry{query}") for run in runs for query in ("", SKIP)]
+    responses = [await operator.post(f"/runs/{run}/retry{query}") for run in runs for query in (ANYWAY, SKIP)]
     assert {each.status for each in responses} == {409}
     return [each.json["detail"] for each in responses]
 
@@ -269,7 +311,7 @@ async def test_retry_is_refused_while_a_try_waits_or_runs(operator, is_listed):
     assert all(f"{third} has started" in each for each in await refusals(operator, *tries))
     await operator.end(third)
     assert f"{third} has succeeded" in (await operator.post(f"/runs/{first}/retry{SKIP}")).json["detail"]
-    assert await operator.listed(f"id={await operator.retry(first)}", "RetryOf") == [first]
+    assert await operator.listed(f"id={await operator.retry(first, query=ANYWAY)}", "RetryOf") == [first]
 
 
 @pytest.mark.slow
@@ -295,7 +337,7 @@ async def test_only_skip_retried_waits_for_a_deleted_first_try(operator, orchest
     await in_status(operator.client, run := await trigger(operator.client, "flaky"), "Running")
     async with stopping(operator, orchestrator, "delete", run):
         assert "still stopping" in (await operator.post(f"/runs/{run}/retry{SKIP}")).json["detail"]
-        assert (await operator.post(f"/runs/{run}/retry")).status == 202
+        assert (await operator.post(f"/runs/{run}/retry{ANYWAY}")).status == 202
 
 
 @pytest.mark.slow
@@ -353,7 +395,7 @@ async def test_retry_that_an_older_node_accepted_beside_a_try_is_replayed(operat
     first, *_ = await operator.tries()
     with monkeypatch.context() as older:
         older.setattr(run_actions, "refuse_unfinished_work", lambda *_, **__: None)
-        accepted = await operator.post(f"/runs/{first}/retry", headers=KEY)
+        accepted = await operator.post(f"/runs/{first}/retry{ANYWAY}", headers=KEY)
     replay = await operator.post(f"/runs/{first}/retry", headers=KEY)
     assert (replay.status, replay.json) == (202, accepted.json)
     assert (await operator.post(f"/runs/{first}/retry", headers={"idempotency-key": "new"})).status == 409
@@ -376,7 +418,7 @@ async def test_skip_retried_takes_the_first_id_once_all_tries_have_failed(operat
 async def test_skip_retried_sees_the_retry_of_an_earlier_try(operator):
     first, second, third = await operator.tries()
     await operator.stop("cancel", third)
-    await operator.retry(second)
+    await operator.retry(second, query=ANYWAY)
     assert "has a retry already" in (await operator.post(f"/runs/{first}/retry{SKIP}")).json["detail"]
 
 
@@ -442,7 +484,7 @@ async def test_bulk_retry_writes_no_old_input_over_newer(operator, newer_exit_co
     response = await operator.post("/runs/retry?status=Failed")
     assert response.json == {"Count": 1, "SkippedRetried": 1, "SkippedCancelled": 0}
     assert ["v1"] not in await operator.unfinished("index")
-    for query, count in ((f"id={old}", 1), ("status=Failed&includeRetried=true", 2)):
+    for query, count in ((f"id={old}", 0), ("status=Failed&includeRetried=true", 2)):
         assert (await operator.post(f"/runs/retry?{query}&dryRun=true")).json["Count"] == count
     assert (await operator.post(f"/runs/{old}/retry?skipRetried=true")).status == 202
 

@@ -224,7 +224,7 @@ async def test_retries_give_external_text_no_internal_rights(node, client, exter
     assert await count(client, f"/runs/cancel?id={retried},{scheduled}") == 2
     await configure(node, SLOW)
     for run in (theirs, retried, scheduled):
-        response = await client.post(f"/runs/{run}/retry")
+        response = await client.post(f"/runs/{run}/retry?skipRetried=false")
         assert response.status == 403
         assert "An external caller or a restricted role may have written" in response.json["detail"]
     assert (await client.post(f"/runs/{ours}/retry")).status == 202
@@ -400,7 +400,9 @@ async def test_bulk_retry_leaves_out_only_what_was_not_asked_for(client, orchest
     assert await retry_counts(client, "reason=Cancelled") == (1, 0, 0)
     assert await retry_counts(client, "reason=Cancelled") == (0, 1, 0)
     assert await retry_counts(client, "reason=Cancelled&includeRetried=true") == (1, 0, 0)
-    assert await retry_counts(client, f"id={failed},{succeeded},{delayed},{deleted}") == (4, 0, 0)
+    by_id = f"id={failed},{succeeded},{delayed},{deleted}"
+    assert await retry_counts(client, by_id) == (1, 3, 0)
+    assert await retry_counts(client, f"{by_id}&includeRetried=true") == (4, 0, 0)
     monkeypatch.setattr(run_actions, "MAX_BATCH", 1)  # the limit counts only the runs that are taken
     assert await retry_counts(client, "job=slow") == (1, 2, 1)
 
@@ -426,7 +428,7 @@ async def test_bulk_retry_leaves_out_run_that_is_retried_after_its_selection(
 
 async def test_skip_retried_refuses_a_retry_that_was_overtaken(node, client, monkeypatch):
     run, real = await cancelled(client), node.command
-    target = f"/runs/{run}/retry?skipRetried=true"
+    target = f"/runs/{run}/retry"
 
     async def overtaken(command, actor=None):
         monkeypatch.setattr(node, "command", real)
@@ -449,7 +451,7 @@ async def test_skip_retried_refuses_a_failure_unless_its_make_up_fails(client, o
     assert (await client.post(f"/runs/{failed}/retry?skipRetried=true")).status == 409
     await ended(client, orchestrator, make_up, exit_code)
     assert (await client.post(f"/runs/{failed}/retry?skipRetried=true")).status == status
-    assert (await client.post(f"/runs/{failed}/retry")).status == 202
+    assert (await client.post(f"/runs/{failed}/retry?skipRetried=false")).status == 202
 
 
 async def test_bulk_retry_gives_up_if_it_is_always_overtaken(node, client, monkeypatch):

@@ -98,11 +98,11 @@ class Application:
                 click.refusals.append(response.json["detail"])
 
         if work is upload.works[-1] and "delete" not in work.stops and self._random.random() < 0.25:
-            await send("")  # one request for the newest id is safe without `skipRetried`
+            await send("?skipRetried=false")  # one such request for the newest id is safe
         else:
             async with trio.open_nursery() as nursery:
                 for _ in range(self._random.choice([1, 2]) if is_guarded else 1):
-                    nursery.start_soon(send, "?skipRetried=true")
+                    nursery.start_soon(send, "")
         new = [Work(each, click.at) for each in click.accepted]
         upload.works += new
         return new

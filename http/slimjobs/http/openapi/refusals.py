@@ -33,6 +33,7 @@ SCHEMAS: Final[Mapping[str, Schema]] = {
             "Oldest": {"type": "integer"},
             "Status": {"type": "string"},
             "Reason": {"type": "string"},
+            "RetriedAs": {"type": "string"},
             "Count": {"type": "integer"},
             "Id": {"type": "string"},
             "Location": {"type": "string"},

@@ -220,17 +220,17 @@ def one_of(name: str, values: Sequence[_T], example: str, description: str) -> P
     )
 
 
-def switch(name: str, description: str) -> Parameter[bool]:
+def switch(name: str, description: str, *, default: bool = False) -> Parameter[bool]:
     """On or off; the bare name means on."""
-    schema = {"type": "boolean", "default": False}
+    schema = {"type": "boolean", "default": default}
     return Parameter(
         name=name,
         location="query",
         schema=schema,
-        example=False,
+        example=default,
         description=description,
         parse=_parse_switch,
-        default=False,
+        default=default,
         expected="true or false",
     )
 

@@ -55,7 +55,7 @@ def command(served, monkeypatch, capfd):
 def test_retry_runs_again_and_both_runs_say_so(served, command):
     first = served.client.wait(served.client.trigger("fail", ["luck"]))
     assert command("retry", first.ref, "--logs", code=1).out == "no luck\n"
-    again = command("retry", first.id, "--key", "once").out.strip()
+    again = command("retry", first.id, "--include-retried", "--key", "once").out.strip()
     assert json.loads(command("retry", first.ref, "--key", "once", "--json").out) == {"Id": again.partition("/")[2]}
     served.client.wait(again)
     for listing in (("show", again), ("list", "fail"), ("history", "fail"), ("history", "fail", "--failed")):
@@ -89,10 +89,12 @@ def test_retry_names_the_command_that_starts_the_waiting_try(served, command):
     until(lambda: served.client.status(first).tries == 2, "it is requeued")
     command(*re.search("'slimjobs (start .*?)'", command("retry", first, code=1).err)[1].split())
     until(lambda: served.client.status(first).has_ended, "its last try has failed")
-    retry = command("retry", first, "--skip-retried").out.strip()
+    retry = command("retry", first).out.strip()
+    assert "Go on with its newest retry, patient/" in command("retry", first, code=1).err
     assert "has a retry already" in command("retry", first, "--skip-retried", code=1).err
     assert "either" in command("retry", first, "--skip-retried", "--include-retried", code=2).err
     command("cancel", retry)
+    command("cancel", command("retry", first, "--include-retried").out.strip())
 
 
 def test_cancel_keeps_the_output(served, command, held):

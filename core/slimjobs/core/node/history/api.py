@@ -144,6 +144,12 @@ class HistoryQueries(HistoryLookups, Protocol):
         as does `items_to_retry`.
         """
 
+    def newest_retry(self, failed: StoredRun) -> RunId | None:
+        """The retry to go on with after this failure, among those that the caller may see. Retries of retries count.
+
+        If the work was repeated on purpose, an unfinished or a successful retry comes before a newer failed one.
+        """
+
     def items_to_retry(self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
         """The items of each group that did not succeed, including those that the caller may not see.
 

@@ -71,8 +71,8 @@ _action_options: Final = combine_options(
 @click.option(
     "--key", help="Any text, such as an order number: repeating the command with the same key starts no further run."
 )
-@click.option("--include-retried", is_flag=True, help="With filters, also take runs that have a retry or a make-up.")
-@click.option("--skip-retried", is_flag=True, help="With one failed run, exit 1 if it has a retry already.")
+@click.option("--include-retried", is_flag=True, help="Also repeat failures that have a retry or a make-up.")
+@click.option("--skip-retried", is_flag=True, help="Leave those alone. This is the default.")
 @_action_options
 def retry(
     *,
@@ -94,6 +94,8 @@ def retry(
     while an automatic try waits or runs; `slimjobs start` skips the delay of that try. If the run is still
     stopping, as after `slimjobs cancel`, the command waits for its end.
 
+    A failure is retried once. If it has a retry already, the command exits with 1, and names the newest retry.
+
     Filters leave out unsuccessful runs that have a retry already, or whose work another retry or a newer run of their
     ReplaceQueued key has taken over. So the command can be repeated until the work is done. They also leave out
     cancelled runs, unless you give --reason Cancelled.
@@ -113,7 +115,7 @@ def retry(
     else:
         _wait_until_stopped(client, target)
         with advising_repetition(client), suggesting_ids(run=RUN_TO_RETRY):
-            new = client.retry(target, key=key, skip_retried=skip_retried)
+            new = client.retry(target, key=key, skip_retried=not include_retried)
         report_new_run(client, new, wait=wait, logs=logs, as_json=as_json)
 
 

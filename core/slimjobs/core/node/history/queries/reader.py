@@ -398,6 +398,11 @@ class HistoryReader:
         return self._result(views.RetrySelection(sources, query.counts(len(sources))))
 
     @_query
+    def newest_retry(self, failed: history_rows.StoredRun) -> RunId | None:
+        """See `HistoryQueries`."""
+        return retries.newest_retry(self.tables, self._scope, failed)
+
+    @_query
     def items_to_retry(self, groups: list[RunId], skips: views.RetrySkips, max_bytes: int) -> dict[RunId, ItemsToRetry]:
         """See `HistoryQueries`."""
         return retries.items_to_retry(

@@ -70,7 +70,7 @@ def test_commands_input_and_environment(tmp_path, system):
     out.mkdir()
 
     not_due = f"0 0 1 {(datetime.now(UTC) + timedelta(days=180)).month} *"
-    imported = slimjobs("import", "crontab", *["--system"] * system, stdin=crontab(not_due))
+    imported = slimjobs("import", "crontab", "--no-adapt", *["--system"] * system, stdin=crontab(not_due))
     assert imported.returncode == 0, imported.stderr
     (file := tmp_path / "jobs.yaml").write_text(imported.stdout)
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as service:
@@ -102,7 +102,7 @@ def test_adapted_jobs_write_the_same_files_but_report_failures(tmp_path):
     out.mkdir()
 
     not_due = f"0 0 1 {(datetime.now(UTC) + timedelta(days=180)).month} *"
-    (file := tmp_path / "jobs.yaml").write_text(slimjobs("import", "crontab", "--adapt", stdin=crontab(not_due)).stdout)
+    (file := tmp_path / "jobs.yaml").write_text(slimjobs("import", "crontab", stdin=crontab(not_due)).stdout)
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as service:
         for job in scripts:
             service.until_status(job, service.trigger(job), "Failed" if job == "false" else "Succeeded")

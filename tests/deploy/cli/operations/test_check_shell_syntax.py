@@ -203,7 +203,7 @@ def test_check_advises_pipefail_where_the_import_adds_it(advice, capfd, line, is
         capfd.readouterr()  # the notes of the import
         return {"Command": job["Command"]}
 
-    adapted = imported("--adapt")
+    adapted = imported()
     assert ("pipefail" in adapted["Command"]) is is_advised
-    assert ("pipefail" in advice({"job": imported()})) is is_advised
+    assert ("pipefail" in advice({"job": imported("--no-adapt")})) is is_advised
     assert "pipefail" not in advice({"job": adapted})

@@ -23,7 +23,9 @@ from tests.timing import HANG_SECONDS
 
 @pytest.fixture
 def convert(tmp_path, monkeypatch):
-    return converter(tmp_path, monkeypatch)
+    """Makes exact copies. test_import_crontab_adapt.py has the changes that the import makes by default."""
+    convert = converter(tmp_path, monkeypatch)
+    return lambda text, *options, code=0: convert(text, "--no-adapt", *options, code=code)
 
 
 def test_variables_zones_and_comments_apply_to_what_follows(convert):
@@ -93,7 +95,7 @@ def test_other_encodings_cost_only_the_commands_that_use_them(convert):
             "@daily echo $(date +%F)",
             "as with cron, % ends the command, so it cannot run; for a percent sign, write \\%",
         ),
-        ("@daily a | b", "only the last program of a pipe can fail the run; --adapt changes that"),
+        ("@daily a | b", "only the last program of a pipe can fail the run; without --no-adapt, the import changes"),
         ("@daily flock -n lock a", "if something else holds its lock, the run fails"),
         ("@daily flock -n lock a; b", "Forbid also skips its commands outside the lock"),
         ("@daily a\r", "as with cron, the carriage return"),
@@ -108,10 +110,10 @@ def test_differences_are_named(convert, line, note):
     assert "line 2" not in result.stderr
 
 
-def test_general_notes_recommend_adapt_and_warn_of_killed_servers(convert):
+def test_general_notes_warn_of_piling_runs_and_killed_servers(convert):
     plain, adapted = (convert("@daily ./restart", *options)[0].stderr for options in ([], ["--adapt"]))
-    assert "--adapt is recommended" in plain
-    assert "--adapt" not in adapted
+    assert "they pile up" in plain
+    assert "pile up" not in adapted
     assert all("a server that a job starts or restarts is killed" in each for each in (plain, adapted))
 
 

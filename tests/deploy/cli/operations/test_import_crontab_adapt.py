@@ -1,4 +1,4 @@
-"""`slimjobs import crontab --adapt`. Real shells run the adapted commands."""
+"""What `slimjobs import crontab` changes by default. Real shells run the adapted commands."""
 
 import subprocess
 
@@ -16,8 +16,7 @@ from tests.timing import HANG_SECONDS
 
 @pytest.fixture
 def adapt(tmp_path, monkeypatch):
-    convert = converter(tmp_path, monkeypatch)
-    return lambda text, *options, code=0: convert(text, "--adapt", *options, code=code)
+    return converter(tmp_path, monkeypatch)
 
 
 def only_job(loaded):
@@ -86,7 +85,7 @@ def test_pipe_that_pipefail_would_break_stays_and_gets_a_note(adapt, script):
     job = only_job(loaded)
     assert execute(job).returncode == 0
     assert execute({**job, "Command": ["bash", "-o", "pipefail", "-c", script]}).returncode != 0
-    assert "line 1: only the last program of a pipe can fail the run; --adapt leaves this pipe" in result.stderr
+    assert "line 1: only the last program of a pipe can fail the run; the import leaves this pipe" in result.stderr
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Imported lines that could hide a failure. Real shells run each line before and after `--adapt`."""
+"""Imported lines that could hide a failure. Real shells run each line before and after the import's changes."""
 
 import random
 import subprocess

@@ -358,7 +358,7 @@ CRONTAB = r"""MAILTO=ops
 """
 
 
-@pytest.mark.parametrize("options", [[], ["--adapt"]])
+@pytest.mark.parametrize("options", [[], ["--no-adapt"]])
 def test_imported_lines_are_found_until_they_are_commented_out(tmp_path, options):
     (tmp_path / "crontab").write_text(CRONTAB)
     imported = slimjobs_in_process("import", "crontab", *options, str(tmp_path / "crontab")).stdout

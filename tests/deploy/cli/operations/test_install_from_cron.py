@@ -61,7 +61,7 @@ def test_job_with_a_logname_of_its_own_was_not_imported(machine):
     assert verdicts(machine.plan(jobs_file(machine, variables={"LOGNAME": "tidy.log"}), "root")) == []
 
 
-@pytest.mark.parametrize("options", [[], ["--adapt"]])
+@pytest.mark.parametrize("options", [[], ["--no-adapt"]])
 def test_output_of_the_import_names_its_user(machine, options):
     crontab = machine.write("crontab", "CRON_TZ=UTC\n@daily tidy\n@daily dump\n")
     machine.jobs.write_text(slimjobs_in_process("import", "crontab", *options, str(crontab)).stdout)

@@ -1,4 +1,4 @@
-"""Decides which scripts should run under `bash -o pipefail`. `import crontab --adapt` adds it, and `check` advises it.
+"""Decides which scripts should run under `bash -o pipefail`. `import crontab` adds it, and `check` advises it.
 
 `pg_dump shop | gzip > shop.gz` succeeds although the dump fails, so it needs the option. `dump | head -3` must not get
 it: `head` closes the pipe, and the healthy `dump` dies of that.

@@ -1,4 +1,4 @@
-"""What `import crontab --adapt` adds to a line so that failures count. `install` must still recognise that line."""
+"""What `import crontab` adds to a line so that failures count. `install` must still recognise that line."""
 
 from __future__ import annotations
 

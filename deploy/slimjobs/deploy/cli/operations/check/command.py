@@ -35,8 +35,7 @@ _COMPOSE: Final = f"this is a Compose file, which is {_NEITHER}; check the file 
 _OTHER_FORMATS: Final = {
     r"(?m)^services:": _COMPOSE,
     r"(?m)^[ \t]*([0-9*][0-9*,/-]*[ \t]+([\w*?,/#-]+[ \t]+){4}|@[a-z]+[ \t]+)\S": (
-        f"this is a crontab, which is {_NEITHER}; declare each command as a job in Configurations, and its times in "
-        "Schedules"
+        f"this is a crontab, which is {_NEITHER}; convert it with `slimjobs import crontab FILE > jobs.yaml`"
     ),
     r"(?m)^(export )?\w+=": f"this is a file of variables, which is {_NEITHER}; export them, and give no FILE",
     r"(?m)^(- )?[\w.-]+:(\s|$)": f"this YAML is {_NEITHER}, which has an 'apiVersion' and a 'kind'",

@@ -1,4 +1,4 @@
-"""`--adapt`: changes imported jobs where an exact copy would hide failures or pile up runs.
+"""Changes imported jobs where an exact copy would hide failures or pile up runs.
 
 Each change comes with a text, which is printed as a comment beside it.
 """

@@ -14,7 +14,7 @@ from slimjobs.core.node.configuration.files import display_name
 from slimjobs.core.text_files import TextFileError, read_text_argument
 from slimjobs.deploy.cli.arguments.options import FileName
 from slimjobs.deploy.cli.operations.import_crontab.conversion import Conversion
-from slimjobs.deploy.cli.operations.import_crontab.differences import ADAPT_NOTE, general_notes
+from slimjobs.deploy.cli.operations.import_crontab.differences import EXACT_COPY_NOTE, general_notes
 from slimjobs.deploy.cli.operations.import_crontab.machine import cron_defaults
 from slimjobs.deploy.cli.operations.import_crontab.yaml_text import yaml_lines
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -32,9 +32,10 @@ def import_group() -> None:
 @click.argument("file", default="-", type=FileName(path_type=Path, allow_dash=True))
 @click.option("--system", is_flag=True, help="Read the user column of /etc/crontab and the files in /etc/cron.d.")
 @click.option(
-    "--adapt",
-    is_flag=True,
-    help="Recommended: change the jobs so that failures show and runs do not pile up. A comment marks each change.",
+    "--adapt/--no-adapt",
+    default=True,
+    help="By default, the jobs are changed so that failures show and runs do not pile up, and a comment marks each "
+    "change. --no-adapt copies each line exactly.",
 )
 def import_crontab(file: Path, system: bool, adapt: bool) -> None:
     """Print a crontab as a jobs configuration.
@@ -42,7 +43,7 @@ def import_crontab(file: Path, system: bool, adapt: bool) -> None:
     Without a FILE, it reads stdin. Run it as the crontab's owner, on the crontab's machine:
 
     \b
-    crontab -l | slimjobs import crontab --adapt > jobs.yaml
+    crontab -l | slimjobs import crontab > jobs.yaml
 
     Nothing is executed. Differences from cron are listed on stderr. A line that cannot be imported is printed as a
     comment with the reason, and the exit code is then 1.
@@ -58,7 +59,7 @@ def import_crontab(file: Path, system: bool, adapt: bool) -> None:
     for note in general_notes(defaults) if conversion.jobs else ():
         print_stderr(printable(f"note: {note}"))
     if conversion.jobs and not adapt:
-        print_stderr(f"note: {ADAPT_NOTE}")
+        print_stderr(f"note: {EXACT_COPY_NOTE}")
     for line, note in conversion.notes:
         print_stderr(printable(f"line {line}: {note}"))
     if count := conversion.rejected_lines:

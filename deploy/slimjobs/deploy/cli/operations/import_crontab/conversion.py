@@ -24,7 +24,7 @@ from slimjobs.deploy.cli.operations.import_crontab.times import convert_times, r
 class Conversion:
     """The result for a whole crontab. Lines are numbered from 1."""
 
-    def __init__(self, text: str, defaults: CronDefaults, *, has_users: bool, adapts: bool = False) -> None:
+    def __init__(self, text: str, defaults: CronDefaults, *, has_users: bool, adapts: bool = True) -> None:
         self.jobs: dict[str, ImportedJob] = {}
         self.comments: dict[int, list[str]] = {}  # by line, without the `#`
         self.commented_out: dict[int, list[str]] = {}  # the same for other lines, each after its reason

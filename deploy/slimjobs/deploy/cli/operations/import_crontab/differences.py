@@ -19,10 +19,7 @@ from slimjobs.deploy.cli.operations.import_crontab.job import ImportedJob
 from slimjobs.deploy.cli.operations.import_crontab.locks import Lock, find_lock
 from slimjobs.deploy.cli.operations.import_crontab.machine import CronDefaults
 
-ADAPT_NOTE: Final = (
-    "runs of a job wait for each other, so they pile up behind a slow one; "
-    "--adapt is recommended, and marks each of its changes in a comment"
-)
+EXACT_COPY_NOTE: Final = "with --no-adapt, runs of a job wait for each other, so they pile up behind a slow one"
 
 
 def general_notes(defaults: CronDefaults) -> Iterator[str]:
@@ -73,7 +70,7 @@ def time_notes(times: str, schedule: CronExpression, zone: str) -> Iterator[str]
 
 
 def command_notes(job: ImportedJob, defaults: CronDefaults) -> Iterator[str]:
-    """What differs for a command, after any changes by `--adapt`."""
+    """What differs for a command, after any changes by `adaptation`."""
     script = parse_script(job.script)
     if job.stdin is not None:
         effect = "so it cannot run" if script.is_malformed else "and the rest is its input"
@@ -106,9 +103,9 @@ def _pipe_notes(job: ImportedJob, script: Script, defaults: CronDefaults) -> Ite
         if exit_codes.has_inner_pipe(script):
             yield "a failure can go unnoticed in the pipe that is in a substitution or in another shell's script"
     elif reason := why_no_pipefail(job.shell[0], script, has_bash=defaults.bash is not None):
-        yield f"{hidden}; --adapt leaves this pipe unchanged: {reason}"
+        yield f"{hidden}; the import leaves this pipe unchanged: {reason}"
     else:
-        yield f"{hidden}; --adapt changes that"
+        yield f"{hidden}; without --no-adapt, the import changes that"
 
 
 def _changes_clocks(zone: str) -> bool:

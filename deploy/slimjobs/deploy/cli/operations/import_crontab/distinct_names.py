@@ -1,4 +1,4 @@
-"""`--adapt`: names jobs that share a program after what differs between them, such as `manage-invoices`.
+"""Names jobs that share a program after what differs between them, such as `manage-invoices`.
 
 Names appear in alerts and metrics. So they take only what reads as a word, and nothing that is marked as a credential.
 """

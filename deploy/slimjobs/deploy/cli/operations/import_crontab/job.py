@@ -13,7 +13,7 @@ class Assignment(NamedTuple):
     name: str
     value: str
     line: int | None = None
-    change: str | None = None  # what `--adapt` has done to it
+    change: str | None = None  # what `adaptation` has done to it
 
 
 class ImportedJob(NamedTuple):
@@ -29,7 +29,7 @@ class ImportedJob(NamedTuple):
     zone: str
     forbids_overlap: bool
     slots: int = 1
-    changes: tuple[str, ...] = ()  # what `--adapt` has done to it
+    changes: tuple[str, ...] = ()  # what `adaptation` has done to it
 
     @property
     def command(self) -> tuple[str, ...]:

@@ -26,7 +26,7 @@ _SILENCER: Final = r"""(?:(?<!\S)[12]|&)?>[>&|]?\s*(?:["']?/dev/null["']?|(?<=&)
 _DISCARDED_OUTPUT: Final = rf"(?:{_SILENCER}\s*)*(?:(?<!\\);)?\s*$"
 """Redirections to /dev/null at the end of a command.
 
-They are ignored when commands are compared, since `import crontab --adapt` removes them.
+They are ignored when commands are compared, since `import crontab` removes them.
 """
 _READ_BY_EVERY_CRON: Final = r"[\w-]+"
 _IGNORED_BY_CRONIE: Final = r"[.#].*|.*(?:~|\.rpmsave|\.rpmorig|\.rpmnew)"

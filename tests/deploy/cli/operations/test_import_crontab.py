@@ -142,6 +142,42 @@ def test_further_time_fields_are_refused(convert, line):
     assert "line 1: not imported: more than five time fields" in result.stderr
 
 
+@pytest.mark.parametrize("options", [[], ["--system"]])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "@daily 10 home.backup /bin/sh /opt/backup-home.sh",
+        "@monthly\t15\tcron.monthly\trun-parts --report /etc/cron.monthly",
+        "@daily 10 dump",
+        "1\t5\tcron.daily\trun-parts --report /etc/cron.daily",
+        "7 25 cron.weekly nice run-parts /etc/cron.weekly",
+        "3 0 2nd-dump dump",
+        "1 5 dump 7z a shop.7z shop\r",
+    ],
+)
+def test_line_of_an_anacrontab_is_refused_as_such(convert, line, options):
+    result, loaded = convert(line, *options, code=1)
+    assert loaded == {"Configurations": {}}
+    assert "line 1: not imported: this is a line of an anacrontab" in result.stderr
+
+
+@pytest.mark.parametrize(
+    "line", ["0 3 L * * a", "0 3 15W jan mon a", "0 3 mon * * a", "0 3 1 jan a", "0 3 * a", "@daily 0 3 * * * a"]
+)
+def test_wrong_times_are_not_taken_for_anacrons(convert, line):
+    result, loaded = convert(line, code=1)
+    assert loaded == {"Configurations": {}}
+    assert "anacron" not in result.stderr
+
+
+@pytest.mark.parametrize("start", ["@daily ", "A=", "", "\udce9"])
+def test_absurd_line_is_refused_unread(convert, start):
+    result, loaded = convert(f"{start}{'a||{ ' * 180_000}\n@daily kept\n", code=1)
+    assert list(loaded["Configurations"]) == ["kept"]
+    assert "line 1: not imported: the line has more than 10,000 characters" in result.stderr
+    assert len(result.stdout) < 20_000
+
+
 def test_commands_that_resemble_a_time_field_are_kept(convert, tmp_path):
     (tmp_path / "mon").touch(0o755)
     scripts = ["7z a b", "2to3 a", "2>log a", "sun", "mon -d a", "./5 a", "monday a"]

@@ -255,6 +255,6 @@ def test_any_commands_give_one_job_each(commands):
     assert all(len(name) <= 52 for name in jobs)
 
 
-@pytest.mark.parametrize("script", [f"a | b {'$(' * 1000}c{')' * 1000}", f"a {'b:' * 5000}"], ids=["deep", "long"])
+@pytest.mark.parametrize("script", [f"a | b {'$(' * 1000}c{')' * 1000}", f"a {'b:' * 4900}"], ids=["deep", "long"])
 def test_huge_commands_are_left_alone(adapt, script):
     assert only_job(adapt(f"@daily {script}")[1])["Command"] == ["/bin/sh", "-c", script]

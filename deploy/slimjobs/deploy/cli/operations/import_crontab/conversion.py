@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
+from typing import Final
 
 from slimjobs.core.configuration.cron.zones import time_zone_complaint
 from slimjobs.core.configuration.document.jobs import read_texts
@@ -19,6 +20,9 @@ from slimjobs.deploy.cli.operations.import_crontab.machine import CRON_PATH, Cro
 from slimjobs.deploy.cli.operations.import_crontab.names import job_name
 from slimjobs.deploy.cli.operations.import_crontab.syntax import NotImportable
 from slimjobs.deploy.cli.operations.import_crontab.times import convert_times, refuse_further_fields
+
+_MAX_LINE: Final = 10_000
+"""In characters. Debian's cron takes a tenth of that, and reading a command takes a thousand times its size."""
 
 
 class Conversion:
@@ -51,6 +55,8 @@ class Conversion:
     def _read(self, number: int, line: str) -> None:
         if line.startswith("#"):
             self.comments[number] = [line[1:]]
+        elif len(line) > _MAX_LINE:
+            raise NotImportable(f"the line has more than {_MAX_LINE:,} characters; move its text into a script")
         elif re.search("[\0\ud800-\udfff]", line):
             raise NotImportable("the line is not UTF-8 text")
         elif variable := syntax.parse_variable(line):
@@ -103,7 +109,7 @@ class Conversion:
             self._note(number, [f"{words[0]} is a user, not a program; for a crontab with a user column, add --system"])
 
     def _comment_out(self, number: int, line: str, reason: str) -> None:
-        self.commented_out[number] = [f" Line {number}: {reason}", f" {line}"]
+        self.commented_out[number] = [f" Line {number}: {reason}", f" {line[:_MAX_LINE]}"]
         self._note(number, [reason])
 
     def _note(self, number: int, notes: Iterable[str]) -> None:

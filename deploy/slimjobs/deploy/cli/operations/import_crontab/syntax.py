@@ -9,6 +9,8 @@ BLANKS: Final = " \t\r\f\v"
 
 _VARIABLE: Final = re.compile(r"""(["']?)(?P<name>[^\s="']+)\1\s*=\s*(?P<value>.*)""", re.ASCII)
 _TIMES: Final = r"(?P<times>@\S+|(?!@)\S+(?:[ \t]+\S+){4})[ \t]+"
+_ANACRON: Final = re.compile(r"(?:@\w+\s+[0-9]+|[0-9]+\s+[0-9]+\s+(?![0-9*?,/LW-]+\s)\S+)\s+(?![0-9*?,/-]+\s)\S")
+"""A period, a delay in minutes, a name and a command. Neither of the last two looks like one of cron's time fields."""
 
 
 class NotImportable(Exception):
@@ -39,6 +41,11 @@ def parse_variable(line: str) -> tuple[str, str] | None:
 
 def parse_entry(line: str, *, has_user: bool) -> Entry:
     """Split a line that is neither a comment nor an assignment. Raises `NotImportable`."""
+    if _ANACRON.match(line):
+        raise NotImportable(
+            "this is a line of an anacrontab; leave it to anacron, or write it as `0 3 * * * COMMAND`, without its "
+            "delay and name, and give the schedule StartingDeadlineSeconds, so that it starts after an outage too"
+        )
     user = r"(?P<user>\S+)[ \t]+" if has_user else ""
     if (match := re.fullmatch(rf"{_TIMES}{user}(?P<command>\S.*)", line, re.ASCII)) is None:
         raise NotImportable(f"expected NAME=VALUE, or five time fields{', a user' if has_user else ''} and a command")

@@ -19,7 +19,7 @@ def refuse_further_fields(entry: Entry, path: str) -> None:
     Cron would take it for the command. A name such as `mon` may also be a user, or a program on the search `path`.
     """
     word, *rest = re.split("[ \t]+", entry.script if entry.user is None else entry.user)
-    if entry.times.startswith("@") or not _TIME_FIELD.fullmatch(word):
+    if not _TIME_FIELD.fullmatch(word) or (entry.times.startswith("@") and word.isalpha()):
         return
     if not word.isalpha() or (any(rest) and shutil.which(word, path=path) is None):
         raise NotImportable("more than five time fields; write only minute, hour, day, month and weekday")

@@ -16,6 +16,7 @@ from msgspec.structs import astuple, replace
 from structlog.testing import capture_logs
 
 from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.settings.settings import read_settings
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine import inputs
@@ -28,9 +29,11 @@ from slimjobs.core.machine.requests.reads import ReadContext
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.history import live
 from slimjobs.core.node.history.problems import Losses, StoreFacts
+from slimjobs.core.node.host import detect_environment
 from slimjobs.core.node.notifications.hook_secrets import check_secrets
 from slimjobs.core.node.notifications.sender import WebhookSender
 from slimjobs.core.ports.orchestrator import NOTE_SUFFIX
+from slimjobs.deploy.server.unknown_users import unknown_user_problems
 from slimjobs.eventlog.events import cluster, definitions, schedules
 from slimjobs.eventlog.events.archives import ArchiveAdvanced
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
@@ -99,6 +102,14 @@ def parts():
     known.on_report(inputs.ProblemsReported("proxy", (HIDDEN_PROXY,)), None)
     known.wall_ms = 0  # the log is ahead
     yield known.describe(log_with().state)
+
+
+def unknown_users():
+    variables = {"SlimData__Name": "a", "SlimData__Peers": "a=localhost:1,b=localhost:2", "SlimFaas__Runner": "[::1]:3"}
+    settings = read_settings(variables, {}, detect_environment({})).settings
+    known = KnownProblems(MachineSettings(), str, tuple, tuple)
+    known.on_report(inputs.ProblemsReported("local users", unknown_user_problems(settings, in_pod=False)), None)
+    yield known.describe(State())
 
 
 def memory():
@@ -263,6 +274,7 @@ CAUSES = (
     webhooks,
     archives,
     history,
+    unknown_users,
 )
 
 

@@ -59,7 +59,8 @@ async def listen_for_peers(settings: Settings) -> list[trio.SocketListener]:
     """Listeners for peers. Raises `PortUnavailable`."""
     own = next(peer for peer in settings.peers if peer.name == settings.node_name)
     port = settings.raft_port if settings.raft_port is not None else own.port if own.port else RAFT_PORT
-    host = own.host if _is_loopback(own.host) else None
+    # Other machines reach this one by its name. Only a loopback address restricts where to listen.
+    host = own.host if is_loopback(own.host) else None
     try:
         return await listen(host, port)
     except OSError as error:
@@ -67,8 +68,8 @@ async def listen_for_peers(settings: Settings) -> list[trio.SocketListener]:
         raise PortUnavailable(f"cannot listen for peers on {where}: {error.strerror or error}") from error
 
 
-# Other machines reach this one by its name. Only a loopback address restricts where to listen.
-def _is_loopback(host: str) -> bool:
+def is_loopback(host: str) -> bool:
+    """Whether this host of a peer is a loopback address, or `localhost`."""
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
@@ -96,6 +97,7 @@ def create_transport(
         tls,
         allow_plaintext=settings.allow_plaintext_peers,
         check_address=check.verify,
+        check_users=settings.check_peer_addresses is not False,  # a proxy hides the user along with the address
         address_of=None if pods is None else pods.address_of,
     )
     if settings.allow_plaintext_peers and settings.tls_certificate is not None:

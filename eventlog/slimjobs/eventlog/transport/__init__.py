@@ -8,5 +8,5 @@ The package knows neither consensus nor jobs, and may not import `storage`; the 
 bytes and back. Read `hello` (a node's identity), `frames` (the wire format), `link` (one connection), `handshake` (how
 it begins, with `tls` if configured), `outgoing` and `incoming` (dialed and accepted connections), `router` (messages to
 links and back) and `transport` (the entry point). `limits` has every limit and timeout. `socket_owners`
-finds the user at the other end of a local connection, also for the REST API.
+finds the user at the other end of a local connection, also for the REST API, and `same_user` compares it with this one.
 """

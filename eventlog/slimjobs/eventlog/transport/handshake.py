@@ -1,7 +1,7 @@
 """The start of every connection: TLS if configured, then the dialer's `Hello`, then the acceptor's.
 
 A frame's body is a `Hello`. The response may instead be a string, the reason for a rejection, so that both nodes can
-log it.
+log it. Without TLS, a node sends no `Hello` to another user of its machine, and accepts none from one.
 """
 
 from __future__ import annotations
@@ -17,12 +17,18 @@ from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.transport.frames import ProtocolError, frame
 from slimjobs.eventlog.transport.hello import PROTOCOL, Hello
 from slimjobs.eventlog.transport.limits import TransportLimits
-from slimjobs.eventlog.transport.link import Link
+from slimjobs.eventlog.transport.link import Link, classify_error
+from slimjobs.eventlog.transport.same_user import user_mismatch
 from slimjobs.eventlog.transport.sockets import PeerAddress, remote_host
 from slimjobs.eventlog.transport.tls import Certificate, TlsContexts, certificate_of, certifies, secure, starts_with_tls
 
 MAX_REASON_LENGTH: Final = 500
 """The most characters of a reason that are sent, so that it fits into a handshake frame."""
+
+_USER_ADVICE: Final = (
+    "run all nodes of this machine as one user, or use TLS; if peers connect through a proxy or a service mesh, "
+    "use TLS or set SlimData__CheckPeerAddresses=false"
+)
 
 _decoder: Final[msgspec.msgpack.Decoder[Hello | str]] = msgspec.msgpack.Decoder(Hello | str)
 
@@ -57,14 +63,18 @@ class Handshake:
         limits: TransportLimits,
         allow_plaintext: bool,
         check_address: AddressCheck | None,
+        check_users: bool,
     ) -> None:
         self._own_hello, self._check_peer, self._peers = own_hello, check_peer, peers
         self._contexts, self._limits = contexts, limits
         self._check_address = check_address
+        self._check_users = check_users
         self.is_tls_optional = contexts is not None and allow_plaintext
 
     async def connect(self, socket: trio.SocketStream, check_target: PeerCheck, plaintext: bool) -> tuple[Link, Hello]:
         """Runs the dialer's side of the handshake. `plaintext`: without TLS, even if it is configured."""
+        if (self._contexts is None or plaintext) and (reason := await self._check_user(socket)):
+            raise HandshakeRejected(reason)
         with _handshake_timeout(self._limits.handshake_seconds):
             link, certificate = await self._open_link(socket, plaintext, server_side=False)
             await link.send_frame(_encode_frame(self._own_hello()))
@@ -84,7 +94,7 @@ class Handshake:
             dialer = await _receive_hello(link)
             if isinstance(dialer, str):
                 raise ProtocolError("expected a hello, got a rejection")
-            if reason := await self._check_dialer(dialer, certificate, remote_host(socket)):
+            if reason := await self._check_dialer(dialer, certificate, socket):
                 await link.send_frame(_encode_frame(reason[:MAX_REASON_LENGTH]))
                 raise HandshakeRejected(reason, dialer.name)
             await link.send_frame(_encode_frame(self._own_hello()))
@@ -99,6 +109,15 @@ class Handshake:
         secured = await secure(socket, context, server_side)
         return Link(socket, secured), certificate_of(secured)
 
+    async def _check_user(self, socket: trio.SocketStream) -> str:
+        if not self._check_users:
+            return ""
+        try:
+            mismatch = await user_mismatch(socket, self._limits.handshake_seconds)
+        except OSError as error:
+            raise classify_error(error) from error
+        return mismatch and f"{mismatch}: {_USER_ADVICE}"
+
     def _check_hello(self, hello: Hello, certificate: Certificate | None) -> str:
         if hello.protocol != PROTOCOL:
             return f"{hello.name!r} speaks protocol {hello.protocol}, {self._own_hello().name!r} {PROTOCOL}"
@@ -109,14 +128,16 @@ class Handshake:
         return ""
 
     # `check_peer` comes last, since its reasons reveal the cluster's id and its members.
-    async def _check_dialer(self, hello: Hello, certificate: Certificate | None, source: str) -> str:
+    async def _check_dialer(self, hello: Hello, certificate: Certificate | None, socket: trio.SocketStream) -> str:
+        if certificate is None and (reason := await self._check_user(socket)):
+            return reason
         if reason := self._check_hello(hello, certificate):
             return reason
         peer = self._peers.get(hello.name)
         if peer is None:
             return f"no peer is named {hello.name!r}"
         if certificate is None and self._check_address is not None:
-            reason = await self._check_address(peer, source)
+            reason = await self._check_address(peer, remote_host(socket))
         return reason or self._check_peer(hello)
 
 

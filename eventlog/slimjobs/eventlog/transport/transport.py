@@ -28,8 +28,9 @@ class Transport(Generic[M]):
     `peers` are the initial peers; the one called `own_name` is skipped. `own_hello` is called for every connection.
     `check_peer` returns why a node with this `Hello` is rejected, or an empty string. `deliver` gets the messages of
     one read together. With `tls` and `allow_plaintext`, connections without TLS are made and accepted too.
-    `check_address` checks the source address of accepted connections without TLS. `address_of` returns the address at
-    which to dial the peer of a name, or an empty string if its host must be resolved. Raises `TlsUnusable`.
+    `check_address` checks the source address of accepted connections without TLS. With `check_users`, such a connection
+    within this machine must have this process's user at both ends. `address_of` returns the address at which to dial
+    the peer of a name, or an empty string if its host must be resolved. Raises `TlsUnusable`.
     """
 
     def __init__(
@@ -45,6 +46,7 @@ class Transport(Generic[M]):
         *,
         allow_plaintext: bool = False,
         check_address: AddressCheck | None = None,
+        check_users: bool = True,
         address_of: Callable[[str], str] | None = None,
     ) -> None:
         self._own_name, self._limits, self._address_of = own_name, limits, address_of
@@ -54,7 +56,7 @@ class Transport(Generic[M]):
         self._warnings = ConnectionWarnings()
         contexts = None if tls is None else TlsContexts(tls, self._warnings)
         self._handshake = Handshake(
-            own_hello, check_peer, self._peers, contexts, limits, allow_plaintext, check_address
+            own_hello, check_peer, self._peers, contexts, limits, allow_plaintext, check_address, check_users
         )
         self._router = MessageRouter(codec, deliver, limits.frame_bytes)
         self._incoming = InboundConnections(self._peers.keys(), self._handshake, self._router, self._warnings, limits)

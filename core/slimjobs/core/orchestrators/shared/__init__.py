@@ -4,8 +4,8 @@
 To the node it is like the Kubernetes API: unreachable at times, and back with a new list. It may not import the other
 orchestrators, the supervisor or the log.
 
-Any client that connects can execute programs as the runner's user. A Unix socket admits only that user and
-optionally one group, a loopback port every local user. So prefer the socket.
+Any client that connects can execute programs as the runner's user. So a Unix socket admits only that user and
+optionally one group. On a loopback port, each end checks that the other has its own user.
 
 In reading order: `protocol.py` (the messages), `address.py` (listens, connects, and claims the runner), `connection.py`
 (sends and receives messages), `server.py`, `handlers.py` (serves each kind of connection), `remote.py` with `calls.py`

@@ -28,6 +28,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
     framed,
 )
 from slimjobs.eventlog.transport.frames import FrameReader, ProtocolError
+from slimjobs.eventlog.transport.same_user import user_mismatch
 
 READ_BYTES: Final = 64 * 1024
 CONNECT_SECONDS: Final = 5.0
@@ -53,6 +54,14 @@ class RunnerConnection(Generic[W]):
     def lost(self, how: str) -> ConnectionLost:
         """The error to raise when the peer has broken the connection in this way."""
         return ConnectionLost(f"{self._peer} {how}")
+
+    async def check_user(self) -> str:
+        """Why the user at the other end is refused; empty if it is accepted. Raises `ConnectionLost`."""
+        try:
+            mismatch = await user_mismatch(self._stream, CONNECT_SECONDS)
+        except OSError as error:
+            raise self.lost(f"cannot be identified: {error.strerror or error}") from error
+        return mismatch and f"{mismatch}: run both as one user, or give the runner a unix: address and --socket-group"
 
     async def send(self, message: Request | Reply) -> None:
         """Send a message. Raises `ConnectionLost`, also if the other side does not read, or `FrameTooLong` with nothing
@@ -164,6 +173,8 @@ async def dial(address: RunnerAddress, purpose: Purpose) -> ClientConnection:
             raw = on_failure.enter_context(new_socket(address))
             with trio.fail_after(CONNECT_SECONDS):
                 connection = ClientConnection(await connect(raw, address), raw, runner)
+                if reason := await connection.check_user():
+                    raise connection.lost(f"is not trusted, since {reason}")
                 await connection.send(RunnerHello(PROTOCOL, purpose))
                 reply = await connection.receive(CONNECT_SECONDS)
         except trio.TooSlowError:

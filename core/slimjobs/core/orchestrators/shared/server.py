@@ -6,6 +6,7 @@ Invalid input ends only the connection that sent it.
 from __future__ import annotations
 
 import os
+import socket
 from typing import Final
 
 import structlog
@@ -16,6 +17,7 @@ from slimjobs.core.orchestrators.shared.address import Listening
 from slimjobs.core.orchestrators.shared.connection import CONNECT_SECONDS, ConnectionLost, RunnerConnection
 from slimjobs.core.orchestrators.shared.handlers import serve_effects, serve_observations, serve_output, serve_services
 from slimjobs.core.ports import Runner
+from slimjobs.eventlog.transport.socket_owners import can_find_users
 
 MAX_CONNECTIONS: Final = 320
 """The limit of connections at once. Further ones are closed unread."""
@@ -29,7 +31,9 @@ _logger: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.
 
 
 async def serve_runner(runner: Runner, listening: Listening, abilities: tuple[str, ...]) -> None:
-    """Serve the runner to every client that connects, until cancelled."""
+    """Serve the runner to its clients, until cancelled."""
+    if listening.socket.family != socket.AF_UNIX and not can_find_users():
+        _logger.warning("this system hides the users of connections, so any local user can run programs; use unix:PATH")
     await trio.serve_listeners(_Server(runner, abilities).serve, [listening])
 
 
@@ -58,6 +62,9 @@ class _Server:
 
     async def _handshake(self, connection: RunnerConnection[protocol.Request]) -> None:
         hello = await connection.receive(CONNECT_SECONDS)
+        if reason := await connection.check_user():
+            await connection.send(protocol.HelloRejected(reason))
+            raise connection.lost(f"is not trusted, since {reason}")
         if not isinstance(hello, protocol.RunnerHello):
             raise connection.lost("did not start with a handshake")
         if hello.protocol != protocol.PROTOCOL:

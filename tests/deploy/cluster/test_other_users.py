@@ -1,0 +1,53 @@
+"""Real nodes of two Unix users on one machine."""
+
+import shutil
+
+import pytest
+
+from tests.eventlog.transport.support.users import AS_OTHER_USER, OTHER_UID, as_root
+from tests.support.builds import CURRENT, LAST_CODE, extract_release
+from tests.support.clusters import cluster
+
+pytestmark = [pytest.mark.slow, pytest.mark.real_start, as_root]
+
+JOBS = {"echo": {"Command": ["echo"]}}
+SECRET = "the-password-of-the-database"
+REFUSAL = f"different users, uid 0 and uid {OTHER_UID}: run all nodes of this machine as one user, or use TLS"
+
+
+def holds_secret(node):
+    return any(SECRET.encode() in path.read_bytes() for path in node.directory.rglob("*") if path.is_file())
+
+
+@pytest.mark.parametrize("release", [None, LAST_CODE], ids=["current", "previous"])
+def test_node_of_another_user_cannot_take_a_stopped_nodes_name(tmp_path, release):
+    build = CURRENT if release is None else extract_release(tmp_path / "release", release=release)
+    with cluster(tmp_path, JOBS) as nodes:
+        nodes.trigger("echo", SECRET)
+        leader, follower, replaced = nodes.leader_first()
+        replaced.stop()
+        shutil.rmtree(replaced.directory)
+
+        replaced.start(build.under(*AS_OTHER_USER))
+        for node in (leader, follower):
+            node.expect_log(f"no connection to {replaced.name}", REFUSAL)
+        replaced.expect_log("different users", "as one user")
+        nodes.trigger("echo", SECRET, via=leader)
+        assert not holds_secret(replaced)
+        replaced.stop()
+        shutil.rmtree(replaced.directory)
+
+        replaced.start(build)
+        nodes.until(lambda: holds_secret(replaced), "the node of the same user has the log")
+
+
+def test_users_may_differ_if_the_check_of_peers_is_off(tmp_path):
+    with cluster(tmp_path, JOBS) as nodes:
+        nodes.trigger("echo", SECRET)
+        nodes.stop()
+        replaced = nodes["node-2"]
+        shutil.rmtree(replaced.directory)
+        replaced.build = CURRENT.under(*AS_OTHER_USER)
+        for node in nodes:
+            node.start(SlimData__CheckPeerAddresses="false")
+        nodes.until(lambda: holds_secret(replaced), "the node of the other user has the log")

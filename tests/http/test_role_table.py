@@ -26,7 +26,8 @@ ALLOWED = {
     "trigger operate": """triggerRun triggerRunWithPath triggerRunWithPathOfTwo triggerRuns dryRun dryRunWithPath
         cancelRun deliverHook""",
     "operate": """deleteRun retryRun retryRuns cancelRuns deleteRuns pauseQueue resumeQueue limitQueue removeQueueLimit
-        addSchedule setSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun deleteOutput
+        addSchedule setSchedule editSchedule removeSchedule pauseSchedule resumeSchedule runSchedule startRun
+        deleteOutput
         dismissJob dismissSchedule dismissRun""",
     "backup": "readRecords readSnapshot reportArchive backUpCluster",
     "": """forgetArchive showCluster transferLeadership removeMember restoreSchedules resetClock pausePool resumePool

@@ -19,11 +19,13 @@ from slimjobs.core.decide.commands import (
     DismissJob,
     DismissRun,
     DismissSchedule,
+    EditSchedule,
     EndRuns,
     IdempotencyKey,
     ItemRequest,
     PausePool,
     PauseSchedule,
+    PlanPatch,
     QueueRestricted,
     Removed,
     RemoveMember,
@@ -751,6 +753,10 @@ REQUESTS |= {
         SCHEDULE, "fib", PLAN, True, "customer-17", False, True, (FieldError("/Args", "wrong"),), True, None, "alice"
     ),
     "ShowRun/known": ShowRun(job="fib", run=RUN, internal=True, wait_seconds=1.5, known=(RunStatus.RUNNING, 2)),
+    "EditSchedule": EditSchedule(
+        SCHEDULE, "fib", PlanPatch(PLAN, (("Schedule",), ("Parameters", "A"))), True, False, True, None, "alice"
+    ),
+    "EditSchedule/grant": EditSchedule(SCHEDULE, "fib", PlanPatch(DAILY, ()), internal=False, grant=GRANT),
     "SetSchedule/grant": SetSchedule(SCHEDULE, "fib", DAILY, internal=False, grant=GRANT),
     "SearchSchedules": SearchSchedules(False, GRANT, "fib", "customer-17", owing=True, offset=50, limit=50),
     "ListSchedules/filtered": ListSchedules("fib", True, schedule=SCHEDULE, parameters=(("CUSTOMER", "17"),)),

@@ -110,22 +110,15 @@ async def test_exact_match_comes_first_unless_it_is_hidden(clients):
     assert (await search(clients.external, q="c17"))["Schedules"][0]["Id"] == longer["Id"]
 
 
-async def test_only_those_who_could_edit_learn_the_obstacles(clients):
-    await put(clients.admin, "deploy-report/plain", LEAP_DAY)
+async def test_neither_hidden_values_nor_an_external_author_are_an_obstacle(clients):
     await put(clients.admin, "deploy-report/keyed", LEAP_DAY | {"ConcurrencyKey": "17"})
     await clients.external.post("/job-schedules/deploy-report", LEAP_DAY)
-    for client, obstacles in (
-        (clients.admin, [None, None, "AddedExternally"]),
-        (clients.operate, [None, "HiddenValues", "AddedExternally"]),
-        (clients.read, [None, None, None]),
-        (clients.external, [None, None, None]),
-    ):
-        assert [each.get("EditObstacle") for each in (await search(client))["Schedules"]] == obstacles
+    assert [each.get("EditObstacle") for each in (await search(clients.operate))["Schedules"]] == [None, None]
 
 
 async def test_found_schedule_can_be_sent_back(clients):
     stored = await put(clients.admin, "deploy-report/ada", ADA)
-    found = stored | {"OwedSince": 1, "EditObstacle": "HiddenValues"}
+    found = stored | {"OwedSince": 1, "EditObstacle": "Declared"}
     assert await put(clients.admin, "deploy-report/ada", found) == stored
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable, Collection, Iterable
-from functools import reduce
+from functools import partial, reduce
 from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 import msgspec
@@ -14,7 +14,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import HALF_FULL, SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, early_runs, restrictions, trigger
 from slimjobs.core.decide.runs.finishing import IsSpared
-from slimjobs.core.decide.schedules import addition, make_up, management, restore, waiting
+from slimjobs.core.decide.schedules import addition, make_up, management, patches, restore, waiting
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import State
@@ -98,6 +98,11 @@ def _decide_set_schedule(command: commands.SetSchedule, ctx: DecisionContext) ->
         ctx.state, command, ctx.limits, ctx.leader.calendar, ctx.leader.image_required, ctx.wall_ms
     )
     return _unless_plan_forged(decision, command, ctx)
+
+
+def _decide_edit_schedule(command: commands.EditSchedule, ctx: DecisionContext) -> Decision | Refusal:
+    decide_set = partial(_decide_set_schedule, ctx=ctx)
+    return patches.decide_edit(ctx.state, command, ctx.limits, ctx.leader.calendar, decide_set, ctx.wall_ms)
 
 
 def _unless_plan_forged(
@@ -261,6 +266,14 @@ _ROWS: Final = (
         commands.ScheduleInForce,
         decide=_decide_set_schedule,
         validate=validation.validate_set_schedule,
+        is_repeatable=True,
+        is_new_work=True,
+    ),
+    CommandSpec(
+        commands.EditSchedule,
+        commands.ScheduleInForce,
+        decide=_decide_edit_schedule,
+        validate=validation.validate_edit_schedule,
         is_repeatable=True,
         is_new_work=True,
     ),

@@ -93,6 +93,14 @@ def validate_set_schedule(command: commands.SetSchedule) -> str:
     )
 
 
+def validate_edit_schedule(command: commands.EditSchedule) -> str:
+    return (
+        validate_schedule_id(command.job, command.schedule)
+        or validate_plan(command.patch.values)
+        or validate_overrides(command.patch.values.overrides, refused=False)
+    )
+
+
 def validate_alias(job: str, schedule: bytes, alias: str) -> str:
     if alias and not (is_alias(alias) and id_of_alias(job, alias) == schedule):
         return "a schedule whose alias does not fit its id"

@@ -29,7 +29,7 @@ JSON_TYPE: Final = JSON.decode()
 NDJSON_TYPE: Final = NDJSON.decode()
 TEXT: Final = "text/plain"
 
-WITH_BODY: Final = frozenset({"POST", "PUT"})
+WITH_BODY: Final = frozenset({"POST", "PUT", "PATCH"})
 """The methods whose bodies are read."""
 
 _PRIVATE: Final = (b"cache-control", b"private, no-cache")

@@ -4,7 +4,8 @@ The state has the next instant of each schedule. When it is due, one record fire
 one, so the log accounts for every instant. The id of a fired run is derived from its instant: two leaders that fire the
 same instant create the same run.
 
-`addition` adds and replaces schedules, `management` pauses and removes them, and `firing` decides due instants.
+`addition` adds and replaces schedules, `patches` changes some of their values, `management` pauses and removes them,
+and `firing` decides due instants.
 `make_up` runs a missed instant on request, and `waiting` has those that the leader runs by itself. `pairing` recognizes
 an edited schedule, `edits` decides about its past times, and `restore` adds the schedules of a backup.
 """

@@ -12,6 +12,7 @@ from slimjobs.core.decide.commands import (
     Configure,
     Deleted,
     DeleteRun,
+    EditSchedule,
     RunSchedule,
     SetSchedule,
     Transferred,
@@ -166,8 +167,8 @@ class CommandExecutor:
 
     # A restore adds only the schedules that are missing. One that is set before it would lose its pause.
     def _settle_schedule(self, command: Command, now: Now) -> Unavailable | None:
-        """Bring a schedule up to date before it is set: it must have been restored, and have fired if it is due."""
-        if type(command) is not SetSchedule:
+        """Bring a schedule up to date before it changes: it must have been restored, and have fired if it is due."""
+        if not isinstance(command, SetSchedule | EditSchedule):
             return None
         if self._scheduler.awaits_backup(now):
             return _AWAITS_BACKUP

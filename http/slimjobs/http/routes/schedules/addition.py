@@ -1,4 +1,4 @@
-"""The routes that add a schedule (POST), and that add or replace one (PUT)."""
+"""The routes that add a schedule (POST), that add or replace one (PUT), and that edit one (PATCH)."""
 
 from __future__ import annotations
 
@@ -27,10 +27,11 @@ from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, create
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems
 from slimjobs.http.routes.common.query_warnings import query_warnings
 from slimjobs.http.routes.common.run_warnings import run_warnings
-from slimjobs.http.routes.declaration import JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
+from slimjobs.http.routes.declaration import JSON_TYPE, WRITE, BodySpec, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import JOB, KEY, RouteArguments, bad_request
 from slimjobs.http.routes.schedules.lost_key import lost_key_warnings
-from slimjobs.http.routes.schedules.references import SCHEDULE, not_found
+from slimjobs.http.routes.schedules.patch_body import PATCH_BODY, read_patch
+from slimjobs.http.routes.schedules.references import SCHEDULE, invalid_reference, not_found, schedule_refusal
 from slimjobs.http.routes.schedules.schedule_body import (
     ADDITION_BODY,
     REPLACEMENT_BODY,
@@ -148,6 +149,42 @@ async def set_schedule(api: ApiContext, context: RequestContext, arguments: Rout
     return HttpResponse(200, body, JSON, index=reply.index)
 
 
+@group.add(
+    "PATCH /job-schedules/{name}/{id}",
+    "editSchedule",
+    "Change some keys of a schedule, and keep the others",
+    json_spec(200, "The schedule was changed, or was like this already.", examples.SCHEDULE),
+    refusals=(*WRITE, errors.UnknownSchedule, errors.DeclaredElsewhere, errors.QueueFull, errors.NotPossible),
+    parameters=(JOB, SCHEDULE),
+    body=BodySpec(dict.fromkeys((JSON_TYPE, "application/merge-patch+json"), (PATCH_BODY, PATCH_BODY.example))),
+    external_error="Only internal callers may edit a schedule.",
+    description="The body is a JSON merge patch (RFC 7396). A change of only `Schedule`, `TimeZone`, `NotBefore`, "
+    "`NotAfter` or `Paused` keeps the schedule's owner, and needs no right to its input. Any other change makes the "
+    "caller the owner, and the whole schedule is checked. That is refused if it would keep values that another caller "
+    "has given and that are hidden from this one.",
+)
+async def edit_schedule(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    job, text = arguments[JOB], arguments[SCHEDULE]
+    if (schedule := parse_schedule(job, text)) is None:
+        return await invalid_reference(api, context, job, text)
+    patch, paused = read_patch(arguments.request.body, api.settings.default_time_zone)
+    command = commands.EditSchedule(
+        schedule, job, patch, paused=paused, administrator=_administrator(context), **context.rights.as_fields()
+    )
+    reply = await api.command(command, context)
+    if isinstance(reply.value, errors.UnknownSchedule):
+        return schedule_refusal(api, context, reply, text)
+    if not isinstance(reply.value, commands.ScheduleInForce):
+        return api.failure(reply, context, "The schedule may or may not have changed. It is safe to send it again.")
+    row = reply.value.row
+    warnings = (*_time_warnings(api, job, row.plan), *_passed_over_warnings(job, text, row.passed_over))
+    grant = context.rights.grant
+    if grant is None or grant.owner == row.added_by:  # warnings about another caller's input may quote hidden values
+        warnings += _input_warnings(api, context, job, row.plan)
+    body = replace(schedule_json(row, context.rights, api.service.wall_ms), warnings=warnings or None)
+    return HttpResponse(200, json_body(body), JSON, index=reply.index)
+
+
 def _parse(api: ApiContext, arguments: RouteArguments) -> tuple[ParsedSchedule | None, tuple[errors.FieldError, ...]]:
     """The body as far as it can be read, and its errors. The leader adds those that depend on the definition."""
     try:
@@ -162,12 +199,20 @@ def _administrator(context: RequestContext) -> str:
 
 
 def _plan_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:
+    return *_time_warnings(api, job, plan), *_input_warnings(api, context, job, plan)
+
+
+def _time_warnings(api: ApiContext, job: str, plan: Plan) -> tuple[str, ...]:
     of_expression = (each.text for each in expression_warnings(job, parse_cron(plan.expression)))
     of_bounds = (each.text for each in bound_warnings(job, plan, api.service.wall_ms))
+    return *of_expression, *of_bounds
+
+
+def _input_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:
     version = api.service.definition_for(job)
     of_policy = () if version is None else catch_up_warnings(job, version.definition, plan.concurrency)
     of_runs = run_warnings(api, context, [(job, plan.overrides)])
-    return (*of_expression, *of_bounds, *(each.text for each in of_policy), *of_runs)
+    return (*(each.text for each in of_policy), *of_runs)
 
 
 def _passed_over_warnings(job: str, schedule: str, instant: int | None) -> Iterator[str]:

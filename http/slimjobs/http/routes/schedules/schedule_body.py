@@ -82,7 +82,7 @@ def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     fields = JsonObject(root, _LISTED_SCHEDULE_KEYS if is_listed else SCHEDULE_KEYS, ignored=_ALWAYS_IGNORED)
     if is_listed:
         fields.get("Shortened", _report_shortened)
-        fields.get("Environments", _report_masked_variables)
+        fields.get("Environments", report_masked_variables)
         fields.get("Parameters", _report_masked_parameters)
     declared, paused = schedules.read_schedule(fields, default_time_zone), PAUSED.value_in(fields)
     parsed = []
@@ -105,7 +105,7 @@ def _report_shortened(shortened: JsonLocation) -> None:
         shortened.error("the list has shortened this schedule; read it whole with GET /job-schedules/{name}/{id}")
 
 
-def _report_masked_variables(variables: JsonLocation) -> None:
+def report_masked_variables(variables: JsonLocation) -> None:
     """Report variables that have only a name, as external callers see them in a listed schedule.
 
     If such a schedule were posted back, their values would become empty.

@@ -7,7 +7,6 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.fields.rendering import visible_overrides
 from slimjobs.core.decide.errors import Forbidden
 from slimjobs.core.machine.requests.queries import SearchSchedules
 from slimjobs.eventlog.events.definitions import Source
@@ -15,7 +14,7 @@ from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.long_json import lazy_array, long_json_response
 from slimjobs.http.problems import refusal_response
-from slimjobs.http.rendering import EditObstacle, ScheduleJson, schedule_json
+from slimjobs.http.rendering import ScheduleJson, schedule_json
 from slimjobs.http.responses import HttpResponse, StreamingResponse, schema_name
 from slimjobs.http.routes import examples
 from slimjobs.http.routes.declaration import READ, RouteGroup, json_spec
@@ -123,18 +122,9 @@ def _page_json(page: SchedulePage, viewer: Rights, now_ms: int) -> SchedulePageJ
 
 
 def _found_json(found: FoundSchedule, viewer: Rights, now_ms: int) -> ScheduleJson:
+    is_declared = found.row.source is not Source.API
     return msgspec.structs.replace(
         schedule_json(found.row, viewer, now_ms),
         owed_since=found.owed_since if viewer.has_role else None,
-        edit_obstacle=_edit_obstacle(found, viewer) if viewer.role in Right.OPERATE.value else None,
+        edit_obstacle="Declared" if is_declared and viewer.role in Right.OPERATE.value else None,
     )
-
-
-def _edit_obstacle(found: FoundSchedule, viewer: Rights) -> EditObstacle | None:
-    """Why this viewer should not send the schedule back with `PUT`."""
-    if found.row.source is not Source.API:
-        return "Declared"
-    if found.is_external:
-        return "AddedExternally"
-    overrides = found.row.plan.overrides
-    return None if visible_overrides(overrides, found.row.shown, viewer) == overrides else "HiddenValues"

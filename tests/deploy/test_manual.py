@@ -66,11 +66,12 @@ def test_readme_shows_the_mail_of_its_failed_dump(tmp_path):
     assert matches(mail.replace("db1", "..."), printed), printed
 
 
-def test_job_gets_the_variables_of_its_env_file_and_its_arguments(tmp_path):
+@pytest.mark.parametrize(("start", "line_end"), [("", "\n"), ("", "\r\n"), ("\ufeff", "\r\n")])
+def test_job_gets_the_variables_of_its_env_file_and_its_arguments(tmp_path, start, line_end):
     [jobs] = (text for text in blocks("docs/reference/configuration.md", "yaml") if ".env" in text)
     files = {
         "jobs.yaml": jobs.replace("/srv/", "/tmp/"),
-        "shop/.env": "REGION=eu\n# A comment.\nOWNER='Ada Lovelace'\n",
+        "shop/.env": start + "REGION=eu\n# A comment.\n\nOWNER='Ada Lovelace'\n".replace("\n", line_end),
         "shop/export": '#!/bin/sh\necho "exported $1 in $REGION for $OWNER"\n',
     }
     printed = run_in_shell("chmod +x shop/export; slimjobs try jobs.yaml export orders", tmp_path, files)

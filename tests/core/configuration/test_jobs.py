@@ -206,9 +206,9 @@ def test_services_are_read() -> None:
     ("body", "path", "words"),
     [
         ('{"Imge": "a"}', ".Imge", "unknown key 'Imge'; did you mean 'Image'?"),
-        ('{"Priority": 1}', ".Priority", "only a trigger or a schedule takes it"),
-        ('{"notBefore": 1}', ".notBefore", "only a trigger or a schedule takes it"),
-        ('{"NotAfter": 1}', ".NotAfter", "only a schedule takes it"),
+        ('{"Priority": 1}', ".Priority", "it belongs to a trigger or a schedule"),
+        ('{"notBefore": 1}', ".notBefore", "it belongs to a trigger or a schedule"),
+        ('{"NotAfter": 1}', ".NotAfter", "it belongs to a schedule"),
         ('{"Xyzzy": 1}', ".Xyzzy", "unknown key 'Xyzzy'"),
         ('{"Image": "a", "image": "b"}', ".image", "'Image' is given twice"),
         ('{"Image": 1}', ".Image", "expected a string, found the number 1"),

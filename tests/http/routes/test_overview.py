@@ -113,7 +113,7 @@ async def test_preview_begins_now_and_ends_with_the_calendar(external_client):
         ({}, ["/Schedule"]),
         ({"schedule": "0 0 31 2 *"}, ["/Schedule"]),
         ({"schedule": "@daily", "timeZone": "../../etc/passwd"}, ["/TimeZone"]),
-        ({"schedule": "61 * * * *", "timeZone": ""}, ["/Schedule", "/TimeZone"]),
+        ({"schedule": "61 * * * *", "timeZone": "Mars"}, ["/Schedule", "/TimeZone"]),
         ({"schedule": "@daily", "timeZone": "x" * 2000}, [""]),
         ({"schedule": "@daily", "count": 21}, [""]),
     ],

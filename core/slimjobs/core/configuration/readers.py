@@ -15,7 +15,8 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
-from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.configuration.key_places import TOP_LEVEL, places_of
+from slimjobs.core.configuration.nearest import did_you_mean, is_typo
 from slimjobs.core.json.credentials import holds_variables, is_hidden_key
 from slimjobs.core.json.tree import JsonLocation, JsonMembers, JsonNumber, printable, to_builtins
 
@@ -29,14 +30,6 @@ _SHORT_NUMBER: Final = re.compile(r"-?[0-9]{1,19}(\.[0-9]{1,19})?([eE][+-]?[0-9]
 
 MIN_INSTANT_MS: Final = 10**11  # March 1973. As seconds it would be the year 5138, so smaller numbers are seconds
 MAX_INSTANT_MS: Final = 253_402_300_799_999  # the end of the year 9999
-
-_KEYS_OF_RUNS: Final = {
-    "notbefore": "; only a trigger or a schedule takes it",
-    "notafter": "; only a schedule takes it",
-    "concurrencykey": "; only a trigger or a schedule takes it",
-    "priority": "; only a trigger or a schedule takes it",
-}
-"""Hints for keys that are easily put into a definition, where they have no meaning."""
 
 _USUAL_NAMES: Final = {
     "ActiveDeadlineSeconds": "timeout timeoutseconds deadline",
@@ -128,12 +121,12 @@ def report_unknown(member: JsonLocation, noun: str, key: str, known: Collection[
     hint = _key_hint(key.lower(), known) if noun == "key" else ""
     if not hint and member.document.suggestions_left:
         member.document.suggestions_left -= 1
-        hint = did_you_mean(key, known) or (f" (known: {', '.join(known)})" if len(known) <= 5 else "")
+        hint = _suggestion(member, key, known)
     member.error(f"unknown {noun} '{printable(key)}'{hint}", at_key=True)
 
 
 def _key_hint(key: str, known: Collection[str]) -> str:
-    """Advice for a key that is no typo: it belongs elsewhere, or has another name here. Empty for other keys."""
+    """Advice for the usual mistakes that are no typos. Empty for other keys."""
     if key in ("schedule", "schedules", "cron") and "NumberParallelJob" in known:
         return '; put it beside "Configurations", as "Schedules": {"JOB": [{"Schedule": "0 2 * * *"}]}'
     if key == "faults":
@@ -141,7 +134,19 @@ def _key_hint(key: str, known: Collection[str]) -> str:
     for meant, names in _USUAL_NAMES.items():
         if meant in known and key in names.split():
             return f"; did you mean '{meant}'?"
-    return _KEYS_OF_RUNS.get(key, "")
+    return ""
+
+
+def _suggestion(member: JsonLocation, key: str, known: Collection[str]) -> str:
+    """Where a key of another object belongs, or else which key is probably meant."""
+    if places := places_of(key):
+        typos = [each for each in known if is_typo(key.lower(), each.lower())]  # such as `Pools` for `Pool`
+        return f"; it belongs to {' or '.join(places)}{did_you_mean(key, typos)}"
+    similar = did_you_mean(key, known)
+    match member.path:
+        case (_, str(name), _) if "NumberParallelJob" in known and TOP_LEVEL in places_of(name) and not similar:
+            return f"; '{name}' is read as a job's name here; put it at the top level"
+    return similar or (f" (known: {', '.join(known)})" if len(known) <= 5 else "")
 
 
 def read_array(location: JsonLocation, reader: Reader[T], noun: str = "strings") -> tuple[T, ...] | None:

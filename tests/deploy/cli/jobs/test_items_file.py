@@ -67,6 +67,35 @@ def test_unusable_file_is_explained(tmp_path, content, message):
         read(tmp_path, content)
 
 
+@pytest.mark.parametrize(
+    "content",
+    [
+        '[7,"small"]\n[8,"large"]\n',
+        '[7,"small"]\r\n[8,"lar',
+        "[7,1]\n[8,2]\n",
+        "[7]\n[8]",
+        "[true,null]\n[false,1.5]",
+        '[-1.5, null, "a"],\n[2, null, "b"],',
+        "[[1,2],3]\n[[4],5]",
+        '[7,{"a":1}]\n[8,{"a":2}]',
+    ],
+)
+def test_array_on_each_line_is_refused_with_a_remedy(tmp_path, content):
+    with pytest.raises(CommandError, match=r"line 2, column 1: .* end the filter with `\| \{Args: \.\}`"):
+        read(tmp_path, content)
+
+
+@pytest.mark.parametrize("content", ["[7, 'small']\n[8, 'large']", 'Photos\n[7,"small"]'])
+def test_rows_that_are_not_quite_json_are_refused(tmp_path, content):
+    with pytest.raises(CommandError, match="line 1"):
+        read(tmp_path, content)
+
+
+def test_quoted_lines_stay_text_with_a_warning(tmp_path, capfd):
+    assert read(tmp_path, '"a"\n"b"').items == [{"Args": ['"a"']}, {"Args": ['"b"']}]
+    assert "with jq, add the option -r" in capfd.readouterr().err
+
+
 @pytest.mark.parametrize("content", ["[101, 102, 103]\n", "[101,\n102,103]", "[\n  101,\n  102,\n  103\n]"])
 def test_array_of_numbers_has_an_item_for_each(tmp_path, content):
     assert read(tmp_path, content).items == [{"Args": [101]}, {"Args": [102]}, {"Args": [103]}]

@@ -82,7 +82,8 @@ def test_syntax_in_variables(advice, value, syntax):
         ["find", ".", "-name", "*~", "-exec", "rm", "{}", ";"],
         ["envsubst", "$HOME"],
         ["python3", "-c", "print(1 > 0, '$HOME')"],
-        ["dump", "$(HOME)/x", "$(DATE)", "$$HOME", "pa$SWORD", "db:~/x", "<html>", ">=2"],
+        ["make", "OUT=$(HOME)/x"],
+        ["dump", "$$(HOME)", "$(DATE)", "$$HOME", "pa$SWORD", "db:~/x", "<html>", ">=2"],
         ["/opt/My App/run"],
         ["./nightly backup.sh"],
     ],
@@ -94,6 +95,27 @@ def test_healthy_commands_get_none(advice, command):
 def test_healthy_variables_and_arguments_of_an_image_get_none(advice):
     variables = {"A": "$(PATH):/x", "B": "$ORIGIN/lib", "C": "ssh -i $HOME/id", "D": "$2y$10$abc", "E": "~1.2"}
     assert advice({"job": {"Image": "tools", "Args": ["dump", ">", "/x"], "Environments": variables}}) == ""
+
+
+@pytest.mark.parametrize(
+    ("arguments", "name"),
+    [
+        (["--day", "$(SLIMFAAS_SCHEDULED_DATE)"], "SLIMFAAS_SCHEDULED_DATE"),
+        (["--title=Report of $(CUSTOMER)"], "CUSTOMER"),
+        (["sh", "-c", "tidy /srv/$(REGION)"], "REGION"),
+    ],
+)
+def test_reference_of_a_container_in_a_process(advice, arguments, name):
+    job = {"Command": ["nice"], "Environments": {"REGION": "eu"}, "Parameters": {"CUSTOMER": {}}}
+    expected = f"advice: job: '$({name})' is expanded only in a container; for a process, write \"${name}\""
+    assert expected in advice({"job": job | {"Args": arguments}})
+    assert expected in advice({"job": job}, {"job": [{"Schedule": "@daily", "Args": arguments}]})
+    assert advice({"job": job | {"Args": arguments, "Image": "tools"}}) == ""
+
+
+def test_reference_of_a_container_in_the_variable_of_a_process(advice):
+    job = {"Command": ["dump"], "Environments": {"BASE": "/srv", "OUT": "$(BASE)/out"}}
+    assert "'$(BASE)' is not expanded in the variable OUT" in advice({"job": job})
 
 
 def test_schedules_count_and_jobs_share_a_line(advice):

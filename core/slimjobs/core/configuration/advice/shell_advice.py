@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import takewhile
 from typing import Final
 
 from slimjobs.core.configuration.document.jobs import Configuration
@@ -25,13 +26,14 @@ _START_A_SHELL: Final = frozenset(
 )
 _COMPARE: Final = frozenset({"test", "[", "expr"})
 _HAVE_OWN_SYNTAX: Final = frozenset(
-    {"awk", "gawk", "mawk", "jq", "yq", "sed", "grep", "tr", "printf", "envsubst", "perl", "make"}
+    {"awk", "gawk", "mawk", "jq", "yq", "sed", "grep", "tr", "printf", "envsubst", "perl", "make", "sqlcmd"}
 )
 _USUAL_VARIABLES: Final = frozenset({"HOME", "PATH", "PWD", "USER", "LOGNAME", "HOSTNAME"})
 
 _REDIRECTION: Final = re.compile(r"(?P<operator>[12&]?>>?|<)(?P<target>&[12]|~?/[\w./-]+)?")
 _OPTION_FOR_SYMBOL: Final = re.compile(r"-[dFst]|--?[\w-]*(sep|delim|term|op|prompt|prefix|quote)[\w-]*")
 _REFERENCE: Final = re.compile(r"(?<![$\\])\$(?:\{(\w+)\}|(\w+))")
+_CONTAINER_REFERENCE: Final = re.compile(r"(?<![$\\])\$\(([A-Z_][A-Za-z0-9_]*)\)")  # a shell may run `$(date)`
 _DATE: Final = re.compile(r"[\w./=-]*+\$\(date[ )]")
 
 
@@ -52,8 +54,14 @@ def _advice_about(job: Definition) -> Iterator[str]:
     variables = _USUAL_VARIABLES | {each.name for each in job.environments} | {each.name for each in job.parameters}
     if job.command:  # otherwise the image's entry point gets the arguments, and may pass them to a shell
         yield from _command_advice(job, variables)
+    is_process = not job.image and not job.images_whitelist
+    if is_process and (name := _container_reference(_without_own_syntax((*job.command, *job.args)), variables)):
+        yield f"'$({name})' is expanded only in a container; for a process, write \"${name}\" in [sh, -c, '...']"
     for each in job.environments:
-        if syntax := _expansion(each.value or "", variables):
+        syntax = _expansion(each.value or "", variables)
+        if is_process and (name := _container_reference([each.value or ""], variables)):
+            syntax = f"$({name})"
+        if syntax:
             yield f"'{syntax}' is not expanded in the variable {printable(each.name)}; write the full value"
 
 
@@ -149,6 +157,21 @@ def _expansion(text: str, variables: Collection[str]) -> str | None:
     if text.startswith("~/") or (text.startswith(("/", ".")) and ":~/" in text):
         return "~"
     for reference in _REFERENCE.finditer(text):
-        if (name := reference[1] or reference[2]) in variables or name.startswith("SLIMFAAS_"):
+        if _is_set(name := reference[1] or reference[2], variables):
             return printable(f"${name}")
     return None
+
+
+def _without_own_syntax(words: Sequence[str]) -> Iterator[str]:
+    """The words before a program such as `make`, which may expand `$(NAME)` itself."""
+    return takewhile(lambda word: word.rpartition("/")[2] not in _HAVE_OWN_SYNTAX, words)
+
+
+def _container_reference(texts: Iterable[str], variables: Collection[str]) -> str | None:
+    """The first variable of the job that is written as `$(NAME)`. A shell would try to run a program of that name."""
+    names = (name for text in texts for name in _CONTAINER_REFERENCE.findall(text))
+    return next((printable(name) for name in names if _is_set(name, variables)), None)
+
+
+def _is_set(name: str, variables: Collection[str]) -> bool:
+    return name in variables or name.startswith("SLIMFAAS_")

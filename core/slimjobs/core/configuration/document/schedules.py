@@ -49,6 +49,11 @@ def _read_expression(location: JsonLocation) -> CronExpression | None:
         return None
 
 
+def _read_time_zone(location: JsonLocation) -> str | None:
+    """An empty zone counts as absent, as in SlimFaas. A form or a template without a value sends it."""
+    return None if location.value == "" else readers.checked_string(time_zone_complaint)(location)
+
+
 def _read_bound(location: JsonLocation) -> str | None:
     if not isinstance(location.value, str) or isinstance(location.value, JsonNumber):
         location.expected(bounds.FORMS)
@@ -58,7 +63,7 @@ def _read_bound(location: JsonLocation) -> str | None:
 
 
 _EXPRESSION: Final = readers.Field("Schedule", _read_expression, required=True, type=Cron)
-_TIME_ZONE: Final = readers.Field("TimeZone", readers.checked_string(time_zone_complaint), type=TimeZone)
+_TIME_ZONE: Final = readers.Field("TimeZone", _read_time_zone, type=TimeZone)
 _POLICY: Final = readers.Field(
     "ConcurrencyPolicy", readers.one_of(ConcurrencyPolicy), default=ConcurrencyPolicy.ALLOW, type=ConcurrencyPolicy
 )

@@ -23,6 +23,8 @@ MAX_ERRORS_SHOWN: Final = 20
 _JSON_LINE: Final = re.compile(
     r"""^[^\S\n]*(?:[{\[][^\S\n]*(?:["'\u201c\u201e{}\]]|$)|\{[^\S\n]*\w+ *:)""", re.MULTILINE
 )
+# So does a row that begins with numbers, such as `[7,"small"]`.
+_JSON_ROW: Final = re.compile(r"""^[^\S\n]*+\[(?:[^\S\n]*+[-+.\w]++,)++[^\S\n]*+["'{\[]""", re.MULTILINE)
 # So does an array of numbers or of arrays, if it is the whole file and is valid. The range `[0,100)` is text.
 _JSON_ARRAY: Final = re.compile(
     r"""\s*+\[\s*+(?:(?:-?[0-9][0-9.eE+]*+|null)\s*+(?:,[^\]]*+)?\]?|\[\s*+["0-9].*+)\s*+"""
@@ -109,10 +111,12 @@ def _parse(
     if suffix in _TABLE_DELIMITERS:
         rows = items_table.table_rows(text, _TABLE_DELIMITERS[suffix], parameters(), warn)
         return ((line, {"Parameters": row}) for line, row in rows)
-    if suffix in (".json", ".jsonl", ".ndjson") or _JSON_LINE.search(text):
+    if suffix in (".json", ".jsonl", ".ndjson") or _JSON_LINE.search(text) or _JSON_ROW.search(text):
         return _json_items(text)
     lines = list(islice(_filled_lines(text), MAX_ITEMS + 1))
     sample = [line for _, line in lines[:_SAMPLE_LINES]]
+    if sample and _is_json(sample[0], list):
+        return _json_items(text)
     if _JSON_ARRAY.fullmatch(text):
         try:
             return iter(list(islice(_json_items(text), MAX_ITEMS + 1)))
@@ -121,12 +125,22 @@ def _parse(
             warn(f"this begins like a JSON array but is none ({problem}), so each line becomes one item")
     elif suffix in (".yaml", ".yml") or _is_yaml_list(sample):
         warn("items are not read as YAML, so each line becomes one item, even with a dash; use plain lines or JSON")
+    elif sample and all(_is_json(line, str) for line in sample):
+        warn("each line is in double quotes, which become part of its argument; with jq, add the option -r")
     elif sign := items_table.table_sign(sample):
         effect = "but each line, even a header, becomes one item with one argument"
         warn(f"this looks like a table with {sign}, {effect}; columns are read only from a .csv or .tsv file")
     if len(lines) > 1 and items_table.is_total_line(lines[-1][1]):
         warn(items_table.totals_warning(lines[-1][0]))
     return ((number, {"Args": [line]}) for number, line in lines)
+
+
+def _is_json(line: str, kind: type) -> bool:
+    """Whether the whole line is a JSON value of this type."""
+    try:
+        return isinstance(json.loads(line), kind)
+    except (ValueError, RecursionError):
+        return False
 
 
 def _is_yaml_list(lines: Sequence[str]) -> bool:
@@ -140,7 +154,11 @@ def _filled_lines(text: str) -> Iterator[tuple[int, str]]:
 
 
 def _json_items(text: str) -> Iterator[tuple[int, Item]]:
-    """Objects one after the other, or one array of items. Each may take any number of lines."""
+    """Objects one after the other, or one array of items. Each may take any number of lines.
+
+    An array on each line is refused. If it were an item, the same pipeline would give `[7,"small"]` another meaning on
+    the day when it prints only that line.
+    """
     position, line, counted = _next_value(text, 0), 1, 0
     is_in_array = text.startswith("[", position)
     position += is_in_array
@@ -151,7 +169,8 @@ def _json_items(text: str) -> Iterator[tuple[int, Item]]:
         line, counted = line + text.count("\n", counted, position), position
         if not is_in_array and text[position] != "{":
             problem = f"a JSON file is one array, or each item is an object such as {_EXAMPLE}"
-            raise json.JSONDecodeError(problem, text, position)
+            remedy = "; with jq, end the filter with `| {Args: .}`" if text[position] == "[" else ""
+            raise json.JSONDecodeError(problem + remedy, text, position)
         item, position = _item_at(text, position)
         yield line, item
     if is_in_array:

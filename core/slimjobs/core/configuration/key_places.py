@@ -1,0 +1,43 @@
+"""Says where a known key belongs, for the error about that key in another place.
+
+Other schedulers have a catch-up beside the cron expression, so people write `CatchUpSeconds` into a schedule. "Unknown
+key" alone would make them doubt the manual. The readers of these objects import this module, so it cannot ask them for
+their keys. A test compares the table with the schema.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+TOP_LEVEL: Final = "the top level of the configuration"
+
+_OVERRIDABLE: Final = (
+    "Args Image Resources Environments DependsOn BackoffLimit TtlSecondsAfterFinished RestartPolicy Parameters"
+)
+_OF_RUNS: Final = f"{_OVERRIDABLE} Priority NotBefore ConcurrencyKey"
+
+KEYS_BY_PLACE: Final = {
+    TOP_LEVEL: "Configurations Schedules Dependencies Webhooks Pools",
+    "a job in 'Configurations'": f"""{_OVERRIDABLE}
+        ImagesWhitelist Command Visibility NumberParallelJob MaxQueuedJobs ActiveDeadlineSeconds
+        ImagePullDeadlineSeconds AllowReferenceOverrides PodTemplate AllowedOverrides KeepFailedOutputBytes
+        KeepSucceededOutputBytes StoreOutputDays KeepResult OnSuccess OnFailure AllowPublicParents Notify
+        StartDeadlineSeconds StopSidecars MaxPriority MaxDelaySeconds JobMetadata PodFailurePolicy Pool
+        NumberParallelPerKey Requeue ReplaceQueued ExpectSuccessSeconds CatchUpSeconds WorkingDirectory Container
+        GroupOf Description Hook FinishesOnStop""",
+    "a trigger": _OF_RUNS,
+    "a schedule": f"{_OF_RUNS} Schedule TimeZone ConcurrencyPolicy StartingDeadlineSeconds NotAfter",
+    "an entry of 'Webhooks'": "Url UrlFile UrlVariable Secret SecretFile SecretVariable Format Faults OutputLines Job",
+    "an entry of 'Pools'": "Slots MinHoldSeconds",
+    "an entry of 'Dependencies'": "Command ReadyPort ReplicasAtStart TimeoutSecondBeforeSetReplicasMin",
+    "a job's 'Resources'": "Requests Limits",
+    "a job's 'Requeue'": "Times DelaySeconds ExceptExitCodes",
+    "a job's 'Container'": "Mounts User Network",
+    "a job's 'Hook'": "Signature SecretFile SecretVariable When Parameters",
+    "an entry of a job's 'Notify'": "Webhook On OutputLines",
+}
+
+
+def places_of(key: str) -> list[str]:
+    """The places that take this key, in any case. Empty if it is no key of the configuration."""
+    return [place for place, keys in KEYS_BY_PLACE.items() if key.lower() in keys.lower().split()]

@@ -20,6 +20,12 @@ def parse_address(text: str) -> IpAddress | None:
     return address
 
 
+def is_local(peer: str, own: str) -> bool:
+    """Whether a connection between these addresses stays inside this machine or pod."""
+    address = parse_address(peer)
+    return address is not None and (address.is_loopback or address == parse_address(own))
+
+
 def host_of(text: str) -> str:
     """The key for limits per host. For a public IPv6 address it is the /64, since one host has all of it (RFC 6177)."""
     address = parse_address(text)

@@ -1,7 +1,8 @@
-"""The secret by which a command proves that it runs in the node's container, as with `kubectl exec`.
+"""The secret by which a caller on the node's machine proves that it can read the node's data.
 
-A node in a pod writes it into its data directory at every start. A sidecar shares the pod's addresses, but not that
-directory.
+A node writes a new one into its data directory at every start. A person can sign in with it, for example from a browser
+that runs as another user. A command in the node's container sends it by itself, as under `kubectl exec`: a sidecar
+shares the pod's addresses, but not that directory. Elsewhere a command never does, since any user can listen on a port.
 """
 
 from __future__ import annotations
@@ -12,8 +13,9 @@ import socket
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.addresses import parse_address
+from slimjobs.core.addresses import is_local
 from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
+from slimjobs.core.node.host import in_container
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER
 
 FILE_NAME: Final = "local-token"
@@ -35,17 +37,18 @@ def node_setting(key: str) -> str:
     return next((value for name, value in os.environ.items() if name.casefold() == key.casefold()), "")
 
 
-def is_local(connection: socket.socket) -> bool:
+def stays_local(connection: socket.socket) -> bool:
     """Whether the connection stays inside this pod or machine."""
-    peer, own = parse_address(connection.getpeername()[0]), parse_address(connection.getsockname()[0])
-    return peer is not None and (peer == own or peer.is_loopback)
+    return is_local(connection.getpeername()[0], connection.getsockname()[0])
 
 
 def local_token_headers(connection: socket.socket) -> dict[str, str]:
-    """The header with the token, if there is one and the connection does not leave this pod."""
-    if not is_local(connection):
-        return {}
+    """The header with the token, if this command runs in a node's container and the connection does not leave it."""
     directory = node_setting("SlimData__Directory")
+    # The image sets the directory. A container without it may be somebody's whole workplace, with several users.
+    is_beside_node = "KUBERNETES_SERVICE_HOST" in os.environ or (bool(directory) and in_container())
+    if not (is_beside_node and stays_local(connection)):
+        return {}
     if not directory and not os.path.exists("data/identity"):  # a node keeps ./data if that has a log
         directory = os.environ.get(EARLIER_DIRECTORY, "")
     try:

@@ -116,6 +116,7 @@ class Application:
             settings.access_tokens,
             settings.internal_role,
             settings.groups_header,
+            settings.in_pod,
         )
         budget_bytes = max(BODY_BUDGET_BYTES, self._framework.max_body_bytes)
         memory = api.metrics.memory
@@ -137,15 +138,15 @@ class Application:
         headers = _join_headers(scope)
         peer = scope["client"][0] if scope["client"] else ""
         local = scope["server"][0] if scope["server"] else ""
-        caller = await self._trust.classify(peer, headers, local, scope["scheme"])
+        state = scope.get("state", {})
+        client = state.get(CLIENT_STREAM)
+        caller = await self._trust.classify(peer, headers, local, scope["scheme"], client)
         if caller.trusted_by_default and scope["path"] not in PROBES:
             self._hidden_proxy.inspect(scope["http_version"], headers)
         added: list[Header] = [_TOKEN_REFUSED] if caller.token_refused else []
         if origins := self._api.settings.cors_origins:
             caller, cors_headers = apply_cors(origins, caller, scope["method"], headers)
             added += cors_headers
-        state = scope.get("state", {})
-        client = state.get(CLIENT_STREAM)
         context = RequestContext(
             caller,
             scope["path"],

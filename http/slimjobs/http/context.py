@@ -31,12 +31,13 @@ from slimjobs.core.node.memory.reservations import current_reservation
 from slimjobs.core.node.service import NodeService, Reply
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
-from slimjobs.eventlog.events.roles import Right, Rights, Role
+from slimjobs.eventlog.events.roles import CarriesRights, Right, Rights, Role
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.metrics.process import ProcessMetrics
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.middleware.read_log import ReadLog
 from slimjobs.http.middleware.tracing import Trace
-from slimjobs.http.middleware.trust import Caller, Network
+from slimjobs.http.middleware.trust import Network
 from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
 from slimjobs.http.progress.reader import READ_SECONDS, ProgressReader
 from slimjobs.http.reads.sharing import CACHE_BYTES, SharedReads
@@ -67,6 +68,7 @@ LATE: Final = Unavailable(
 )
 
 _T = TypeVar("_T")
+_C = TypeVar("_C", bound=Command)
 
 
 class SimulationSettings(msgspec.Struct, frozen=True):
@@ -84,7 +86,7 @@ class SimulationSettings(msgspec.Struct, frozen=True):
 class ApiSettings(msgspec.Struct, frozen=True):
     """The settings that the REST API uses."""
 
-    trusted_networks: tuple[Network, ...] | None = ()  # None: the default, loopback
+    trusted_networks: tuple[Network, ...] | None = ()  # None: the default, the node's own user on loopback
     trusted_proxies: tuple[Network, ...] = ()
     names: frozenset[str] = frozenset()
     max_body_bytes: int = 256 * 1024
@@ -92,14 +94,16 @@ class ApiSettings(msgspec.Struct, frozen=True):
     external_requests_per_second: float = 0.0
     default_time_zone: str = "UTC"
     connections: ConnectionLimits = ConnectionLimits()
-    local_token: str | None = None
+    local_token: str = ""
+    in_pod: bool = False
     user_header: str | None = None
     groups_header: str | None = None
     access_tokens: AccessTokens | None = None
     service_account_tokens: bool = False
     cors_origins: tuple[str, ...] = ()
     orchestrator: OrchestratorKind | None = None
-    internal_role: Role = Role.ADMIN
+    refuses_container_jobs: bool = False
+    internal_role: Role | None = None
     logs_url: LogsUrl | None = None
     simulation: SimulationSettings | None = None
     enforces_resources: Callable[[], bool] = lambda: False
@@ -107,9 +111,9 @@ class ApiSettings(msgspec.Struct, frozen=True):
 
 
 def api_settings(
-    settings: Settings, local_token: str | None = None, access_tokens: AccessTokens | None = None
+    settings: Settings, local_token: str = "", access_tokens: AccessTokens | None = None, *, in_pod: bool = False
 ) -> ApiSettings:
-    """The part of a node's settings that the REST API uses. Only a node in a pod has a `local_token`."""
+    """The part of a node's settings that the REST API uses."""
     return ApiSettings(
         trusted_networks=settings.trusted_networks,
         trusted_proxies=settings.trusted_proxies,
@@ -122,6 +126,7 @@ def api_settings(
             settings.max_connections, settings.max_connections_per_address, settings.http_keep_alive_seconds
         ),
         local_token=local_token,
+        in_pod=in_pod,
         user_header=settings.trusted_proxy_user_header,
         groups_header=settings.trusted_proxy_groups_header,
         access_tokens=access_tokens,
@@ -129,6 +134,7 @@ def api_settings(
         logs_url=settings.logs_url,
         cors_origins=settings.cors_allow_origin,
         orchestrator=settings.orchestrator,
+        refuses_container_jobs=settings.refuses_container_jobs,
         service_account_tokens=settings.orchestrator is OrchestratorKind.KUBERNETES,
     )
 
@@ -173,6 +179,12 @@ class RequestContext(msgspec.Struct, frozen=True):
     @property
     def rights(self) -> Rights:
         return self.caller.rights
+
+    def as_decided(self, command: _C) -> _C:
+        """A command that was built with `rights`, as the leader must get it. See `Caller.command_rights`."""
+        if self.caller.commands_as_admin and isinstance(command, CarriesRights):
+            return msgspec.structs.replace(command, **self.caller.command_rights.as_fields())
+        return command
 
     def limit_wait(self, seconds: float) -> float:
         """For how long a wait may last if it begins now, and the caller has asked for `seconds`."""
@@ -262,7 +274,8 @@ class ApiContext:
 
     async def _submit(self, command: Command, context: RequestContext) -> Reply:
         self.reads.last_command_at = trio.current_time()
-        return self.observe(await self.service.command(command, context.caller.actor(context.trace.request)))
+        actor = context.caller.actor(context.trace.request)
+        return self.observe(await self.service.command(context.as_decided(command), actor))
 
     # All reads that wait for the same index complete in one iteration of the event loop. Without a limit, external
     # callers would decide how much time and memory that takes. Stale reads have limits of their own, so that they never

@@ -15,8 +15,8 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, ids_of_batch, pack_ids
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
 from slimjobs.http.metrics.process import ProcessMetrics
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.middleware.tracing import trace_of
-from slimjobs.http.middleware.trust import Caller
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import ROUTES
 from slimjobs.projections.state import State

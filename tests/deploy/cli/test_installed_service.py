@@ -12,7 +12,7 @@ import pytest
 
 from slimjobs.deploy.cli.installed import installation
 from slimjobs.deploy.cli.installed.endpoint import read_endpoint
-from slimjobs.deploy.cli.installed.peers import peer_uid
+from slimjobs.deploy.cli.installed.peers import server_uid
 from tests.deploy.cli.support.commands import slimjobs_in_process
 from tests.eventlog.transport.support.certificates import Authority
 from tests.support.nodes import node
@@ -173,8 +173,8 @@ def test_peer_is_known_only_while_it_holds_the_connection(has_ipv6):
         socket.create_connection(("127.0.0.1", port)) as connection,
     ):
         with pytest.raises(TimeoutError):
-            peer_uid(connection, 0)
+            server_uid(connection, 0)
         with server.accept()[0]:
-            assert peer_uid(connection, HANG_SECONDS) == os.geteuid()
+            assert server_uid(connection, HANG_SECONDS) == os.geteuid()
         with pytest.raises(ConnectionError):
-            peer_uid(connection, HANG_SECONDS)
+            server_uid(connection, HANG_SECONDS)

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from slimjobs.deploy import local_token
 from slimjobs.deploy.local_token import local_token_headers, write_local_token
 from tests.deploy.support.pods import pod
 from tests.support.http_requests import request
@@ -94,7 +95,8 @@ def test_direct_callers_are_trusted_by_address(node):
 
 
 def cluster_status(node, directory):
-    return slimjobs("cluster", "status", "--json", "--url", node.url, SlimData__Directory=str(directory))
+    in_pod = {"SlimData__Directory": str(directory), "KUBERNETES_SERVICE_HOST": "127.0.0.1"}
+    return slimjobs("cluster", "status", "--json", "--url", node.url, **in_pod)
 
 
 def test_local_command_needs_the_token(node, tmp_path):
@@ -106,8 +108,19 @@ def test_local_command_needs_the_token(node, tmp_path):
 def test_local_token_is_sent_only_inside_the_pod(peer, is_sent, tmp_path, monkeypatch):
     token = write_local_token(tmp_path)
     monkeypatch.setenv("SlimData__Directory", str(tmp_path))
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     connection = SimpleNamespace(getpeername=lambda: (peer, 5000), getsockname=lambda: ("10.0.0.7", 40000))
     assert list(local_token_headers(connection).values()) == [token] * is_sent
+
+
+@pytest.mark.parametrize("in_container", [True, False])
+def test_outside_a_pod_the_local_token_is_sent_only_in_a_container(in_container, tmp_path, monkeypatch):
+    token = write_local_token(tmp_path)
+    monkeypatch.setenv("SlimData__Directory", str(tmp_path))
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+    monkeypatch.setattr(local_token, "in_container", lambda: in_container)
+    connection = SimpleNamespace(getpeername=lambda: ("127.0.0.1", 5000), getsockname=lambda: ("127.0.0.1", 40000))
+    assert list(local_token_headers(connection).values()) == [token] * in_container
 
 
 @pytest.mark.slow

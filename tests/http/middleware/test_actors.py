@@ -12,9 +12,10 @@ import trio.testing
 from slimjobs.core.ports import UNKNOWN_IDENTITY, CallerIdentity, NullAuthenticator
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
 from slimjobs.http.context import ApiSettings, RequestContext
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.middleware.request_log import ADDRESS_LINES_BURST, LINES_BURST, RequestLog
 from slimjobs.http.middleware.tracing import Trace
-from slimjobs.http.middleware.trust import SIDECAR, Caller, TrustPolicy
+from slimjobs.http.middleware.trust import SIDECAR, TrustPolicy
 from tests.http.support.client import LOOPBACK, running
 from tests.http.support.event_node import client, events_of, external, node
 
@@ -123,7 +124,7 @@ async def test_flood_of_refusals_is_limited(mock_clock):
 
 @pytest.mark.parametrize(("proxies", "user"), [("127.0.0.6/32", "ada"), ("10.1.0.0/16", "")])
 async def test_proxy_user_is_recorded_behind_a_sidecar(proxies, user):
-    policy = TrustPolicy((), [ip_network(proxies)], Pods(), local_token="secret", user_header="X-User")
+    policy = TrustPolicy((), [ip_network(proxies)], Pods(), in_pod=True, user_header="X-User")
     assert await policy.classify("127.0.0.6", {b"x-user": b"ada"}, "10.0.0.9") == Caller(
         "127.0.0.6", EXTERNAL, user=user, reason=SIDECAR
     )

@@ -1,8 +1,10 @@
 """A node behind a reverse proxy: the default trust, prefixes, caching, and the roles of the proxy's users."""
 
+import os
 import re
 from functools import partial
 from ipaddress import ip_network
+from types import SimpleNamespace
 
 import h11
 import pytest
@@ -56,18 +58,18 @@ class OnePod(NullAuthenticator):
 
 @pytest.mark.parametrize("name", [b"via", b"x-forwarded-proto", b"x-forwarded-host", b"x-slimfaas-proxy-token"])
 async def test_sign_of_a_proxy_withdraws_only_the_default_trust(name):
-    async def is_admin(networks, peer, headers):
+    async def is_internal(networks, peer, headers):
         policy = trust.TrustPolicy(networks, [ip_network("127.0.0.2")], OnePod())
-        return (await policy.classify(peer, headers)).rights.is_admin
+        return (await policy.classify(peer, headers, connection=SimpleNamespace(uid=os.geteuid()))).rights.has_role
 
     for peer in ("127.0.0.1", "::1"):
-        assert await is_admin(None, peer, {})
-        assert not await is_admin(None, peer, {name: b"x"})
-    assert await is_admin(LOOPBACK, "127.0.0.1", {name: b"x"})
-    assert await is_admin(None, "127.0.0.1", {name: b"x", b"authorization": b"Bearer account"})
-    assert await is_admin(None, "127.0.0.2", {name: b"x", b"x-forwarded-for": b"127.0.0.1"})
-    assert await is_admin(None, "127.0.0.2", {name: b"x"})
-    assert await is_admin(None, "127.0.0.3", {name: b"x"})
+        assert await is_internal(None, peer, {})
+        assert not await is_internal(None, peer, {name: b"x"})
+    assert await is_internal(LOOPBACK, "127.0.0.1", {name: b"x"})
+    assert await is_internal(None, "127.0.0.1", {name: b"x", b"authorization": b"Bearer account"})
+    assert await is_internal(LOOPBACK, "127.0.0.2", {name: b"x", b"x-forwarded-for": b"127.0.0.1"})
+    assert await is_internal(None, "127.0.0.2", {name: b"x"})
+    assert await is_internal(None, "127.0.0.3", {name: b"x"})
 
 
 async def test_hidden_proxy_is_a_problem_until_its_requests_stop(nursery, autojump_clock):
@@ -152,8 +154,8 @@ async def test_body_that_arrives_after_the_revocation_is_refused(clients, change
         assert (await until_closed(stream)).startswith(b"HTTP/1.1 403")
 
 
-async def test_caller_with_the_role_of_its_address_is_told_of_a_wrong_token(clients):
-    response = await clients.address.get("/cluster", bearer("unknown"))
+async def test_caller_with_the_role_of_its_address_is_told_of_an_unknown_jwt(clients):
+    response = await clients.address.get("/cluster", {"authorization": "Bearer eyJhbGciOiJub25lIn0.e30.c2ln"})
     assert (response.status, response.headers["www-authenticate"]) == (200, 'Bearer error="invalid_token"')
 
 

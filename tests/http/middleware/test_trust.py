@@ -44,7 +44,7 @@ async def internal(peer: str, **headers: str) -> bool:
 async def classify(authenticator: FakeAuthenticator, peer: str, **headers: str) -> bool:
     """Whether a request with these headers is internal, according to this authenticator."""
     named = {name.replace("_", "-").encode(): value.encode("latin-1") for name, value in headers.items()}
-    return (await policy_of(authenticator).classify(peer, named)).rights.is_admin
+    return (await policy_of(authenticator).classify(peer, named)).rights.has_role
 
 
 @pytest.mark.parametrize("peer", [INTERNAL_ADDRESS, "::ffff:10.1.1.1", "fd00::1", "fd00::1%eth0", PROXY])
@@ -172,7 +172,7 @@ async def test_dns_rebinding_is_external(peer: str, host: str, caller: bool) -> 
     for text in ({}, {b"origin": f"http://{host}".encode()}):
         headers = {b"host": host.encode(), **text}
         assert (await policy.classify(peer, headers)).rights.is_admin is caller
-        assert (await policy.classify(peer, headers | {b"authorization": f"Bearer {TOKEN}".encode()})).rights.is_admin
+        assert (await policy.classify(peer, headers | {b"authorization": f"Bearer {TOKEN}".encode()})).rights.has_role
 
 
 async def test_known_pod_may_use_any_host() -> None:
@@ -249,23 +249,20 @@ async def test_token_review_uses_forwarded_address() -> None:
 @pytest.mark.parametrize("headers", [{}, {b"x-forwarded-for": POD.encode()}], ids=str)
 async def test_only_a_token_counts_behind_a_sidecar(peer, local, headers):
     everybody = [ip_network("0.0.0.0/0"), ip_network("::/0")]
-    policy = TrustPolicy(everybody, everybody, FakeAuthenticator(), local_token="secret")
+    policy = TrustPolicy(everybody, everybody, FakeAuthenticator(), local_token="secret", in_pod=True)
     token = {**headers, b"authorization": f"Bearer {TOKEN}".encode()}
-    assert not (await policy.classify(peer, headers, local)).rights.is_admin
-    assert (await policy.classify(peer, token, local)).rights.is_admin
-    assert not (await policy.classify(peer, {**token, b"origin": b"https://evil.example"}, local)).rights.is_admin
+    assert not (await policy.classify(peer, headers, local)).rights.has_role
+    assert (await policy.classify(peer, token, local)).rights.has_role
+    assert not (await policy.classify(peer, {**token, b"origin": b"https://evil.example"}, local)).rights.has_role
     assert (await policy.classify(peer, {**headers, b"x-slimfaas-local-token": b"secret"}, local)).rights.is_admin
 
 
-@pytest.mark.parametrize(("address", "local_token"), [(INTERNAL_ADDRESS, None), ("127.0.0.1", "secret")])
-async def test_own_address_is_trusted_without_sidecar(address, local_token):
-    policy = TrustPolicy(
-        [ip_network("10.0.0.0/8"), ip_network("127.0.0.0/8")], [], FakeAuthenticator(), local_token=local_token
-    )
+@pytest.mark.parametrize(("address", "in_pod"), [(INTERNAL_ADDRESS, False), ("127.0.0.1", True)])
+async def test_own_address_is_trusted_without_sidecar(address, in_pod):
+    policy = TrustPolicy([ip_network("10.0.0.0/8"), ip_network("127.0.0.0/8")], [], FakeAuthenticator(), in_pod=in_pod)
     assert (await policy.classify(address, {}, address)).rights.is_admin
 
 
-@pytest.mark.parametrize("local_token", [None, ""])
-async def test_missing_local_token_matches_no_header(local_token):
-    policy = TrustPolicy([], [], FakeAuthenticator(), local_token=local_token)
-    assert not (await policy.classify(EXTERNAL_ADDRESS, {b"x-slimfaas-local-token": b""}, POD)).rights.is_admin
+async def test_missing_local_token_matches_no_header():
+    policy = TrustPolicy([], [], FakeAuthenticator(), local_token="")
+    assert not (await policy.classify("127.0.0.1", {b"x-slimfaas-local-token": b""}, "127.0.0.1")).rights.has_role

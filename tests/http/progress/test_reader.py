@@ -10,8 +10,8 @@ from structlog.testing import capture_logs
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
 from slimjobs.core.ports.output import OutputPart, OutputQuery
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.middleware.read_log import ReadLog
-from slimjobs.http.middleware.trust import Caller
 from slimjobs.http.progress.reader import MAX_CONCURRENT_READS, MAX_LOGGED, READ_SECONDS, ProgressReader
 from slimjobs.http.progress.reports import NO_REPORT
 

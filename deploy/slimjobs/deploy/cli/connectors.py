@@ -15,8 +15,8 @@ from slimjobs import client
 from slimjobs.client.arguments import CA_FILE_VARIABLE
 from slimjobs.client.connector import certificate_error_text
 from slimjobs.deploy.cli.installed.endpoint import InstalledEndpoint
-from slimjobs.deploy.cli.installed.peers import peer_uid
-from slimjobs.deploy.local_token import is_local, local_token_headers, node_setting
+from slimjobs.deploy.cli.installed.peers import server_uid
+from slimjobs.deploy.local_token import local_token_headers, node_setting, stays_local
 from slimjobs.deploy.streams import print_stderr
 
 CONNECT_SECONDS: Final = 30
@@ -26,7 +26,7 @@ NODE_CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"
 class LocalConnector(client.Connector):
     """A connector for commands that may run beside a node, such as in its pod.
 
-    On a local connection, it also sends that node's local token, and trusts exactly that node's certificate.
+    On a local connection, it trusts exactly that node's certificate. In its container, it also sends the local token.
     """
 
     def credentials(self, connection: socket.socket) -> Mapping[str, str]:
@@ -34,7 +34,7 @@ class LocalConnector(client.Connector):
 
     def start_tls(self, connection: socket.socket, host: str) -> ssl.SSLSocket:
         certificate = node_setting(NODE_CERTIFICATE_VARIABLE)
-        if not certificate or os.environ.get(CA_FILE_VARIABLE) or not is_local(connection):
+        if not certificate or os.environ.get(CA_FILE_VARIABLE) or not stays_local(connection):
             return super().start_tls(connection, host)
         return _trusting_only(Path(certificate)).wrap_socket(connection, server_hostname=host)
 
@@ -55,7 +55,7 @@ class InstalledConnector(client.Connector):
         url = self._endpoint.url
         if connection not in self._peers:
             try:
-                self._peers[connection] = peer_uid(connection, connection.gettimeout() or CONNECT_SECONDS)
+                self._peers[connection] = server_uid(connection, connection.gettimeout() or CONNECT_SECONDS)
             except OSError as error:
                 raise client.ServiceUnreachable({url: error.strerror or str(error)}) from error
         if (uid := self._peers[connection]) == self._endpoint.uid:

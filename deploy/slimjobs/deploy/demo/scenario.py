@@ -21,6 +21,7 @@ from slimjobs.deploy.demo.processes import ChildProcess
 from slimjobs.deploy.demo.runs import RunWatcher, list_runs, trigger, with_status
 from slimjobs.deploy.demo.showcase import start_showcase
 from slimjobs.deploy.exits import CommandError
+from slimjobs.deploy.local_token import FILE_NAME as LOCAL_TOKEN_FILE
 
 RUNS: Final = 8
 
@@ -59,6 +60,8 @@ class DemoScenario:
         await start_showcase(self._cluster.url())
         click.echo("\nMore jobs have been started: an import that fails, a queue of videos, and scheduled reports.")
         click.echo(f"Watch them in the dashboard: {self._cluster.url(NODES[0])}/#/?period=15m")
+        token = (self._cluster.directory / NODES[0] / LOCAL_TOKEN_FILE).read_text("ascii")
+        click.echo(f"If it asks you to sign in, as in a browser outside WSL, the token is {token}")
 
     @property
     def _expected(self) -> Sequence[str]:

@@ -18,13 +18,12 @@ WAIT_SECONDS: Final = 2.0
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
-def log_access(settings: Settings, tokens: AccessTokens | None, *, in_pod: bool) -> None:
+def log_access(settings: Settings, tokens: AccessTokens | None) -> None:
     """Log the settings for trust, and then each role of the token file. It may block, so the node must not run yet."""
     roles = [] if tokens is None else tokens.describe_roles()
     networks = settings.trusted_networks
     optional = {
         "trusted_namespace": settings.orchestrator is OrchestratorKind.KUBERNETES and settings.namespace,
-        "local_token": in_pod,
         "trusted_proxies": list(map(str, settings.trusted_proxies)),
         "user_header": settings.trusted_proxy_user_header,
         "groups_header": settings.trusted_proxy_groups_header,
@@ -36,8 +35,8 @@ def log_access(settings: Settings, tokens: AccessTokens | None, *, in_pod: bool)
         _log.info(
             "access settings",
             node=settings.node_name,
-            internal_role=settings.internal_role.value,
-            trusted_networks=["loopback"] if networks is None else list(map(str, networks)),
+            internal_role=str(settings.internal_role or "default"),
+            trusted_networks=["own user"] if networks is None else list(map(str, networks)),
             **{name: value for name, value in optional.items() if value},
             roles=len(roles),
         )

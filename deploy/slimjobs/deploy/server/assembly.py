@@ -121,7 +121,7 @@ async def run_node(
         open_backend(settings, opened, declaration, access, stop) as backend,
         trio.open_nursery() as nursery,
     ):
-        log_access(settings, tokens, in_pod=in_pod)
+        log_access(settings, tokens)
         memory = memory_budget(settings)
         node = Node(opened.machine, opened.start_disk, backend.orchestrator, SystemClock(), backend.discovery, memory)
         node.history = history = LiveHistory(
@@ -143,7 +143,7 @@ async def run_node(
         )
         backend.identify_runner(node.report_runner)
         nursery.start_soon(_set_ready, node, running)
-        api_options = limit_connections(api_settings(settings, _local_token(settings) if in_pod else None, tokens))
+        api_options = limit_connections(api_settings(settings, _local_token(settings), tokens, in_pod=in_pod))
         api_options = msgspec.structs.replace(api_options, enforces_resources=backend.enforces_resources)
         task_status.started(running)
         closing = trio.Event()
@@ -232,7 +232,7 @@ def _local_token(settings: Settings) -> str:
     try:
         return write_local_token(settings.directory)
     except OSError as error:
-        _log.warning("cannot store the local token; commands in this pod count as external", reason=str(error))
+        _log.warning("cannot store the file local-token, so nobody can sign in with it", reason=str(error))
         return ""
 
 

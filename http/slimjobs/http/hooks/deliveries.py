@@ -16,8 +16,8 @@ from slimjobs.eventlog.events.definitions import Definition, Hook, HookSignature
 from slimjobs.eventlog.events.roles import HOOK_OWNER, Grant, Rights, Role
 from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.hooks import payloads, signatures
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.middleware.tracing import with_trace
-from slimjobs.http.middleware.trust import Caller
 from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems
 from slimjobs.http.routes.parameters import JOB, KEY, RouteArguments

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from slimjobs.http.middleware.trust import Caller
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.responses import Header
 
 

@@ -22,9 +22,9 @@ PROXY_TOKEN_HEADER: Final = b"x-slimfaas-proxy-token"
 
 HIDDEN_PROXY_SECONDS: Final = 3600.0
 HIDDEN_PROXY: Final = (
-    "In the last hour, a request from this machine looked like a proxy's (HTTP/1.0 with 'Connection: close'). Loopback "
-    "is trusted by default, so every visitor of that proxy has SlimFaas__InternalRole, which is admin by default. Set "
-    "SlimFaas__TrustedNetworks to none, or if there is no proxy, to 127.0.0.0/8,::1/128"
+    "In the last hour, a request from this machine looked like a proxy's (HTTP/1.0 with 'Connection: close'). It came "
+    "from the node's own user, who is trusted by default, so every visitor of that proxy has that user's role. Run the "
+    "proxy as another user, or set SlimFaas__TrustedNetworks to none"
 )
 
 _PREFIX: Final = re.compile(rb"(?=.{1,200}\Z)((?:/[A-Za-z0-9._~%@:+=-]+)+)/?")
@@ -100,7 +100,7 @@ class HiddenProxyDetector:
         self._seen = trio.Event()
 
     def inspect(self, http_version: str, headers: Headers) -> None:
-        """Check a request for the signs of such a proxy. Call it if only the default trust in loopback applies."""
+        """Check a request for the signs of such a proxy. Call it if only the default trust in the own user applies."""
         if http_version == "1.0" and headers.get(b"connection", b"").lower() == b"close":
             self._seen.set()
 

@@ -10,7 +10,7 @@ import structlog
 
 from slimjobs.core.rate_limit import RateLimiter
 from slimjobs.eventlog.events.actors import actor_text
-from slimjobs.http.middleware.trust import Caller
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.responses import HttpResponse, StreamingResponse
 
 EXTERNAL_PER_SECOND: Final = 10.0

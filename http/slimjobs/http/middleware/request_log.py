@@ -17,7 +17,7 @@ from slimjobs.core.addresses import host_of
 from slimjobs.core.rate_limit import RateLimiter
 from slimjobs.eventlog.events.actors import MAX_ACTOR_TEXT
 from slimjobs.http.context import RequestContext
-from slimjobs.http.middleware.trust import Caller
+from slimjobs.http.middleware.caller import Caller
 
 LINES_PER_SECOND, LINES_BURST = 10.0, 200
 """The limit for internal callers, and again for external ones."""

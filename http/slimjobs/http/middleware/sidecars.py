@@ -12,7 +12,10 @@ from typing import Final
 from slimjobs.core.addresses import parse_address
 
 LOCAL_TOKEN_HEADER: Final = "X-SlimFaas-Local-Token"
-"""Carries the secret from the data directory, by which a command proves that it runs in the node's container."""
+"""Carries the secret from the data directory, by which a command proves that it runs in the node's container.
+
+It is not sent as a bearer token, since the command may also have a named token.
+"""
 
 _ISTIO: Final = frozenset({ip_address("127.0.0.6"), ip_address("::6")})
 _LOCALHOST: Final = frozenset({ip_address("127.0.0.1"), ip_address("::1")})

@@ -17,8 +17,8 @@ from slimjobs.core.node.service import NodeService
 from slimjobs.core.ports import OutputMissing
 from slimjobs.core.ports.output import OutputPart, OutputQuery, OutputSelection, close_output
 from slimjobs.eventlog.events.runs import job_object_name
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.middleware.read_log import LoggedRead, ReadLog
-from slimjobs.http.middleware.trust import Caller
 from slimjobs.http.progress.reports import NO_REPORT, TAIL_BYTES, TAIL_LINES, ProgressReport, last_report
 from slimjobs.projections.history.rows import StoredRun
 

@@ -14,10 +14,10 @@ from slimjobs.eventlog.events.names import job_name
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Right
 from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
 from slimjobs.http.etags import unless_current, with_etag
+from slimjobs.http.middleware.caller import Caller
 from slimjobs.http.middleware.negotiation import not_acceptable
 from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
 from slimjobs.http.middleware.read_log import LoggedRead
-from slimjobs.http.middleware.trust import Caller
 from slimjobs.http.problems import history_problem, refusal_response, revoked, with_reason
 from slimjobs.http.reads.sharing import Read
 from slimjobs.http.responses import JSON, NDJSON, NOT_MODIFIED, HttpResponse, StreamingResponse
@@ -137,7 +137,7 @@ class Route(msgspec.Struct, frozen=True):
         for read in (self.logged_as, *by_parameters):
             if read is not None and read.is_in(response, request.query):
                 api.read_log.write(read, caller, context.path, context.trace.request)
-        return with_reason(response, caller.reason) if caller.token_refused and caller.reason else response
+        return with_reason(response, caller.advice) if caller.advice else response
 
     async def _respond_to_role(
         self, api: ApiContext, context: RequestContext, request: RawRequest, grant: Grant

@@ -13,11 +13,13 @@ import socket
 import ssl
 import struct
 from contextlib import suppress
+from functools import cached_property
 from typing import Final, Protocol
 
 import trio
 
 from slimjobs.core.addresses import host_of
+from slimjobs.eventlog.transport.socket_owners import peer_uid
 
 READ_BYTES: Final = 16 * 1024  # the most input of a connection that is buffered here; the rest waits in the kernel
 WRITE_BYTES: Final = 16 * 1024  # responses are sent in parts of this size, so a stalled one holds only one copied part
@@ -64,6 +66,11 @@ class ClientStream:
         self._keep_alive_seconds = keep_alive_seconds
         self.is_secure = False
         """Whether it uses TLS."""
+
+    @cached_property
+    def uid(self) -> int | None:
+        """The user of this machine who has made the connection; None if that is unknown."""
+        return peer_uid(self.socket)
 
     @property
     def is_idle(self) -> bool:

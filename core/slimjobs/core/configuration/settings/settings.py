@@ -92,7 +92,7 @@ def setting(key: str, kind: SettingType[T], default: str | EnvironmentDefault, m
 
 
 def _orchestrator(host: Environment, _: OrchestratorKind) -> str:
-    return OrchestratorKind.KUBERNETES if host.in_pod or host.kubeconfig_given else OrchestratorKind.PROCESS
+    return OrchestratorKind.KUBERNETES if host.in_pod else OrchestratorKind.PROCESS
 
 
 def _by_reach(local: str, networked: str) -> Callable[[Environment, OrchestratorKind], str]:
@@ -139,7 +139,7 @@ class Settings:
     orchestrator: OrchestratorKind = setting(
         "SlimFaas__Orchestrator",
         kinds.one_of(OrchestratorKind),
-        EnvironmentDefault("Kubernetes inside a pod or where KUBECONFIG is set, else Process", _orchestrator),
+        EnvironmentDefault("Kubernetes inside a pod, else processes for the jobs without an Image", _orchestrator),
         "backend that runs the jobs",
     )
     http_host: str | None = setting(
@@ -215,19 +215,19 @@ class Settings:
         "",
         "file of bearer tokens: on each line name:token, then optionally a role and jobs; reloaded when it changes",
     )
-    internal_role: Role = setting(
+    internal_role: Role | None = setting(
         "SlimFaas__InternalRole",
-        kinds.one_of(Role),
-        "admin",
+        kinds.optional(kinds.one_of(Role)),
+        EnvironmentDefault("admin, but operate with all overrides for pods and service accounts", lambda _, __: ""),
         "role of callers that are trusted by their address or service account",
     )
-    # None means the default: loopback callers are trusted unless the request shows any sign of a proxy. A listed
-    # network is trusted even then.
+    # None means the default: on loopback, the node's own user is trusted unless the request shows any sign of a proxy.
+    # A listed network is trusted whoever calls from it.
     trusted_networks: tuple[Network, ...] | None = setting(
         "SlimFaas__TrustedNetworks",
         kinds.TRUSTED_NETWORKS,
         EnvironmentDefault(
-            "none for Kubernetes, and for Docker inside a container; else loopback",
+            "none for Kubernetes, and for Docker inside a container; else the node's own user on loopback",
             _by_reach(kinds.UNSET, "none"),
         ),
         "networks of internal callers, besides the namespace's pods",
@@ -476,10 +476,14 @@ class Settings:
         EnvironmentDefault("true, but false in a cluster that is older than this setting", lambda _, __: ""),
         "without TLS, accept a peer only from its own address",
     )
+    refuses_container_jobs: bool = True
+    """Jobs run as processes only because nobody chose an orchestrator. This is derived, and is no setting."""
 
 
 SETTINGS: Final[tuple[Setting, ...]] = tuple(
-    dataclasses.replace(field.metadata["setting"], field=field.name) for field in dataclasses.fields(Settings)
+    dataclasses.replace(field.metadata["setting"], field=field.name)
+    for field in dataclasses.fields(Settings)
+    if field.metadata
 )
 BY_KEY: Final[Mapping[str, Setting]] = {each.key.casefold(): each for each in SETTINGS}
 _NAMES: Final[Mapping[str, str]] = {each.key.partition("__")[2]: each.key for each in SETTINGS}
@@ -512,7 +516,8 @@ def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], host
     values: dict[str, Any] = {each.field: _read(each, given, host, orchestrator, problems) for each in SETTINGS}
     if problems:
         return SettingsResult(None, tuple(problems), warnings)
-    settings = Settings(**values)
+    is_process_by_default = orchestrator is OrchestratorKind.PROCESS and "slimfaas__orchestrator" not in given
+    settings = Settings(**values, refuses_container_jobs=is_process_by_default)
     problems.extend(conflicts(settings))
     return SettingsResult(None if problems else settings, tuple(problems), warnings)
 

@@ -33,10 +33,8 @@ def idempotency_key(key: bytes | None, path: str, context: RequestContext, reque
     """The digests of a key in its scope (method, path, kind of caller or owner) and of the normalised request."""
     if key is None:
         return None
-    caller = context.caller
-    scope = _NORMALISED.encode(
-        ("POST", path, caller.rights.is_admin if caller.rights.grant is None else caller.rights.grant.owner, key)
-    )
+    rights = context.caller.command_rights
+    scope = _NORMALISED.encode(("POST", path, rights.is_admin if rights.grant is None else rights.grant.owner, key))
     body = _NORMALISED.encode(canonical(request))
     return IdempotencyKey(_digest(scope), _digest(body), key.startswith(SHORT_LIVED_PREFIX))
 

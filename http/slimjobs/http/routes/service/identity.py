@@ -15,7 +15,7 @@ from slimjobs.http.routes.parameters import RouteArguments
 
 group: Final = RouteGroup("node", right=Right.NONE, ignores_query=True)
 
-TokenKind = Literal["Named", "ServiceAccount"]
+TokenKind = Literal["Named", "ServiceAccount", "Local"]
 
 
 @schema_name("WhoAmI")
@@ -23,6 +23,7 @@ class WhoAmIJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The caller. `Name` is its token's, user's or service account's, if any; `Reason` says why it is external.
 
     `SignIn`: the node accepts tokens, of the `TokenKinds`. `TokenRefused`: the request has one that does not count.
+    `Local` is the file `local-token`, for a caller on the node's machine that has no role without it.
     `Role` is null for an external caller. `Jobs` are the patterns that it is limited to; empty if it covers all jobs.
     Callers with a role get the cluster's `EventLevel`.
     """
@@ -53,6 +54,8 @@ async def show_caller(api: ApiContext, context: RequestContext, arguments: Route
         kinds.append("Named")
     if api.settings.service_account_tokens:
         kinds.append("ServiceAccount")
+    if caller.may_use_local_token:
+        kinds.append("Local")
     name = caller.user or (caller.identity.service_account if caller.rights.has_role else "")
     shown = WhoAmIJson(
         internal=caller.rights.has_role,

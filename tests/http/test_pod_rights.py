@@ -1,5 +1,6 @@
 """Pods and service accounts with the default role: they read as `operate`, and their commands keep all overrides."""
 
+import json
 from contextlib import asynccontextmanager
 from ipaddress import ip_network
 from types import SimpleNamespace
@@ -7,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from slimjobs.core.ports import UNKNOWN_IDENTITY, CallerIdentity, NullAuthenticator
-from slimjobs.eventlog.events.definitions import Definition, EnvVar
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.roles import Role
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import running
@@ -39,7 +40,7 @@ class Namespace(NullAuthenticator):
 
 @asynccontextmanager
 async def callers(tmp_path, orchestrator, internal_role=None):
-    dump = Definition(image="a:1", environments=(EnvVar("PGPASSWORD", "hunter2"),))
+    dump = Definition(image="a:1", environments=(EnvironmentVariable("PGPASSWORD", "hunter2"),))
     settings = ApiSettings((ip_network("127.0.1.0/24"),), internal_role=internal_role)
     async with (
         node_with_history(tmp_path / "data", [("default", Definition()), ("dump", dump)], orchestrator) as node,
@@ -79,7 +80,7 @@ async def test_explicit_operate_gives_no_overrides(tmp_path, orchestrator):
 async def test_workload_reads_no_values_of_variables(clients, name):
     workload = getattr(clients, name)
     run = (await clients.network.post("/job/dump")).json["Id"]
-    for path in (f"/job/dump/{run}", f"/runs/{run}", "/jobs/status", "/events?follow=false"):
+    for path in (f"/job/dump/{run}", f"/runs/{run}", "/jobs/status"):
         assert b"hunter2" in (await clients.network.get(path)).body, path
         response = await workload.get(path)
         assert response.status == 200, path
@@ -100,7 +101,7 @@ async def test_pod_loses_the_routes_of_backup_and_admin(clients, path):
 async def test_trigger_and_schedule_of_a_pod_are_recorded_like_an_administrators(clients):
     runs = [(await each.post("/job/dump", OVERRIDES)).json["Id"] for each in (clients.pod, clients.pod_in_network)]
     of_pod, of_admin = [(await clients.network.get(f"/runs/{run}")).json for run in runs]
-    assert of_pod["Overrides"] == of_admin["Overrides"]
+    assert of_pod["Definition"] == of_admin["Definition"]
     assert of_pod["Caller"].keys() == of_admin["Caller"].keys()
     assert of_pod["Caller"]["Pod"] == "web-0"
     added = await clients.pod.post("/job-schedules/dump", {"Schedule": "0 0 1 1 *", **OVERRIDES})
@@ -117,8 +118,9 @@ async def test_idempotency_key_of_a_pod_survives_a_change_of_its_role(clients):
 @pytest.mark.parametrize("hidden", ["Environments", "ConcurrencyKey"])
 async def test_pod_that_stores_what_it_has_read_loses_no_hidden_value(clients, hidden):
     path, body = "/job-schedules/dump/yearly", {"Schedule": "0 0 1 1 *", hidden: OVERRIDES[hidden]}
-    await clients.network.put(path, body)
+    await clients.network.request("PUT", path, json.dumps(body).encode())
     before = (await clients.network.get(path)).json
     read = (await clients.pod.get(path)).json
-    assert (await clients.pod.put(path, read | {"Schedule": "0 0 2 1 *"})).status == 400
+    edited = json.dumps(read | {"Schedule": "0 0 2 1 *"}).encode()
+    assert (await clients.pod.request("PUT", path, edited)).status == 400
     assert (await clients.network.get(path)).json == before

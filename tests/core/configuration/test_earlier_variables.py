@@ -50,6 +50,7 @@ def test_empty_variables_and_those_of_jobs_and_services_get_no_warning():
 
 
 def test_command_finds_the_local_token_where_the_node_has_its_data(monkeypatch):
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     monkeypatch.setenv("SLIMDATA_DIRECTORY", "database")
     tokens = {}
     for name in ("database", "data"):

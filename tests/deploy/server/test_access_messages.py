@@ -42,7 +42,7 @@ def test_start_names_everybody_with_a_role(tmp_path):
         {
             "node": "a",
             "internal_role": "read",
-            "trusted_networks": ["loopback"],
+            "trusted_networks": ["own user"],
             "trusted_proxies": ["127.0.0.9/32"],
             "user_header": "x-user",
             "groups_header": "x-groups",

@@ -25,7 +25,7 @@ def apply_cors(
     added.append((b"access-control-allow-origin", b"*" if "*" in origins else origin))
     if method == "OPTIONS" and b"access-control-request-method" in headers:
         # The wildcard covers every header but Authorization (Fetch standard), which a gateway in front may need.
-        added.append((b"access-control-allow-methods", b"GET, HEAD, POST, PUT, DELETE"))
+        added.append((b"access-control-allow-methods", b"GET, HEAD, POST, PUT, PATCH, DELETE"))
         added.append((b"access-control-allow-headers", b"*, Authorization"))
         added.append((b"access-control-max-age", b"600"))
     else:

@@ -78,9 +78,7 @@ _SIGN_IN_LOCALLY: Final = (
     "As a token, you can use the content of the file local-token in the node's data directory. To trust every user of "
     "the node's machine, set SlimFaas__TrustedNetworks=127.0.0.0/8,::1/128."
 )
-OTHER_USER: Final = (
-    f"The caller is not the Unix user who runs the node, so it needs a token. {_SIGN_IN_LOCALLY}"
-)
+OTHER_USER: Final = f"The caller is not the Unix user who runs the node, so it needs a token. {_SIGN_IN_LOCALLY}"
 UNKNOWN_OWNER: Final = f"The node cannot tell which Unix user has made this connection. {_SIGN_IN_LOCALLY}"
 SIDECAR: Final = "The request may have come through a mesh sidecar, so the caller's address does not count."
 NO_PROXY_TOKEN: Final = (

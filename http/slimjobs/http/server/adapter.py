@@ -47,6 +47,7 @@ from slimjobs.http.server.response_encoder import ResponseEncoder, closing_respo
 HEAD_SECONDS: Final = 75.0  # from the first byte of a head to its last, however long the keep-alive timeout is
 EVICTION_WRITE_SECONDS: Final = 0.5  # an evicted client that does not read must not keep its connection
 SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS"})
+_WITH_BODY: Final = frozenset({"POST", "PUT", "PATCH"})
 # Short heads that are read even while memory is short. The application bounds how many of these it serves.
 _ESSENTIAL: Final = re.compile(
     rb"(?:GET /(?:health|ready|metrics)[ ?]|DELETE /|POST /runs/(?:\w{16}/)?(?:cancel|delete)[ ?]).{0,1000}", re.DOTALL
@@ -109,9 +110,9 @@ class AsgiRequest(TaskGroup, ABC):
 
     @property
     def is_safe_to_drop(self) -> bool:
-        """True for methods that only read, and for a POST or PUT whose handler still waits for the body."""
+        """True for methods that only read, and for a request whose handler still waits for the body."""
         waits_for_body = self._is_reading and not self._has_whole_body and not self.is_responding
-        return self._scope["method"] in SAFE_METHODS or (self._scope["method"] in ("POST", "PUT") and waits_for_body)
+        return self._scope["method"] in SAFE_METHODS or (self._scope["method"] in _WITH_BODY and waits_for_body)
 
     async def run_app(self) -> None:
         """Run the application and log its errors. `is_complete` then tells whether the response was sent whole."""

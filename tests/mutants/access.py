@@ -251,9 +251,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "dns-rebinding-is-not-checked",
         "http/middleware/trust.py",
-        'caller.rights.is_admin and self._is_safe_host(headers.get(b"host", b""))',
-        "caller.rights.is_admin",
+        'if not self._is_safe_host(headers.get(b"host", b"")):',
+        "if False:",
         ("http/middleware/test_trust.py::test_dns_rebinding_is_external",),
+    ),
+    Mutant(
+        "every-local-user-is-trusted",
+        "http/middleware/trust.py",
+        "if uid != self._own_uid:",
+        "if uid is None:",
+        ("http/middleware/test_local_callers.py::test_default_trusts_only_the_own_user",),
     ),
     Mutant(
         "external-callers-see-actors",

@@ -46,6 +46,8 @@ from slimjobs.deploy.server.node_settings import machine_settings, storage_optio
 from slimjobs.deploy.server.peer_discovery import OwnPod
 from slimjobs.deploy.server.peering import create_transport, has_peers, listen_for_peers, update_peers
 from slimjobs.deploy.server.process import raise_descriptor_limit
+from slimjobs.deploy.server.unknown_users import unknown_user_problems
+from slimjobs.eventlog.transport.socket_owners import can_find_users
 from slimjobs.eventlog.transport.transport import Transport
 from slimjobs.http.application import create_app
 from slimjobs.http.context import ApiSettings, api_settings
@@ -101,6 +103,8 @@ async def run_node(
     sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
     tokens = _access_tokens(settings)
     certificate = _certificate(settings)
+    # Asked first: the result is cached, and connections could later use up the file descriptors that this needs.
+    user_problems = () if can_find_users() else unknown_user_problems(settings, in_pod=in_pod)
     listeners = await listen(settings.http_host, settings.http_port)
     stalls = StallDetector()  # requests also collect in the sockets while the node reads its log
     running = RunningNode(_url(settings, port_of(listeners)), trio.Event(), trio.Event())
@@ -137,6 +141,7 @@ async def run_node(
         await _start_node(
             nursery, node, history, WebhookTask(node, source, NotificationLinks(settings.public_url, settings.logs_url))
         )
+        node.report_problems("local users", user_problems)
         source.use_runner(backend.enforces_resources)
         _start_periodic_tasks(
             nursery, node, settings, source=source, declaration=declaration, folder=folder, tokens=tokens

@@ -9,9 +9,11 @@ from typing import Final
 
 from slimjobs.core.configuration.document.jobs import Configuration, read_configuration
 from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.configuration.settings.setting_types import UNSET
 from slimjobs.core.configuration.settings.settings import PREFIXES, OrchestratorKind, Settings, read_settings
 from slimjobs.core.node.configuration.files import load_path
 from slimjobs.deploy.simulation.messages import GivenConfiguration, SimulationError
+from slimjobs.eventlog.transport.socket_owners import can_find_users
 
 _ORCHESTRATOR: Final = "slimfaas__orchestrator"
 _PEERS: Final = "slimdata__peers"
@@ -27,13 +29,14 @@ def simulated_configuration(given: GivenConfiguration) -> Configuration:
 
 
 def simulated_settings(given: Mapping[str, str]) -> Settings:
-    """The settings of a node without peers. Unless they say otherwise, it trusts loopback with any orchestrator.
+    """The settings of a node without peers. Unless they say otherwise, it trusts its own user with any orchestrator.
 
     Raises `SimulationError`, also for an unknown key: a test must not pass because its setting was ignored.
     """
     environment = {key: value for key, value in given.items() if key.casefold() != _PEERS}
     if _TRUSTED_NETWORKS not in map(str.casefold, given):
-        environment[_TRUSTED_NETWORKS] = "127.0.0.0/8"
+        # A simulation runs no program, so it is better to trust every local user than nobody.
+        environment[_TRUSTED_NETWORKS] = UNSET if can_find_users() else "127.0.0.0/8"
     result = read_settings(environment, {}, Environment("simulation"))
     foreign = [key for key in given if not key.casefold().startswith(PREFIXES)]
     problems = [f"{key}: not the name of a setting, such as SlimFaas__BackoffSeconds" for key in foreign]

@@ -474,7 +474,7 @@ class Settings:
         "SlimData__CheckPeerAddresses",
         kinds.optional(kinds.BOOLEAN),
         EnvironmentDefault("true, but false in a cluster that is older than this setting", lambda _, __: ""),
-        "without TLS, accept a peer only from its own address",
+        "without TLS, accept a peer only from its own address, and on this machine only as the same user",
     )
     refuses_container_jobs: bool = True
     """Jobs run as processes only because nobody chose an orchestrator. This is derived, and is no setting."""

@@ -17,7 +17,7 @@ from tests.http.support.event_client import open_event_stream
 from tests.http.support.live_node import live_node
 
 ALICE, BOB = "3f9a1c7e5b2d8046a1b2c3d4e5f60718", "81706f5e4d3c2b1a6408d2b5e7c1a9f3"
-ACCOUNT = "token.of.an-account"
+ACCOUNT = "eyJhbGciOiJSUzI1NiJ9.of.an-account"
 TRUSTED = "127.0.0.2"
 INGRESS = {"x-forwarded-for": "203.0.113.7"}
 
@@ -72,7 +72,7 @@ async def client(node, tokens):
         ("127.0.0.1", INGRESS | bearer(ACCOUNT), (False, "", True, trust.UNKNOWN_TOKEN_BEHIND_PROXY)),
         (TRUSTED, {}, (True, "", False, "")),
         (TRUSTED, bearer(ALICE), (True, "alice", False, "")),
-        (TRUSTED, bearer("wrong"), (True, "", True, "")),
+        (TRUSTED, bearer("wrong"), (False, "", True, trust.UNKNOWN_TOKEN)),
     ],
     ids=range(12),
 )

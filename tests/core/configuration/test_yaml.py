@@ -140,7 +140,7 @@ def test_only_schedule_may_be_commented_out():
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("AllowedOverrides:\n    # - Args", "write [] to allow nothing"),
+        ("AllowedOverrides:\n    # - Args", "callers may override nothing"),
         ("Pool: # later\n    Args: []\n\t\n", "has no value; give it one"),
         ("Environments: [{name: A, value: #hunter2\n      }]", "has no value"),
         ("Description: #hunter2", "'#' begins a comment"),

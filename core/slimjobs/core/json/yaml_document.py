@@ -183,7 +183,7 @@ class _Builder:
 
     def advise_on_missing_value(self, key: str, offsets: Offsets) -> None:
         if key.casefold() == "allowedoverrides":
-            advice = "this key has no value, so callers may override nearly everything; write [] to allow nothing"
+            advice = "this key has no value, so callers may override nothing; write [] if you mean that"
         elif _HASH_WORD.match(self.text, offsets.value):
             advice = "this key has no value, because '#' begins a comment; put text that begins with '#' in quotes"
         else:

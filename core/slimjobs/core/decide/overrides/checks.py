@@ -25,7 +25,7 @@ from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import IntegerReader
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.core.decide.overrides import violations
-from slimjobs.core.decide.overrides.external import external_violations, unlisted_violations
+from slimjobs.core.decide.overrides.external import external_violations, secret_violations, unlisted_violations
 from slimjobs.core.decide.overrides.images import allowed_images, image_allowed
 from slimjobs.core.decide.overrides.parameters import parameter_errors
 from slimjobs.core.decide.overrides.references import OPEN_REFERENCES
@@ -74,6 +74,7 @@ def check(
     image_required: bool = False,
     has_owner: bool = False,
     is_stored: bool = False,
+    is_scheduled: bool = False,
     wall_ms: int = 0,
 ) -> Violations:
     """Every rule that these overrides break, each with a JSON pointer (RFC 6901) that begins with `pointer`.
@@ -81,13 +82,17 @@ def check(
     With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `is_trusted`: the
     overrides were written by an administrator. `wall_ms`: the time from which a delay counts. `has_owner`: they were
     written by a caller that is no administrator but can reach private jobs. A private job allows such a caller only
-    what its `AllowedOverrides` lists. `is_stored`: see `external_violations`.
+    what its `AllowedOverrides` lists. `is_stored`: see `external_violations`. `is_scheduled`: they are those of a
+    stored schedule, which keeps firing despite its `secret_violations`.
     """
     if definition.group_of and (unused := tuple(_not_for_groups(overrides, pointer))):
         return Violations(unused)
     delay_seconds = 0 if overrides.not_before is None else -((wall_ms - overrides.not_before) // 1000)
     invalid = _invalid_values(definition, overrides, pointer, image_required, delay_seconds)
     forbidden = () if is_trusted else _forbidden_keys(definition, overrides, pointer, has_owner, is_stored)
+    if not is_trusted and not is_scheduled and overrides.environments:
+        refused = {each.pointer for each in forbidden}
+        forbidden += tuple(each for each in secret_violations(definition, overrides, pointer) if each.pointer not in refused)
     if forbidden:
         # No value would make a forbidden key acceptable, so errors in its value are not reported.
         keys = tuple(f"{each.pointer}/" for each in forbidden)

@@ -9,6 +9,9 @@ holds back or replaces other runs. With or without the list, a variable is refus
 - is unsafe (see `unsafe_variables`) or part of the run's context, unless the list has its exact name.
 
 An entry selects a variable by its name or a pattern. The bare entry `Environments` allows variables but selects none.
+
+Without the list, a job that has a secret takes no variable at all: with `API_URL`, a caller could have the secret sent
+to a server of their own.
 """
 
 from __future__ import annotations
@@ -81,6 +84,17 @@ def external_violations(
             yield violations.variable_not_allowed(variable_pointer, variable.name, rule)
 
 
+def secret_violations(definition: Definition, overrides: Overrides, pointer: str = "") -> Iterator[FieldError]:
+    """The variables that an external caller may not set because the job has a secret and no `AllowedOverrides`."""
+    if not overrides.environments or definition.allowed_overrides is not None or not references.has_secret(definition):
+        return
+    defined = references.defined_variables(definition)
+    for position, variable in enumerate(overrides.environments):
+        if not _is_trace_context(variable) and not _repeats_reference(defined, variable):
+            variable_pointer = f"{pointer}/Environments/{position}"
+            yield violations.variable_not_allowed(variable_pointer, variable.name, VariableRule.REDIRECTS_SECRET)
+
+
 def unlisted_violations(overrides: Overrides, pointer: str) -> Iterator[FieldError]:
     """Like `external_violations`, for a private job without `AllowedOverrides`.
 
@@ -126,6 +140,12 @@ def _is_trace_context(variable: EnvironmentVariable) -> bool:
     return form is not None and form.fullmatch(variable.value or "") is not None
 
 
+def _repeats_reference(defined: references.DefinedVariables, variable: EnvironmentVariable) -> bool:
+    """Whether the definition has this variable with the same reference, so that the override changes nothing."""
+    reference, own = references.reference_of(variable), defined.references.get(variable.name)
+    return reference is not None and own is not None and references.target(reference) == references.target(own)
+
+
 def _broken_rule(
     definition: Definition,
     defined: references.DefinedVariables,
@@ -134,11 +154,7 @@ def _broken_rule(
     context: frozenset[str],
 ) -> VariableRule | None:
     name, reference = variable.name, references.reference_of(variable)
-    if (
-        reference is not None
-        and name in defined.references
-        and references.target(reference) == references.target(defined.references[name])
-    ):
+    if _repeats_reference(defined, variable):
         return None
     if normalized(name) in defined.protected_names:
         return VariableRule.REPLACES_REFERENCE

@@ -1,4 +1,4 @@
-"""Finds the variables that a job's container takes from references: `valueFrom` and `envFrom`."""
+"""Finds what a job takes from references: the variables of `valueFrom` and `envFrom`, and its secrets."""
 
 from __future__ import annotations
 
@@ -13,6 +13,12 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 
 OPEN_REFERENCES: Final = frozenset({"fieldRef", "resourceFieldRef"})
 """The kinds of references that stay within the run's own pod."""
+
+_SECRET_KEYS: Final = frozenset({"secret", "secretKeyRef", "secretRef", "secretProviderClass"})
+"""The keys under which a variable, an `envFrom` entry or a volume names a secret. The last is that of a CSI volume."""
+
+_SECRET_USERS: Final = ("containers", "initContainers", "volumes")
+"""The parts of a pod that can read a secret. `imagePullSecrets` never reach the job."""
 
 Reference = dict[str, dict[str, Any] | None]
 """Kubernetes' `EnvVarSource`: the fields of a reference, under its kind."""
@@ -64,6 +70,25 @@ def _defined_variables(environments: tuple[EnvironmentVariable, ...], template: 
         protected_names=frozenset(normalized(name) for name, source in sources.items() if source),
         import_prefixes=tuple(normalized(each.prefix or "") for each in container.env_from or ()),
     )
+
+
+def has_secret(definition: Definition) -> bool:
+    """Whether a run gets a secret: from a file, or from a Secret through a variable or a volume of any container."""
+    return _has_secret(definition.environments, definition.pod_template)
+
+
+@lru_cache(maxsize=32)
+def _has_secret(environments: tuple[EnvironmentVariable, ...], template: bytes | None) -> bool:
+    if any(each.file or _names_secret(reference_of(each)) for each in environments):
+        return True
+    pod = None if template is None else msgspec.json.decode(template).get("spec")
+    return isinstance(pod, dict) and any(_names_secret(pod.get(part)) for part in _SECRET_USERS)
+
+
+def _names_secret(value: object) -> bool:
+    if isinstance(value, dict):
+        return any(each and (key in _SECRET_KEYS or _names_secret(each)) for key, each in value.items())
+    return isinstance(value, list) and any(map(_names_secret, value))
 
 
 def first_container(template: bytes | None) -> TemplateContainer:

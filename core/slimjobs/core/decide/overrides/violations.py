@@ -118,6 +118,7 @@ class VariableRule(enum.Enum):
     HIDES_IMPORT = "it could replace one from the job's envFrom, and the job's AllowedOverrides does not list it"
     UNSAFE = "it can make a program load code or redirect its traffic, and the job's AllowedOverrides does not name it"
     CONTEXT = "the service sets it to describe the run, and the job's AllowedOverrides does not name it"
+    REDIRECTS_SECRET = "the job has a secret, so its AllowedOverrides must list each variable that they may set"
 
 
 def variable_not_allowed(pointer: str, variable: str, rule: VariableRule) -> FieldError:

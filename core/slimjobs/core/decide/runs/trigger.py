@@ -89,8 +89,9 @@ def decide_trigger(
         unreadable = {each.pointer + name for each in problems for name in ("", "/Name")}
         problems += tuple(each for each in items.problems if each.pointer not in unreadable)
         all_runs = [*resolved, *items]
+    is_stored = author is not None and command.rights.has_role  # an external caller's run by hand is a new request
     refused = validate_runs(
-        all_runs, problems, image_required, names, is_trusted=is_trusted, is_stored=author is not None, wall_ms=wall_ms
+        all_runs, problems, image_required, names, is_trusted=is_trusted, is_stored=is_stored, wall_ms=wall_ms
     )
     if refused is not None:
         return refused
@@ -162,8 +163,8 @@ def validate_runs(
 ) -> errors.Refusal | None:
     """Why the runs are not allowed, including the `problems` already found; None if they are.
 
-    `names`: the jobs that a message to this caller may mention. `is_trusted`, `is_stored`, `wall_ms`: see `check`.
-    The input of a retry or of a scheduled run always counts as stored.
+    `names`: the jobs that a message to this caller may mention. `is_trusted`, `wall_ms`: see `check`.
+    `is_stored`: the input is that of a stored schedule, as it always is for a scheduled run.
     """
     invalid, forbidden = ErrorList(problems), ErrorList()
     for requested, version in resolved:
@@ -172,6 +173,8 @@ def validate_runs(
         if requested.job != version.name and not is_basic_name(requested.job):
             invalid.extend([undefined_name(requested.job, requested.pointer, names if len(resolved) == 1 else ())])
             continue
+        is_retry = requested.retry_of is not None
+        is_scheduled = not is_retry and (is_stored or requested.scheduled_at is not None)
         found = check(
             _definition_to_check(requested, version.definition),
             _chosen_overrides(requested),
@@ -179,7 +182,8 @@ def validate_runs(
             image_required=image_required,
             is_trusted=_is_trusted(requested, is_trusted),
             has_owner=bool(requested.owner),
-            is_stored=is_stored or requested.retry_of is not None or requested.scheduled_at is not None,
+            is_stored=is_retry or is_scheduled,
+            is_scheduled=is_scheduled,
             wall_ms=wall_ms,
         )
         if found is NO_VIOLATIONS:

@@ -164,7 +164,7 @@ def test_source_of_a_retry(seen):
     running, ended = (seen.forms[ORIGINAL, moment] for moment in ("running", "ended"))
     sample, group, outside = (ended["RetrySource", run] for run in (SAMPLE, GROUP, story.OUTSIDE))
     assert (sample.status, sample.reason) == ("Failed", "BackoffLimitExceeded")
-    assert [(each.trusted, each.external) for each in (sample, outside)] == [(True, False), (False, True)]
+    assert [(each.trusted, each.external) for each in (sample, outside)] == [(True, True), (False, True)]
     assert [(each.is_group, each.failed_items) for each in (sample, group)] == [(False, None), (True, 1)]
     assert (running["RetrySource", GROUP].group_state, group.group_state) == (PieceState.UNDER_WAY, PieceState.UNDONE)
     assert group.overrides.showable == ("TOKEN",), "the others stay hidden if the job comes to show them"

@@ -89,9 +89,11 @@ async def test_unsafe_variable_is_refused_if_external(variable):
 
 
 async def test_harmless_overrides_need_no_allowlist():
-    overrides = {"Args": ["1"], "BackoffLimit": 2, "Environments": [{"name": "PYTHONUNBUFFERED"}, PASSWORD]}
+    overrides = {"Args": ["1"], "BackoffLimit": 2, "Environments": [PASSWORD]}
     async with serving() as service:
-        assert await statuses(service.external, overrides) == {201, 202}
+        assert await statuses(service.external, overrides, TRACE) == {201, 202}
+        await service.configure(JOB | {"Environments": []})
+        assert await statuses(service.external, {"Environments": [{"name": "PYTHONUNBUFFERED"}]}) == {201, 202}
 
 
 async def test_allowlist_restricts_only_external_callers():

@@ -22,7 +22,7 @@ from slimjobs.projections.runs.folds import FIRST_EVENTS_KEPT, LAST_EVENTS_KEPT
 from slimjobs.projections.runs.listing import first_page, page_of_runs, tombstone_of
 from slimjobs.projections.runs.tables import TOMBSTONES_KEPT
 from slimjobs.projections.snapshot import FRAME_BYTES, UnreadableSnapshot, restore, snapshot_frames, state_hash
-from slimjobs.projections.state import Run, RunHead, State
+from slimjobs.projections.state import State
 from tests.core.decide.support.index_checker import check_indexes
 from tests.core.decide.support.log_builder import FIB, JOBS, LogBuilder, WrittenRecord
 from tests.projections.support.random_logs import STEPS, history_of, image
@@ -163,10 +163,6 @@ def test_long_run_history_keeps_head_and_tail() -> None:
     assert len(history) == FIRST_EVENTS_KEPT + LAST_EVENTS_KEPT
     assert [type(each.event).__name__ for each in history[:3]] == ["RunEnqueued", "RunAdmitted", "RunBound"]
     assert getattr(history[-1].event, "attempt", None) == 199
-
-
-def test_run_head_is_a_prefix_of_run() -> None:
-    assert Run.__struct_fields__[: len(RunHead.__struct_fields__)] == RunHead.__struct_fields__
 
 
 @pytest.mark.slow

@@ -83,6 +83,7 @@ class Version(msgspec.Struct):
 @added(7, "first_try", "tried_ms")
 @added(8, "previous_failure")
 @added(10, "is_requested")
+@added(11, "external", optional=True)
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -113,6 +114,7 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """How the try before has failed. Only a try that may be replaced has it."""
     is_requested: bool = False
     """See `Run`."""
+    external: bool | None = None
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
@@ -130,6 +132,7 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
             owner=self.owner,
             requeues=self.requeues,
             debounce_until=self.debounce_until,
+            external=self.external,
         )
 
     @property
@@ -290,6 +293,12 @@ class Run(msgspec.Struct, array_like=True):
         return enqueued.owner if type(enqueued) is RunEnqueued else ""
 
     @property
+    def external(self) -> bool | None:
+        """See `RunEnqueued`."""
+        enqueued = self.events[0].event
+        return enqueued.external if type(enqueued) is RunEnqueued else None
+
+    @property
     def group(self) -> RunId | None:
         """The group of which it is an item."""
         enqueued = self.events[0].event
@@ -367,22 +376,6 @@ def unpack_finished(packed: bytes) -> Run:
     return decode_run(encoded_finished(packed))
 
 
-class RunHead(msgspec.Struct, array_like=True, gc=False):
-    """The first fields of an encoded `Run`, which locate it in the indexes. They decode in a third of the time."""
-
-    run: RunId
-    job: str
-    definition: int
-    overrides: msgspec.Raw
-    path: msgspec.Raw
-    enqueued_at: int
-    ordinal: int
-    admission: int
-
-
-decode_run_head = msgspec.msgpack.Decoder(RunHead).decode
-
-
 @added(3, "group")
 @added(3, "concurrency_key")
 @added(5, "started_at")
@@ -402,6 +395,7 @@ class DeletedRun(msgspec.Struct, frozen=True, array_like=True):
     started_at: int | None = None  # when its start was recorded, if it `holds_slot`
 
 
+@added(11, "external", optional=True)
 class Tombstone(msgspec.Struct, frozen=True, array_like=True):
     """What remains of a run that left the lists: its job, when, and whether it was deleted (otherwise it expired).
 
@@ -413,6 +407,7 @@ class Tombstone(msgspec.Struct, frozen=True, array_like=True):
     deleted: bool
     index: int
     private: bool
+    external: bool | None = None  # see `RunEnqueued`
 
 
 unpack_tombstone = msgspec.msgpack.Decoder(Tombstone).decode

@@ -148,6 +148,7 @@ class FollowUp(msgspec.Struct, frozen=True, rename="pascal"):
 @added(3, "parameters", optional=True)
 @added(4, "warnings", "scheduled_at", optional=True)
 @added(7, "shown", optional=True)
+@added(11, "external", optional=True)
 class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     """The details of one run. `definition` is the effective one. `uid` is empty until the run is bound."""
 
@@ -164,6 +165,7 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     warnings: tuple[str, ...] = ()  # of its attempts
     scheduled_at: int | None = None  # the instant that it is for
     shown: tuple[str, ...] = ()  # the parameters whose values every role may see
+    external: bool | None = None  # see `RunEnqueued`
 
 
 @added(4, "added_by", optional=True)

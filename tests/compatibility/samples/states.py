@@ -580,6 +580,12 @@ SMALL_LOGS = {
         [RunEnqueued(run(n), "fib", 2, retry_of=run(0), scheduled_at=AT, scheduled_date="2023-11-14") for n in (1, 2)],
         [RunAdmitted(run(1)), RunFailed(run(1), "Error")],
     ],
+    "external-runs": [
+        *FOUNDING,
+        [LevelRaised(11)],
+        [RunEnqueued(run(n), "fib", 2, external=n % 2 == 0) for n in range(6)],
+        [RunAdmitted(run(0)), RunAdmitted(run(1)), RunDeleted(run(2)), RunDeleted(run(3))],
+    ],
     "foreign-jobs": FOREIGN_JOBS,
     "archive": [*FOUNDING, [ArchiveAdvanced("9f86d081884c7d65", 3, 1, 2)]],
     "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],

@@ -26,13 +26,17 @@ _AS_NEW_WORK = {
     "overrides.not_before": (None, "the delay was that of the original"),
 }
 
+_BY_ADMINISTRATOR = {"external": (None, "it depends on who asks for the new run, here an administrator")}
+
 RETRY_BY_ID = _AS_NEW_WORK | {
+    **_BY_ADMINISTRATOR,
     "run": (RETRY, "a retry is a run of its own"),
     "retry_of": (SAMPLE, "it names the run that is repeated"),
     "group": (None, "the group has counted its item already"),
 }
 
 ITEM_OF_A_RETRIED_GROUP = _AS_NEW_WORK | {
+    **_BY_ADMINISTRATOR,
     "run": (ANY, "it is a run of its own"),
     "retry_of": (ANY, "it names the item's last try"),
     "group": (RETRY, "it belongs to the retry of the group"),
@@ -73,6 +77,7 @@ FOLLOW_UP = _AS_OTHER_JOB | {
 }
 
 NEW_ITEM = _AS_OTHER_JOB | {
+    **_BY_ADMINISTRATOR,
     "group": (RETRY, "it names the new group"),
     "overrides.parameters": (GROUP_VALUES, "these are the group's values"),
     "overrides.showable": (("TOKEN",), "what the group hides stays hidden"),

@@ -76,6 +76,7 @@ GROUP_ENQUEUED = replace(
     requeues=0,
     debounce_until=None,
     group=None,
+    external=None,
 )
 
 

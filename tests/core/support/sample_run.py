@@ -50,6 +50,7 @@ ENQUEUED = RunEnqueued(
     owner="deployer",
     group=GROUP,
     scheduled_date="2023-11-14",
+    external=True,
 )
 
 # `ENQUEUED` as users see it in `/events` and in the `LogEvents` of `GET /runs/ID`.
@@ -81,6 +82,7 @@ ENQUEUED_JSON = {
     "Owner": "deployer",
     "Group": GROUP_TEXT,
     "ScheduledDate": "2023-11-14",
+    "External": True,
 }
 
 # For each field, the key and the value that both `GET /job/NAME/ID` and `GET /runs/ID` show.
@@ -112,6 +114,7 @@ NOT_SHOWN = {
     "declared": "it only decides whether `$(VAR)` expands",
     "debounce_until": "it only bounds the delay of a replacement",
     "owner": "it only decides who may use the run",
+    "external": "it only decides who may use the run",
     "scheduled_date": "it is the day of `ScheduledTimestamp`, for the job's variable",
     "overrides.showable": "it only decides who sees the values in `Parameters`",
 }

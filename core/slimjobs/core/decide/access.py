@@ -1,7 +1,7 @@
 """Decides which jobs and runs a caller may use. `slimjobs.eventlog.events.roles` describes the kinds of caller.
 
-These checks give an external caller every right to a public job. Actions that it may never take are refused by the
-route or by the decision. A role does not depend on a job's visibility.
+These checks give an external caller every right to a public job, but none to end the operator's runs. Actions that it
+may never take are refused by the route or by the decision. A role does not depend on a job's visibility.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.roles import EXTERNAL_OWNER, Grant, Right, Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.runs.listing import tombstone_of
-from slimjobs.projections.runs.visibility import covers_items, is_private_run, owner_of
+from slimjobs.projections.runs.visibility import covers_items, external_of, is_private_run, may_touch, owner_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 
@@ -87,8 +87,13 @@ def forbid_new_runs(state: State, caller: Rights, right: Right, job: str) -> For
     return Forbidden(f"'{job}' is not defined. {missing_right(grant, right, DEFAULT_DEFINITION).detail}")
 
 
-def forbid_ending_items(state: State, caller: Rights, run: RunId) -> Forbidden | None:
-    """Refuse a role that would end the runs of other jobs by cancelling or deleting their group."""
+def forbid_ending(state: State, caller: Rights, run: RunId) -> Forbidden | None:
+    """Refuse a caller that sees a run, but may not cancel or delete it.
+
+    An external caller may not end the operator's run. A role may not end the runs of other jobs through their group.
+    """
+    if not may_touch(caller, external_of(state, run)):
+        return Forbidden("External callers may cancel or delete only runs that were triggered externally.")
     if caller.grant is None or covers_items(state, caller.grant, run):
         return None
     return missing_right_for(caller.grant, Right.OPERATE, "the jobs of all unfinished items of the group")

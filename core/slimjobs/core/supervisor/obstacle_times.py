@@ -120,7 +120,7 @@ def _may_be_strangers_doing(state: State, run: Run, kind: ObstacleKind) -> bool:
 
 
 def _may_be_external(state: State, run: Run) -> bool:
-    """The state does not tell an administrator's trigger of a public job from an external caller's."""
+    """Whether an external caller may have written the run's input, which an administrator's retry repeats."""
     if run.owner:
         return run.owner == EXTERNAL_OWNER
     schedule = state.owed.schedule_of(run.run)

@@ -108,7 +108,7 @@ def job_object_name(job: str, run: RunId) -> str:
 @event(
     "RunEnqueued",
     archive="run job version overrides path retry_of>RunRetried scheduled_at declared requeues debounce_until owner "
-    "group>GroupHasItem scheduled_date",
+    "group>GroupHasItem scheduled_date external",
 )
 @added(2, "retry_of", name="retrying a run")
 @added(2, "scheduled_at", "declared", optional=True)
@@ -116,6 +116,7 @@ def job_object_name(job: str, run: RunId) -> str:
 @added(3, "owner", name="roles")
 @added(3, "group")
 @added(5, "scheduled_date", optional=True)
+@added(11, "external", optional=True)
 class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):
     """A trigger was accepted. `definition` is the number of the definition version that accepted it.
 
@@ -139,6 +140,12 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     owner: str = ""
     group: RunId | None = None
     scheduled_date: str = ""  # the day of `scheduled_at` in the schedule's zone, such as `2026-03-29`
+    external: bool | None = None
+    """Whether an external caller has asked for the run, or added its schedule. Items, tries and follow-ups inherit it.
+
+    None below event level 11. A private run has None instead of False: no external caller reaches it anyway, and the
+    field takes 18 bytes in a queued run.
+    """
 
 
 @event("GroupEnqueued", archive="run items")

@@ -66,7 +66,7 @@ def running_output(run: StoredRun) -> OutputQuery | None:
 
 
 class ProgressReader:
-    """Gives callers the progress in outputs. It checks no rights: whoever sees a run may read its live output."""
+    """Gives callers the progress in outputs. It checks no rights: the route must do that."""
 
     def __init__(self, service: NodeService, read_log: ReadLog, read_seconds: float) -> None:
         self._service, self._read_log, self._read_seconds = service, read_log, read_seconds

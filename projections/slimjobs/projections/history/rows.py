@@ -65,6 +65,7 @@ class StoredEvent(msgspec.Struct, array_like=True, omit_defaults=True, gc=False)
 
 
 @added(10, "instead_of", optional=True)
+@added(11, "external", optional=True)
 class StoredRun(msgspec.Struct, array_like=True, gc=False):
     """A run. `events` follow its `RunEnqueued`, whose record had the time `recorded_at`, `cause` and `actor`.
 
@@ -121,6 +122,8 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     scheduled_date: str = ""
     instead_of: tuple[int, ...] = ()
     """The times from before a move whose work it has taken over (see `ScheduleFired`)."""
+    external: bool | None = None
+    """See `RunEnqueued`."""
 
     @property
     def index(self) -> int:
@@ -164,6 +167,8 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     @property
     def is_external(self) -> bool:
         """Whether an external caller is known to have triggered it, or its first try."""
+        if self.external is not None:
+            return self.external
         if self.requeues:
             return self.actor is not None and self.actor.kind is ActorKind.EXTERNAL
         return self.cause == causes.EXTERNAL

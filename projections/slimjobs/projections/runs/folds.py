@@ -62,6 +62,7 @@ def _enqueued(state: projection_state.State, event: runs.RunEnqueued) -> None:
         owner=event.owner,
         requeues=event.requeues,
         debounce_until=event.debounce_until,
+        external=event.external,
     )
     if event.requeues and event.retry_of is not None and state.level >= FIRST_TRY_LEVEL:
         previous = projection_state.unpack_finished(state.finished[event.retry_of])  # it has failed in this record
@@ -339,7 +340,7 @@ def _deleted(state: projection_state.State, event: runs.RunDeleted) -> None:
         _count(state.queue_of(numbers.definition).counters.outcomes, DELETED)
         if is_group:
             tables.enter_deleted(state, projection_state.DeletedRun(event.run, queued.job, queued.job, "", False))
-        tables.add_tombstone(state, event.run, queued.job, numbers.definition, deleted=True)
+        tables.add_tombstone(state, unadmitted, deleted=True)
         return
     run = state.active_or_finished(event.run)
     if run is None:
@@ -378,11 +379,7 @@ def _gone(state: projection_state.State, event: runs.RunGone) -> None:
 
 def _expired(state: projection_state.State, event: runs.RunsExpired) -> None:
     for each in event.runs:
-        tables.leave_lists(
-            state,
-            projection_state.decode_run_head(projection_state.encoded_finished(state.finished[each])),
-            deleted=False,
-        )
+        tables.leave_lists(state, projection_state.unpack_finished(state.finished[each]), deleted=False)
 
 
 def _key_used(state: projection_state.State, event: runs.KeyUsed) -> None:

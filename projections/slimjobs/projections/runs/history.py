@@ -47,6 +47,7 @@ def _enqueue(mapper: RowMapper, located: Located, event: runs.RunEnqueued) -> No
         taken=-1 if is_seeded else load.taken + started,
         enqueued_at=record.at,
         owner=event.owner,
+        external=event.external,
         group=event.group,
         is_group=mapper.is_group(event.definition),
     )

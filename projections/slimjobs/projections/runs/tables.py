@@ -22,7 +22,6 @@ from slimjobs.projections.state import (
     QueuedNumbers,
     QueuedRun,
     Run,
-    RunHead,
     State,
     Tombstone,
     Version,
@@ -221,14 +220,14 @@ def ttl_seconds(state: State, run: Run) -> int:
 # Removal ------------------------------------------------------------------------------------------------------------
 
 
-def leave_lists(state: State, run: Run | RunHead, *, deleted: bool) -> None:
+def leave_lists(state: State, run: Run, *, deleted: bool) -> None:
     """Removes a run that had left its queue from the lists."""
     queue = state.queue_of(run.definition)
     queue.finished_bytes -= len(state.finished.pop(run.run, b""))
     queue.finished.pop(run.run, None)
     _drop_stale_expiries(state)
     del state.jobs[run.job].admitted[run.admission]
-    add_tombstone(state, run.run, run.job, run.definition, deleted=deleted)
+    add_tombstone(state, run, deleted=deleted)
 
 
 # A run may leave before it expires, and most do when lists are full. Its entry stays in the heap until it reaches the
@@ -241,16 +240,17 @@ def _drop_stale_expiries(state: State) -> None:
         heapq.heapify(state.expiries)
 
 
-def add_tombstone(state: State, run: RunId, job: str, definition: int, *, deleted: bool) -> None:
+def add_tombstone(state: State, run: Run, *, deleted: bool) -> None:
     """Records that a run left the lists, and drops its job's index, version and queue if they are now unused."""
-    if not state.jobs[job]:
-        del state.jobs[job]
-    version = state.versions[definition]
-    state.tombstones.append(run, encode(Tombstone(job, state.at, deleted, state.index, version.is_private)))
+    if not state.jobs[run.job]:
+        del state.jobs[run.job]
+    version = state.versions[run.definition]
+    tombstone = Tombstone(run.job, state.at, deleted, state.index, version.is_private, run.external)
+    state.tombstones.append(run.run, encode(tombstone))
     if len(state.tombstones) > TOMBSTONES_KEPT:
         state.tombstones.drop_oldest()
     version.runs -= 1
-    drop_version_if_unused(state, definition)
+    drop_version_if_unused(state, run.definition)
 
 
 def enter_deleted(state: State, deleted: DeletedRun) -> None:

@@ -1,7 +1,9 @@
-"""Finds the private runs: those that a private definition accepted.
+"""Finds the runs that external callers may not see, and those that they may see but not touch.
 
-They stay hidden from external callers when their job becomes public. Whether the job is public now is decided in
-`core.decide.access`.
+A private run is one that a private definition accepted. It stays hidden when its job becomes public. Whether the job is
+public now is decided in `core.decide.access`.
+
+The operator's run of a public job is in everybody's lists. But only callers with a role get what it wrote, or end it.
 """
 
 from __future__ import annotations
@@ -10,7 +12,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import chain, takewhile
 
-from slimjobs.eventlog.events.roles import Grant
+from slimjobs.eventlog.events.roles import Grant, Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.queues.order import ORDINAL_BITS, PlaceSet, QueueOrder
 from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued, unpack_tombstone
@@ -24,6 +26,24 @@ def is_private_run(state: State, run: RunId) -> bool:
         return state.versions[admitted.definition].is_private
     tombstone = state.tombstones.get(run)
     return run in state.deleted if tombstone is None else unpack_tombstone(tombstone).private
+
+
+def may_touch(caller: Rights, external: bool | None) -> bool:
+    """Whether a caller that sees a run may also read its output and result, and end it.
+
+    `external` is that of the run's `RunEnqueued`. A run that does not record it is open to all who see it.
+    """
+    return caller.has_role or external is not False
+
+
+def external_of(state: State, run: RunId) -> bool | None:
+    """The field `external` of a run. None if the state does not know the run."""
+    if (packed := state.queued.get(run)) is not None:
+        return unpack_queued(packed).external
+    if (admitted := state.active_or_finished(run)) is not None:
+        return admitted.external
+    tombstone = state.tombstones.get(run)
+    return None if tombstone is None else unpack_tombstone(tombstone).external
 
 
 def owner_of(state: State, run: RunId) -> str:

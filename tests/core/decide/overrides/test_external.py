@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.document.jobs import read_configuration
+from slimjobs.core.configuration.document.jobs import read_configuration, read_texts
+from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.configuration.fields.job_fields import OVERRIDE_FIELDS
 from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.overrides.unsafe_variables import UNSAFE
@@ -36,6 +37,7 @@ EVERY_OVERRIDE = {
 
 
 def read(**keys):
+    keys = {key: value for key, value in keys.items() if value is not None}
     job = {"Image": "app:1", "ImagesWhitelist": ["app:*"], "Resources": {"Limits": {"cpu": "2"}}, **keys}
     return read_configuration(json.dumps({"Configurations": {"job": job}}))
 
@@ -59,7 +61,7 @@ def rule(name, reference=None, **keys):
 
 
 def template(**container):
-    return {"spec": {"containers": [container, {"name": "sidecar", "envFrom": [{"secretRef": {"name": "s"}}]}]}}
+    return {"spec": {"containers": [container, {"name": "sidecar", "envFrom": [{"configMapRef": {"name": "c"}}]}]}}
 
 
 UNSAFE_NAMES = """
@@ -132,7 +134,7 @@ def test_referenced_variable_cannot_be_replaced(in_template, reference, allowed)
 
 
 def test_literal_over_template_reference_is_replaceable():
-    keys = {"PodTemplate": template(env=[{"name": "A", "valueFrom": SECRET}]), "Environments": [{"name": "A"}]}
+    keys = {"PodTemplate": template(env=[{"name": "A", "valueFrom": CONFIG_MAP}]), "Environments": [{"name": "A"}]}
     assert rule("A", **keys) is None
 
 
@@ -172,7 +174,7 @@ def test_pod_field_reference_is_accepted():
 
 
 def test_shadowing_env_from_needs_an_entry():
-    keys = {"PodTemplate": template(envFrom=[{"secretRef": {"name": "s"}}], env=[{"name": "DAY", "value": "1"}])}
+    keys = {"PodTemplate": template(envFrom=[{"configMapRef": {"name": "c"}}], env=[{"name": "DAY", "value": "1"}])}
     assert rule("DB_HOST", **keys) is VariableRule.HIDES_IMPORT
     assert rule("DB_HOST", AllowedOverrides=["Environments"], **keys) is VariableRule.HIDES_IMPORT
     assert rule("DB_HOST", AllowedOverrides=["Environments/DB_*"], **keys) is None
@@ -196,6 +198,54 @@ def test_env_from_protects_only_its_prefix():
 )
 def test_env_from_of_incomplete_or_invalid_template(pod, expected):
     assert rule("A", PodTemplate=pod) is expected
+
+
+def with_volume(**volume):
+    return {"PodTemplate": {"spec": {"containers": [{}], "volumes": [{"name": "v", **volume}]}}}
+
+
+HOST = {"name": "HOST", "value": "db"}
+WITH_SECRET = {
+    "file": {"Image": "", "Command": ["sync"], "Environments": [{"name": "KEY", "valueFrom": {"file": "/run/key"}}]},
+    "variable": {"Environments": [{"name": "KEY", "valueFrom": SECRET}]},
+    "variable of the template": {"PodTemplate": template(env=[{"name": "KEY", "valueFrom": SECRET}])},
+    "envFrom": {"PodTemplate": template(env=[HOST], envFrom=[{"secretRef": {"name": "s"}}])},
+    "envFrom with a prefix": {"PodTemplate": template(envFrom=[{"prefix": "DB_", "secretRef": {"name": "s"}}])},
+    "volume": with_volume(secret={"secretName": "s"}),
+    "projected volume": with_volume(projected={"sources": [{"configMap": {"name": "c"}}, {"secret": {"name": "s"}}]}),
+    "CSI volume": with_volume(csi={"driver": "d", "volumeAttributes": {"secretProviderClass": "vault"}}),
+    "init container": {
+        "PodTemplate": {"spec": {"containers": [{}], "initContainers": [{"env": [{"name": "A", "valueFrom": SECRET}]}]}}
+    },
+}
+WITHOUT_SECRET = {
+    "ConfigMap": {"Environments": [{"name": "URL", "valueFrom": CONFIG_MAP}]},
+    "volume of a ConfigMap": with_volume(configMap={"name": "secret"}, secret=None),
+    "pull secret": {"PodTemplate": {"spec": {"containers": [{}], "imagePullSecrets": [{"name": "registry"}]}}},
+    "label": {"PodTemplate": {"metadata": {"labels": {"secret": "no"}}, "spec": {"containers": [{}]}}},
+}
+
+
+@pytest.mark.parametrize("keys", WITH_SECRET.values(), ids=WITH_SECRET)
+def test_job_with_a_secret_takes_only_listed_variables(keys):
+    assert rule("HOST", **keys) is VariableRule.REDIRECTS_SECRET
+    assert rule("TZ", **keys) is VariableRule.REDIRECTS_SECRET
+    assert rule("HOST", AllowedOverrides=["Args"], **keys) is NOT_LISTED
+    assert rule("HOST", AllowedOverrides=["Environments/HOST"], **keys) is None
+    assert rule("HOST", internal=True, **keys) is None
+    assert violations({"Args": ["1"], "BackoffLimit": 2}, **keys) is NO_VIOLATIONS
+
+
+@pytest.mark.parametrize("keys", WITHOUT_SECRET.values(), ids=WITHOUT_SECRET)
+def test_job_without_a_secret_takes_any_safe_variable(keys):
+    assert rule("HOST", **keys) is None
+
+
+@pytest.mark.parametrize("value", ["\n      # - Args", " null"], ids=["commented out", "after Helm"])
+def test_list_without_entries_allows_nothing(value):
+    text = f"Configurations:\n  job:\n    Command: [sync]\n    AllowedOverrides:{value}\n"
+    result = read_texts([ConfigurationText(text, "jobs.yaml", may_be_yaml=True)])
+    assert result.configuration.definitions["job"].allowed_overrides == ()
 
 
 def test_every_override_has_a_key():

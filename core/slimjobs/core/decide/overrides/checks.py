@@ -92,7 +92,9 @@ def check(
     forbidden = () if is_trusted else _forbidden_keys(definition, overrides, pointer, has_owner, is_stored)
     if not is_trusted and not is_scheduled and overrides.environments:
         refused = {each.pointer for each in forbidden}
-        forbidden += tuple(each for each in secret_violations(definition, overrides, pointer) if each.pointer not in refused)
+        forbidden += tuple(
+            each for each in secret_violations(definition, overrides, pointer) if each.pointer not in refused
+        )
     if forbidden:
         # No value would make a forbidden key acceptable, so errors in its value are not reported.
         keys = tuple(f"{each.pointer}/" for each in forbidden)

@@ -48,7 +48,7 @@ def decide_cancellation(
         if command.repeated and known.reason == CANCELLED:
             return Decision(Deleted(promised=True))
         return has_ended(known, CANCEL_RULE)
-    if (forbidden := access.forbid_ending_items(state, command.rights, run)) is not None:
+    if (forbidden := access.forbid_ending(state, command.rights, run)) is not None:
         return forbidden
     if known is not None and is_spared(run):
         return WrongState(run, known.status, known.reason, _FINISHING_RULE)

@@ -27,7 +27,7 @@ def decide_deletion(state: State, command: DeleteRun) -> Decision | Refusal:
         if tombstone is not None and tombstone.job == command.job and tombstone.deleted:
             return Decision(Deleted(promised=run not in state.deleted))
         return unknown_run(state, command.job, command.run)
-    if (forbidden := access.forbid_ending_items(state, command.rights, run)) is not None:
+    if (forbidden := access.forbid_ending(state, command.rights, run)) is not None:
         return forbidden
     deleted = (command.run, run) if run != command.run and command.run in state.finished else (run,)
     events, result = tuple(map(RunDeleted, deleted)), Deleted(promised=not may_have_objects(state, run))

@@ -21,7 +21,7 @@ from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal, cause_of
 from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.inheritance import inherit
-from slimjobs.core.decide.runs.trigger import enqueue_items
+from slimjobs.core.decide.runs.trigger import enqueue_items, recorded_external
 from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
@@ -74,7 +74,8 @@ def decide_follow_ups(state: State, events: Sequence[Event], decide: TriggerDeci
         enqueued = _enqueued(state, due, parent, request)
         decided += (enqueued, runs.FollowUpEnqueued(due.parent, due.target, request.run))
         resolved = msgspec.structs.replace(request, owner=enqueued.owner), state.versions[enqueued.definition]
-        decided += enqueue_items(GroupItems(state, [resolved], (), is_trusted=True), state.at)
+        items = GroupItems(state, [resolved], (), is_trusted=True)
+        decided += enqueue_items(items, state.at, is_external=bool(parent.external))
     return tuple(decided)
 
 
@@ -93,6 +94,7 @@ def _enqueued(state: State, due: DueFollowUp, parent: Run, request: RunRequest) 
         scheduled_at=request.scheduled_at,
         scheduled_date=request.scheduled_date,
         owner=owner,
+        external=recorded_external(state.versions[number], is_external=bool(parent.external)),
     )
 
 

@@ -95,7 +95,8 @@ def decide_trigger(
     )
     if refused is not None:
         return refused
-    events = _enqueue(state, resolved, wall_ms)
+    is_external = not command.rights.has_role if author is None else author is Author.EXTERNAL
+    events = _enqueue(state, resolved, wall_ms, is_external=is_external)
     replaced = with_replacements(state, command, events, limits, wall_ms) if replaces else (events, ())
     if isinstance(replaced, errors.Invalid):
         return replaced
@@ -104,7 +105,7 @@ def decide_trigger(
     if full := over_limits(state, reader, all_runs, own_limits, wall_ms, leaving):
         return full
     if items is not None:
-        events += enqueue_items(items, wall_ms)
+        events += enqueue_items(items, wall_ms, is_external=is_external)
     if command.key is not None:
         packed = pack_ids([requested.run for requested in command.runs])
         events.append(key_used(command.key, packed, _key_owner(resolved), limits))
@@ -353,22 +354,29 @@ def _limit_reached(usage: str, limit: int, setting: str, kind: errors.QueueLimit
 
 # The urgent runs of a batch are enqueued first, in the order in which they will start. The sort is stable.
 # Which run replaces which depends on the order of the request, so the log keeps that order for what-if simulations.
-def _enqueue(state: State, resolved: ResolvedRequest, wall_ms: int) -> list[Event]:
+def _enqueue(state: State, resolved: ResolvedRequest, wall_ms: int, *, is_external: bool) -> list[Event]:
     if len(resolved) > 1 and not any(version.definition.replace_queued for _, version in resolved):
         resolved = sorted(resolved, key=lambda each: band_of(each[0].overrides))
-    return _enqueue_in_order(resolved, wall_ms)
+    return _enqueue_in_order(resolved, wall_ms, is_external=is_external)
 
 
-def enqueue_items(items: GroupItems, wall_ms: int) -> list[Event]:
+def enqueue_items(items: GroupItems, wall_ms: int, *, is_external: bool) -> list[Event]:
     """The events that follow the `RunEnqueued` of groups, in the same record."""
     events: list[Event] = []
     for group, resolved in items.by_group.items():
         events.append(GroupEnqueued(group, len(resolved)))
-        events += _enqueue_in_order(resolved, wall_ms, group)
+        events += _enqueue_in_order(resolved, wall_ms, group, is_external=is_external)
     return events
 
 
-def _enqueue_in_order(resolved: ResolvedRequest, wall_ms: int, group: RunId | None = None) -> list[Event]:
+def recorded_external(version: Version, *, is_external: bool) -> bool | None:
+    """The field `external` of a new run's `RunEnqueued`."""
+    return None if version.is_private and not is_external else is_external
+
+
+def _enqueue_in_order(
+    resolved: ResolvedRequest, wall_ms: int, group: RunId | None = None, *, is_external: bool
+) -> list[Event]:
     events: list[Event] = []
     for requested, version in resolved:
         overrides = requested.overrides
@@ -387,6 +395,7 @@ def _enqueue_in_order(resolved: ResolvedRequest, wall_ms: int, group: RunId | No
                 declared=requested.declared,
                 owner=requested.owner,
                 group=group,
+                external=recorded_external(version, is_external=is_external),
             )
         )
         if (not_before := requested.overrides.not_before) is not None and not_before <= wall_ms:

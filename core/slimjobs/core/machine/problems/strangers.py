@@ -1,6 +1,6 @@
 """Tells which problems the schedule of an external caller may have caused. Anybody can add one to a public job.
 
-A run does not record who added its schedule, so this judges by the schedules that its job has.
+These problems are about a job and not about one run, so this judges by the schedules that the job has.
 """
 
 from __future__ import annotations

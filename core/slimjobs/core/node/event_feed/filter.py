@@ -23,7 +23,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.rows import kind_of_cause
 from slimjobs.projections.runs.listing import oldest_tombstone, tombstone_of
 from slimjobs.projections.runs.packed_table import PackedTable
-from slimjobs.projections.runs.visibility import is_private_run
+from slimjobs.projections.runs.visibility import external_of, is_private_run, may_touch
 from slimjobs.projections.state import State
 
 
@@ -32,6 +32,7 @@ class EventJob(NamedTuple):
 
     name: str
     private: bool = False
+    external: bool | None = None  # see `RunEnqueued`
 
 
 class VisibleEvent(NamedTuple):
@@ -83,6 +84,9 @@ class EventFilter:
             # These may come after their run has left.
             job = EventJob(event.job, private=True) if event.job else None
         if not query.all_jobs and not self._matches(job):
+            return None
+        is_written_by_job = isinstance(event, run_events.OutputKept | run_events.ResultKept)
+        if is_written_by_job and job is not None and not may_touch(query.viewer, job.external):
             return None
         if not query.viewer.has_role and run is None and not self._resolver.is_visible(event):
             return None
@@ -146,9 +150,9 @@ class StateResolver:
     def _find_job(self, run: run_events.RunId) -> EventJob | None:
         state = self._state
         if (job := state.job_of(run)) is not None:
-            return EventJob(job, is_private_run(state, run))
+            return EventJob(job, is_private_run(state, run), external_of(state, run))
         if (tombstone := tombstone_of(state, run)) is not None:
-            return EventJob(tombstone.job, tombstone.private)
+            return EventJob(tombstone.job, tombstone.private, tombstone.external)
         deleted = state.deleted.get(run)
         return None if deleted is None else EventJob(deleted.job, private=True)
 

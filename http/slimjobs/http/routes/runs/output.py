@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
-from slimjobs.core.decide.errors import UnknownRun, WrongState
+from slimjobs.core.decide.errors import Forbidden, UnknownRun, WrongState
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.node.history.rendering import why_no_output
 from slimjobs.core.ports import OutputMissing, OutputUnavailable
@@ -45,11 +45,13 @@ from slimjobs.http.routes.runs.output_responses import (
 )
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.history.views import HistoryStatus
+from slimjobs.projections.runs.visibility import may_touch
 from slimjobs.projections.views import RunDetail, RunRow
 
 _KEEP_FAILED: Final = "KeepFailedOutputBytes"
 _KEEP_SUCCEEDED: Final = "KeepSucceededOutputBytes"
 _RETRY_SOON: Final = ((b"retry-after", b"1"),)
+_OF_THE_OPERATOR: Final = Forbidden("External callers may read only the output of runs that were triggered externally.")
 
 _Response = TypeVar("_Response", HttpResponse, StreamingResponse)
 
@@ -79,7 +81,9 @@ async def show_live_output(
         return await runs.run_refusal(api, reply, context)
     row, uid, index = reply.value.row, reply.value.uid, reply.index
     response: HttpResponse | StreamingResponse
-    if row.progress:
+    if not may_touch(context.rights, reply.value.external):
+        response = refusal_response(_OF_THE_OPERATOR, context.path)
+    elif row.progress:
         response = _no_output_of_group(row.id, context)
     elif not uid:
         response = plain_problem(404, _why_not_started(reply.value, context.rights), context.path)
@@ -135,6 +139,8 @@ async def show_output(
 async def _any_output(
     api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments, run: StoredRun
 ) -> HttpResponse | StreamingResponse:
+    if not may_touch(context.rights, run.external):
+        return refusal_response(_OF_THE_OPERATOR, context.path)
     if run.is_group:
         return _no_output_of_group(run_id_text(run.id), context)
     name, attempt, missing = job_object_name(run.job, run.id), arguments[ATTEMPT], None

@@ -32,6 +32,7 @@ from slimjobs.http.routes.common.run_results import read_result
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, ResponseSpec, RouteGroup, json_spec
 from slimjobs.projections.history.rows import StoredRun
 from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
+from slimjobs.projections.runs.visibility import may_touch
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, RunRow, RunStatus, Status
 
 MAX_WAIT_SECONDS: Final = 60.0
@@ -140,6 +141,7 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: paramete
         return await run_refusal(api, reply, context)
     shown = with_logs_url(api, run_json(reply.value, context.rights), context.rights)
     may_have_result = reply.value.definition.keep_result and shown.finish_timestamp >= 0
+    may_have_result &= may_touch(context.rights, reply.value.external)
     if may_have_result and (result := await read_result(api, context, run, stale=stale)):
         shown = msgspec.structs.replace(shown, **result)
     return json_response(200, shown, reply.index)

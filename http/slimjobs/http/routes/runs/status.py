@@ -30,6 +30,7 @@ from slimjobs.http.routes.declaration import JSON_TYPE, ResponseSpec, RouteGroup
 from slimjobs.http.routes.runs import history, runs
 from slimjobs.http.routes.runs.history_lists import start_headers
 from slimjobs.projections.history.views import HistoryResult, HistoryStatus
+from slimjobs.projections.runs.visibility import may_touch
 from slimjobs.projections.runs.why import runs_ahead
 from slimjobs.projections.views import RunDetail, RunStatus
 
@@ -84,12 +85,12 @@ async def show_work_status(
         return history.invalid_id(arguments[parameters.RUN], context)
     found = await _read_after_wait(api, context, (run,), arguments[WAIT], stale=arguments[parameters.STALE])
     report = NO_REPORT
-    if arguments[PROGRESS] and (output := _running_output(found.value)):
+    if arguments[PROGRESS] and (output := _running_output(found.value, context.rights)):
         del found  # the orchestrator may take long, so the status is read again afterwards
         current_reservation().release()
         printed = await api.progress.read(output, context.caller, context.path, context.trace.request)
         found = await _read_after_wait(api, context, (run,), 0, stale=True)
-        report = printed if _running_output(found.value) == output else NO_REPORT
+        report = printed if _running_output(found.value, context.rights) == output else NO_REPORT
     if not found.value:
         return history.no_such_run(run, found.start, found.index, context)
     [work] = found.value
@@ -154,8 +155,8 @@ async def _read_after_wait(
         seconds = left or 0
 
 
-def _running_output(found: Sequence[FoundWork]) -> OutputQuery | None:
-    return running_output(found[0].current) if found else None
+def _running_output(found: Sequence[FoundWork], viewer: Rights) -> OutputQuery | None:
+    return running_output(found[0].current) if found and may_touch(viewer, found[0].current.external) else None
 
 
 def _with_position(api: ApiContext, work: FoundWork) -> WorkStatusJson:

@@ -111,7 +111,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
-    "place_index place_due_at scheduled_date first_try tried_ms previous_failure is_requested",
+    "place_index place_due_at scheduled_date first_try tried_ms previous_failure is_requested external",
     "RemovedJob": "at had_other_command had_other_image had_other_args",
     "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at noticed",
     "Restriction": "slots since until note",
@@ -126,7 +126,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "SentAlias": "schedule alias:secret",
     "SentValue": "name value:secret",
     "SkippedInstants": "schedule first last count",
-    "Tombstone": "job at deleted index private",
+    "Tombstone": "job at deleted index private external",
     "WebhookQueue": "name pending windows held delivered given_up last_given_up error failing_since",
 }
 """The archive form of each struct in a snapshot, by the name of its class."""

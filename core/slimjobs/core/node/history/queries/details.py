@@ -36,6 +36,7 @@ from slimjobs.projections.queues.history import restriction_names, with_restrict
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.follow_ups import follow_ups_of
 from slimjobs.projections.runs.listing import attempt_warnings
+from slimjobs.projections.runs.visibility import may_touch
 from slimjobs.projections.runs.why import MAX_IDS
 from slimjobs.projections.views import WhyKind
 
@@ -74,7 +75,7 @@ def run_detail(
     left_queue_at = row.admitted_at if row.admitted_at >= 0 else row.ended_at
     return rendering.HistoryRunDetailJson(
         **asdict(summary),
-        **(result_fields(tables, row) if RESULT_ATTEMPT in kept else {}),
+        **(visible_result(tables, scope, row) if RESULT_ATTEMPT in kept else {}),
         warnings=(attempt_warnings(each.event for each in events) if viewer.is_admin else ()) or UNSET,
         path=trigger.path,
         definition=None if definition is None else render_definition(definition, viewer),
@@ -93,7 +94,7 @@ def result_and_retries(
     tables: Tables, scope: Scope, row: StoredRun, summary: rendering.HistoryRunJson
 ) -> dict[str, Any]:
     """The fields of `ListedRunJson` that `results` adds to the `summary` of a run."""
-    return {**result_fields(tables, row), "retries": _retries(tables, scope, row.id) if summary.retried else []}
+    return {**visible_result(tables, scope, row), "retries": _retries(tables, scope, row.id) if summary.retried else []}
 
 
 def run_waits(
@@ -116,6 +117,11 @@ def run_waits(
         waits += (waiting.rebased(wait, resets) for wait in when_due)
         waits += waiting.overtaking_of(due)
     return waits
+
+
+def visible_result(tables: Tables, scope: Scope, row: StoredRun) -> dict[str, Any]:
+    """See `HistoryQueries.result`."""
+    return result_fields(tables, row) if may_touch(scope.viewer, row.external) else {}
 
 
 def result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:
@@ -156,6 +162,7 @@ def _events(
         group=row.group,
         debounce_until=row.debounce_until,
         owner=row.owner,
+        external=row.external,
     )
     position = 0 if row.is_from_snapshot else row.seq % (1 << POSITION_BITS)
     events = HistoryRunEvent(row.index, position, row.recorded_at, row.cause, enqueued, row.actor), *row.later_events()

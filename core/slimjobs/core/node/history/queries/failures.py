@@ -21,19 +21,22 @@ from slimjobs.eventlog.events.runs import RunStopping, run_id_text
 from slimjobs.projections.history.rows import RESULT_ATTEMPT, StoredRun
 from slimjobs.projections.history.views import HistoryOutput, HistoryStatus
 from slimjobs.projections.runs.listing import event_detail
+from slimjobs.projections.runs.visibility import may_touch
 
 MAX_TAIL_BYTES: Final = 4096
 """A job may keep 64 KiB of output, which may be a single line."""
 
 
 def failure_fields(tables: Tables, row: StoredRun, lines: int, viewer: Rights) -> dict[str, Any]:
-    """The fields of `ListedRunJson` that `tail` adds to this run. Whoever may see a run may read its kept output."""
+    """The fields of `ListedRunJson` that `tail` adds to this run."""
     if row.status is not HistoryStatus.FAILED:
         return {}
     failure = row.failure
     fields: dict[str, Any] = {"failure": row.reason if failure is None else redacted(event_detail(failure), viewer)}
     if viewer.is_admin and row.parent is not None:
         fields["parent"] = run_id_text(row.parent)
+    if not may_touch(viewer, row.external):
+        return fields
     select = f"SELECT body FROM outputs WHERE seq = ? AND attempt = ? AND attempt != {RESULT_ATTEMPT} AND NOT failed"
     for kept in tables.bodies(HistoryOutput, select, (row.seq, row.attempts)):
         end = end_of_output(kept.output, MAX_TAIL_BYTES)

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from slimjobs.core.node.history.queries.conditions import Scope, visible
-from slimjobs.core.node.history.queries.details import result_fields
+from slimjobs.core.node.history.queries.details import visible_result
 from slimjobs.core.node.history.rendering import HistoryRunJson
 from slimjobs.core.node.history.store.tables import Tables
 from slimjobs.core.node.history.work_status import FoundWork, WorkStatusJson
@@ -71,7 +71,7 @@ def work_of(tables: Tables, scope: Scope, run: RunId, latest: StoredRun, summary
     """The status of `run`. `summary` is its `latest` try as lists show it to this caller."""
     has_ended, is_unknown = latest.ended_at >= 0, lacks_outcome(latest)
     has_outcome = has_ended and not is_unknown
-    result = result_fields(tables, latest) if has_outcome else {}
+    result = visible_result(tables, scope, latest) if has_outcome else {}
     reason = OUTCOME_UNKNOWN if is_unknown else latest.reason
     status = WorkStatusJson(
         id=summary.id if run == latest.id else run_id_text(run),

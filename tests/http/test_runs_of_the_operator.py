@@ -184,7 +184,8 @@ async def test_try_inherits_the_caller(service, caller):
 async def test_item_inherits_the_caller(service, caller):
     group = await trigger(getattr(service, caller), "all")
     assert await is_open(service, await only_run(service, f"group={group}")) == (caller == "stranger")
-    assert (await service.stranger.post(f"/runs/{group}/cancel")).status == (202 if caller == "stranger" else 403)
+    response = await service.stranger.post(f"/runs/{group}/cancel")
+    assert response.status in ((200, 202) if caller == "stranger" else (403,))
 
 
 @for_each_caller

@@ -61,7 +61,7 @@ def rule(name, reference=None, **keys):
 
 
 def template(**container):
-    return {"spec": {"containers": [container, {"name": "sidecar", "envFrom": [{"configMapRef": {"name": "c"}}]}]}}
+    return {"spec": {"containers": [container, {"name": "sidecar", "envFrom": [{"secretRef": {"name": "s"}}]}]}}
 
 
 UNSAFE_NAMES = """
@@ -134,7 +134,7 @@ def test_referenced_variable_cannot_be_replaced(in_template, reference, allowed)
 
 
 def test_literal_over_template_reference_is_replaceable():
-    keys = {"PodTemplate": template(env=[{"name": "A", "valueFrom": CONFIG_MAP}]), "Environments": [{"name": "A"}]}
+    keys = {"PodTemplate": template(env=[{"name": "A", "valueFrom": SECRET}]), "Environments": [{"name": "A"}]}
     assert rule("A", **keys) is None
 
 
@@ -174,7 +174,7 @@ def test_pod_field_reference_is_accepted():
 
 
 def test_shadowing_env_from_needs_an_entry():
-    keys = {"PodTemplate": template(envFrom=[{"configMapRef": {"name": "c"}}], env=[{"name": "DAY", "value": "1"}])}
+    keys = {"PodTemplate": template(envFrom=[{"secretRef": {"name": "s"}}], env=[{"name": "DAY", "value": "1"}])}
     assert rule("DB_HOST", **keys) is VariableRule.HIDES_IMPORT
     assert rule("DB_HOST", AllowedOverrides=["Environments"], **keys) is VariableRule.HIDES_IMPORT
     assert rule("DB_HOST", AllowedOverrides=["Environments/DB_*"], **keys) is None
@@ -200,6 +200,10 @@ def test_env_from_of_incomplete_or_invalid_template(pod, expected):
     assert rule("A", PodTemplate=pod) is expected
 
 
+def with_container(**container):
+    return {"PodTemplate": {"spec": {"containers": [container]}}}
+
+
 def with_volume(**volume):
     return {"PodTemplate": {"spec": {"containers": [{}], "volumes": [{"name": "v", **volume}]}}}
 
@@ -208,9 +212,10 @@ HOST = {"name": "HOST", "value": "db"}
 WITH_SECRET = {
     "file": {"Image": "", "Command": ["sync"], "Environments": [{"name": "KEY", "valueFrom": {"file": "/run/key"}}]},
     "variable": {"Environments": [{"name": "KEY", "valueFrom": SECRET}]},
-    "variable of the template": {"PodTemplate": template(env=[{"name": "KEY", "valueFrom": SECRET}])},
-    "envFrom": {"PodTemplate": template(env=[HOST], envFrom=[{"secretRef": {"name": "s"}}])},
-    "envFrom with a prefix": {"PodTemplate": template(envFrom=[{"prefix": "DB_", "secretRef": {"name": "s"}}])},
+    "variable of the template": with_container(env=[{"name": "KEY", "valueFrom": SECRET}]),
+    "envFrom": with_container(env=[HOST], envFrom=[{"secretRef": {"name": "s"}}]),
+    "envFrom with a prefix": with_container(envFrom=[{"prefix": "DB_", "secretRef": {"name": "s"}}]),
+    "sidecar": {"PodTemplate": template()},
     "volume": with_volume(secret={"secretName": "s"}),
     "projected volume": with_volume(projected={"sources": [{"configMap": {"name": "c"}}, {"secret": {"name": "s"}}]}),
     "CSI volume": with_volume(csi={"driver": "d", "volumeAttributes": {"secretProviderClass": "vault"}}),
@@ -228,6 +233,7 @@ WITHOUT_SECRET = {
 
 @pytest.mark.parametrize("keys", WITH_SECRET.values(), ids=WITH_SECRET)
 def test_job_with_a_secret_takes_only_listed_variables(keys):
+    keys = keys | {"Visibility": "Public"}
     assert rule("HOST", **keys) is VariableRule.REDIRECTS_SECRET
     assert rule("TZ", **keys) is VariableRule.REDIRECTS_SECRET
     assert rule("HOST", AllowedOverrides=["Args"], **keys) is NOT_LISTED
@@ -238,7 +244,7 @@ def test_job_with_a_secret_takes_only_listed_variables(keys):
 
 @pytest.mark.parametrize("keys", WITHOUT_SECRET.values(), ids=WITHOUT_SECRET)
 def test_job_without_a_secret_takes_any_safe_variable(keys):
-    assert rule("HOST", **keys) is None
+    assert rule("HOST", Visibility="Public", **keys) is None
 
 
 @pytest.mark.parametrize("value", ["\n      # - Args", " null"], ids=["commented out", "after Helm"])

@@ -10,8 +10,8 @@ holds back or replaces other runs. With or without the list, a variable is refus
 
 An entry selects a variable by its name or a pattern. The bare entry `Environments` allows variables but selects none.
 
-Without the list, a job that has a secret takes no variable at all: with `API_URL`, a caller could have the secret sent
-to a server of their own.
+Without the list, a public job that has a secret takes no variable at all: with `API_URL`, a caller could have the
+secret sent to a server of their own.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from slimjobs.core.decide.overrides.images import segments_match, split_pattern
 from slimjobs.core.decide.overrides.unsafe_variables import HARMLESS, is_unsafe, normalized
 from slimjobs.core.decide.overrides.violations import VariableRule
 from slimjobs.core.job_context import CONTEXT_VARIABLES, CONTEXT_VARIABLES_OF_STORED_INPUT
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
 
@@ -85,8 +85,9 @@ def external_violations(
 
 
 def secret_violations(definition: Definition, overrides: Overrides, pointer: str = "") -> Iterator[FieldError]:
-    """The variables that an external caller may not set because the job has a secret and no `AllowedOverrides`."""
-    if not overrides.environments or definition.allowed_overrides is not None or not references.has_secret(definition):
+    """The variables that an external caller may not set in a public job with a secret and no `AllowedOverrides`."""
+    is_unrestricted = definition.visibility is Visibility.PUBLIC and definition.allowed_overrides is None
+    if not (is_unrestricted and overrides.environments and references.has_secret(definition)):
         return
     defined = references.defined_variables(definition)
     for position, variable in enumerate(overrides.environments):

@@ -26,7 +26,7 @@ def _find_problems(state: State) -> Iterator[Problem]:
         if is_administrators or not schedule.plan.overrides.environments or schedule.has_ended:
             continue
         version = state.definition_for(schedule.job)
-        if version is None or version.is_private:
+        if version is None:
             continue
         violation = next(secret_violations(version.definition, schedule.plan.overrides), None)
         if violation is not None:

@@ -78,9 +78,10 @@ tokens: false
 # dashboard and for REST (docs/access.md). A change of the Secret takes effect without a restart.
 accessTokensSecret: ""
 
-# The role of the namespace's pods and service accounts: admin, operate, trigger or read (docs/access.md). Below admin,
-# `archive` and `backup` need a token with the role backup, as SLIMJOBS_TOKEN in their environmentSecret.
-internalRole: admin
+# The role of the namespace's pods and service accounts: admin, operate, trigger or read (docs/access.md). Empty: they
+# start and schedule all jobs with any overrides, but see no values of variables and cannot back up or change the cluster.
+# The pods of `archive` and `backup` get the role backup by an annotation.
+internalRole: ""
 
 # Name of a Secret with tls.crt and tls.key. Port 5000 then serves only HTTPS (docs/operations/https.md).
 httpsSecret: ""

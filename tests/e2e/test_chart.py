@@ -258,7 +258,7 @@ def test_archiver_runs_on_the_machines_of_the_nodes() -> None:
     assert {key: template["spec"].get(key) for key in placement} == placement
     assert template["metadata"] == {
         "labels": {"app": "jobs-slimfaas-archiver", **own["podLabels"]},
-        "annotations": own["podAnnotations"],
+        "annotations": {"SlimFaas/Role": "backup", **own["podAnnotations"]},
     }
 
 
@@ -273,13 +273,6 @@ def test_backups_add_only_a_cron_job() -> None:
     assert container["env"][0] == {"name": "SLIMJOBS_URL", "value": "https://jobs-slimfaas.ops.svc:5000"}
     assert container["volumeMounts"][0] == {"name": "backups", "mountPath": "/backups"}
     assert pod["volumes"][0] == {"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}
-
-
-def test_lower_internal_role_needs_a_token_for_backups() -> None:
-    objects = release("jobs", "ops", internalRole="read")
-    assert container_environment(objects, "jobs-slimfaas")["SlimFaas__InternalRole"] == "read"
-    values = {"internalRole": "read", "backup": {"schedule": "@daily", "claim": "backups"}}
-    assert "backup.environmentSecret must have a SLIMJOBS_TOKEN" in helm("jobs", "ops", values).stderr
 
 
 def test_backups_need_a_claim_and_a_short_name() -> None:
@@ -498,7 +491,7 @@ def test_values_of_the_web_recipe_connect_the_nodes_and_the_application(tmp_path
     assert int(port) in [each["port"] for each in one(objects, "Service", service)["spec"]["ports"]]
 
 
-def test_values_of_the_web_recipe_make_no_pod_an_administrator() -> None:
+def test_values_of_the_web_recipe_let_pods_only_read() -> None:
     values = yaml.safe_load(manual_yaml("On Kubernetes", "docs/recipes/web-application.md"))
     nodes = one(release("jobs", "jobs", **values), "StatefulSet", "jobs-slimfaas")
     [node] = nodes["spec"]["template"]["spec"]["containers"]

@@ -9,9 +9,6 @@
 {{- else if not (and $archive.claim (hasPrefix "/archive/" (printf "%s/" (clean $archive.destination)))) }}
   {{- fail "archive.destination must be s3://BUCKET/PREFIX, or a directory in /archive together with archive.claim" }}
 {{- end }}
-{{- if not (or $archive.environmentSecret (has (.Values.internalRole | default "admin") (list "admin" "backup"))) }}
-  {{- fail "with this internalRole, archive.environmentSecret must have a SLIMJOBS_TOKEN with the role backup" }}
-{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -31,10 +28,8 @@ spec:
       labels:
         app: {{ $name }}-archiver
         {{- include "slimjobs.labels" (dict "root" . "component" "archiver" "labels" $archive.podLabels) | nindent 8 }}
-      {{- with $archive.podAnnotations }}
       annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+        {{- mergeOverwrite (dict "SlimFaas/Role" "backup") ($archive.podAnnotations | default dict) | toYaml | nindent 8 }}
     spec:
       {{- with $archive.serviceAccount }}
       serviceAccountName: {{ . | quote }}

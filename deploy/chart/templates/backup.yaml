@@ -5,9 +5,6 @@
 {{- if gt (len $name) 45 }}
   {{- fail (printf "the release's name is too long for backups: %s has %d characters, and 45 are possible" $name (len $name)) }}
 {{- end }}
-{{- if not (or $backup.environmentSecret (has (.Values.internalRole | default "admin") (list "admin" "backup"))) }}
-  {{- fail "with this internalRole, backup.environmentSecret must have a SLIMJOBS_TOKEN with the role backup" }}
-{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -32,10 +29,8 @@ spec:
           labels:
             app: {{ $name }}-backup
             {{- include "slimjobs.labels" (dict "root" . "component" "backup") | nindent 12 }}
-          {{- with $backup.podAnnotations }}
           annotations:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
+            {{- mergeOverwrite (dict "SlimFaas/Role" "backup") ($backup.podAnnotations | default dict) | toYaml | nindent 12 }}
         spec:
           # The first try may come before the nodes know this pod, and get 403. A restart keeps the pod's address.
           restartPolicy: OnFailure

@@ -1,5 +1,6 @@
 {{- $name := include "slimjobs.name" . -}}
 {{- $tlsSecret := include "slimjobs.tlsSecret" . -}}
+{{- $roleSource := include "slimjobs.internalRoleSource" . -}}
 {{- $security := include "slimjobs.securityContexts" . | fromYaml -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -98,7 +99,7 @@ spec:
             - name: SlimFaas__HttpTlsKey
               value: /https/tls.key
             {{- end }}
-            {{- if ne (.Values.internalRole | default "admin") "admin" }}
+            {{- if eq $roleSource "env" }}
             {{- if hasKey (.Values.settings | default dict) "SlimFaas__InternalRole" }}
             {{- fail "internalRole and settings.SlimFaas__InternalRole are both set; remove one" }}
             {{- end }}
@@ -123,9 +124,15 @@ spec:
             - name: {{ $setting | quote }}
               value: {{ $value | quote }}
             {{- end }}
-          {{- with .Values.extraEnvFrom }}
+          {{- if or .Values.extraEnvFrom (eq $roleSource "envFrom") }}
           envFrom:
+            {{- if eq $roleSource "envFrom" }}
+            - configMapRef:
+                name: {{ $name }}-role
+            {{- end }}
+            {{- with .Values.extraEnvFrom }}
             {{- toYaml . | nindent 12 }}
+            {{- end }}
           {{- end }}
           ports:
             - containerPort: 5000

@@ -79,6 +79,9 @@ class Labels(
 TRUST: Final = "SlimFaas/DefaultTrust"
 """The annotation that says whether a pod counts as internal: "Trusted", which is the default, or "Untrusted"."""
 
+ROLE: Final = "SlimFaas/Role"
+"""With the value "backup", this annotation gives a pod that role. It has no effect on the pods of runs."""
+
 OWN_CONTAINER: Final = "kubectl.kubernetes.io/default-container"
 """The annotation that names the job's main container in a pod. `kubectl logs` uses it too."""
 

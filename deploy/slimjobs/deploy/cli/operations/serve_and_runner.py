@@ -115,8 +115,8 @@ def serve(file: str | None, **flags: str | None) -> None:
 def runner(socket_group: int | None, **flags: str | None) -> None:
     """Run the processes or containers of jobs for several nodes.
 
-    Runs until SIGTERM or ctrl-C. The nodes connect to it at SlimFaas__Runner. Anyone who can connect can execute
-    programs as the runner's user: prefer unix:PATH, which only that user can open.
+    Runs until SIGTERM or ctrl-C. The nodes connect to it at SlimFaas__Runner. They can execute programs as the
+    runner's user, so it admits only that user, and the group of --socket-group.
     """
     drop_unread_messages()
     import_structlog()

@@ -57,12 +57,16 @@ class KubernetesAuthenticator:
     def workload_at(self, address: str) -> CallerIdentity:
         """The pod that has this address. See the port."""
         pod = self._namespace_pods.holder(address, trio.current_time())
-        return UNKNOWN_IDENTITY if pod is None else CallerIdentity(pod.name, pod.service_account)
+        if pod is None:
+            return UNKNOWN_IDENTITY
+        return CallerIdentity(pod.name, pod.service_account, makes_backups=pod.backup_uid is not None)
 
     def workload_of(self, token: str) -> CallerIdentity:
         """The service account of a reviewed token, and the pod that it is bound to, if any. See the port."""
         claims = claims_of(token)
-        return CallerIdentity(claims.kubernetes.pod.name, claims.sub.rpartition(":")[2])
+        pod = claims.kubernetes.pod
+        makes_backups = self._namespace_pods.makes_backups(pod.name, pod.uid, trio.current_time())
+        return CallerIdentity(pod.name, claims.sub.rpartition(":")[2], makes_backups=makes_backups)
 
 
 async def _watch(api: Api, namespace: str, namespace_pods: NamespacePods) -> None:

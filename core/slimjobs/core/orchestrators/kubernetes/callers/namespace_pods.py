@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.addresses import parse_address
-from slimjobs.core.orchestrators.kubernetes.objects import TRUST
+from slimjobs.core.orchestrators.kubernetes.objects import ROLE, RUN, TRUST
 
 FIELD_SELECTOR: Final = "status.phase=Running,spec.hostNetwork=false"
 """Selects the pods that can be trusted at all. The API server need not send the others."""
@@ -24,21 +24,31 @@ MAX_STALE_SECONDS: Final = 30.0
 """After so long without a message from the API server, no pod is trusted."""
 
 _TRUSTED: Final = "Trusted"
+_BACKUP: Final = "backup"
 
 
-class TrustAnnotations(msgspec.Struct, frozen=True, rename={"default_trust": TRUST}):
-    """A pod's trust annotation.
+class TrustAnnotations(msgspec.Struct, frozen=True, rename={"default_trust": TRUST, "role": ROLE}):
+    """A pod's annotations for its trust and its role.
 
     `Untrusted` is for pods that handle external input; any value but `Trusted` means it.
     """
 
     default_trust: str = _TRUSTED
+    role: str = ""
+
+
+class RunLabels(msgspec.Struct, frozen=True, rename={"run": RUN}):
+    """The label that every pod of a run has, in any installation. No template, CronJob or override can remove it."""
+
+    run: str | None = None
 
 
 class PodIdentity(msgspec.Struct, frozen=True, rename="camel"):
     """The pod's name, and whether its deletion was accepted."""
 
     name: str
+    uid: str = ""
+    labels: RunLabels = RunLabels()
     annotations: TrustAnnotations = TrustAnnotations()
     deletion_timestamp: str | None = None
 
@@ -78,6 +88,8 @@ class NamespacePod(msgspec.Struct, frozen=True, gc=False):
     addresses: tuple[str, ...]
     trusted: bool
     service_account: str = ""
+    backup_uid: str | None = None
+    """The uid of a trusted pod that has the role `backup`. None for other pods, whose uids would only take memory."""
 
 
 def namespace_pod(pod: Pod) -> NamespacePod:
@@ -91,7 +103,11 @@ def namespace_pod(pod: Pod) -> NamespacePod:
     )
     parsed = [parse_address(each.ip) for each in pod.status.pod_ips] if is_running else []
     addresses = dict.fromkeys([str(each) for each in parsed if each is not None])
-    return NamespacePod(pod.metadata.name, tuple(addresses), trusted, sys.intern(pod.spec.service_account_name))
+    # The backup has the secrets of all jobs, so the author of one job must not get it through a pod template.
+    makes_backups = trusted and pod.metadata.annotations.role == _BACKUP and pod.metadata.labels.run is None
+    account = sys.intern(pod.spec.service_account_name)
+    backup_uid = pod.metadata.uid if makes_backups else None
+    return NamespacePod(pod.metadata.name, tuple(addresses), trusted, account, backup_uid)
 
 
 class NamespacePods:
@@ -121,6 +137,11 @@ class NamespacePods:
     def is_missing(self, name: str, now: float) -> bool:
         """Whether the watch is alive, and reports no running pod of this name."""
         return name not in self._pods and now - self._confirmed_at < MAX_STALE_SECONDS
+
+    def makes_backups(self, name: str, uid: str, now: float) -> bool:
+        """Whether this pod certainly has the role `backup`. A name alone may have passed to another pod."""
+        pod = self._pods.get(name)
+        return pod is not None and pod.backup_uid == uid and now - self._confirmed_at < MAX_STALE_SECONDS
 
     def holder(self, address: str, now: float) -> NamespacePod | None:
         """The pod that certainly has this address, trusted or not."""

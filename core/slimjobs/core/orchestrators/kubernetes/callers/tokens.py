@@ -3,7 +3,7 @@
     a token with our audience -> cache, by digest -> rate limit -> TokenReview -> accepted or not
 
 Unverified claims never authenticate a caller. They only keep tokens for other services from being sent to the API
-server. Once a token is accepted, they name the caller in the log.
+server. Once a token is accepted, they name the caller and its pod.
 """
 
 from __future__ import annotations
@@ -46,6 +46,7 @@ class BoundObject(msgspec.Struct, frozen=True):
     """An object to whose lifetime a token is bound."""
 
     name: str = ""
+    uid: str = ""
 
 
 class KubernetesClaims(msgspec.Struct, frozen=True):

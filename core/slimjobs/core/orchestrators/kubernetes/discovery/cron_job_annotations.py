@@ -16,7 +16,7 @@ from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_problems import (
     CronJobWarning,
     annotation_place,
 )
-from slimjobs.core.orchestrators.kubernetes.objects import OWN_CONTAINER, TRUST
+from slimjobs.core.orchestrators.kubernetes.objects import OWN_CONTAINER, ROLE, TRUST
 
 DECLARES: Final = "SlimFaas/Job"
 SCHEDULES: Final = "SlimFaas/Schedules"
@@ -92,7 +92,9 @@ def unknown_annotations(
             home = _POD_METADATA if meant == TRUST else "metadata"
             where = "" if place == "metadata" else f" in {place}"
             move = "" if place == home else f" in {home}.annotations"
-            if key == meant:
+            if key == ROLE:
+                advice = "is ignored, since it gives no role to the pods of runs; give the job a token instead"
+            elif key == meant:
                 advice = f"is ignored; it belongs{move}"
             elif (field := _PLACES.get(key.partition("/")[2].lower())) is not None and "/" not in field:
                 advice = f"is not known; set {field}" if field else "is not known; only the configuration has that key"

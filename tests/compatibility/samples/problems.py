@@ -214,6 +214,13 @@ def odd_schedules():
     yield found_in(log)
 
 
+def exposed_secrets():
+    log = log_with(environments=(definitions.EnvironmentVariable("API_KEY", file="/run/key"),))
+    redirect = Overrides(environments=(definitions.EnvironmentVariable("API_URL", "http://elsewhere.example/"),))
+    add_schedule(log, "a", schedules.Author.EXTERNAL, overrides=redirect)
+    yield found_in(log)
+
+
 def webhooks():
     notify = tuple(definitions.Subscription(name, (definitions.NotifyOutcome.FAILED,)) for name in ("gone", "public"))
     log, receiver = log_with(), Definition(command=("send",))
@@ -275,6 +282,7 @@ CAUSES = (
     archives,
     history,
     unknown_users,
+    exposed_secrets,
 )
 
 

@@ -544,6 +544,7 @@ VIEWS = {
     ),
     "RunDetail/stopping": RunDetail(FAILED, "fib", "", "uid", DEFINITION, (), (Why(WhyKind.STOPPING, "cancelled"),)),
     "RunDetail/warnings": RunDetail(FAILED, "fib", "", "uid", DEFINITION, (), (), warnings=("empty",)),
+    "RunDetail/external": RunDetail(FAILED, "fib", "", "", Definition(), (), (), external=False),
     "RunDetail/scheduled": RunDetail(FAILED, "fib", "", "", Definition(), (), (), scheduled_at=AT),
     "RunDetail/usage": RunDetail(
         FAILED,

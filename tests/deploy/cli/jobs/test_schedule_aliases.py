@@ -51,7 +51,7 @@ def test_set_creates_and_replaces_one_schedule(schedule, served):
     }
     first = served.get(f"/job-schedules/{named.strip()}")
     assert {key: first[key] for key in expected} == expected
-    second = json.loads(schedule("set", "--json", "report/c-17", LEAP_NOON).stdout)
+    second = json.loads(schedule("set", "--json", "--replace", "report/c-17", LEAP_NOON).stdout)
     assert [second[key] for key in ("Id", "Schedule", "Args", "Paused")] == [first["Id"], LEAP_NOON, None, True]
     assert schedule("set", "--no-paused", named.strip(), LEAP_NOON).stdout == named
     assert served.get("/job-schedules/report/c-17")["Paused"] is False
@@ -116,9 +116,10 @@ def test_audit_selects_one_schedule_by_alias_or_id(schedule, served):
         assert "has no schedule" in schedule(*audit, unknown, code=1).stderr
 
 
-def test_set_warns_of_the_settings_that_it_drops(schedule, served):
+def test_replacement_warns_of_the_settings_that_it_drops(schedule, served):
     served.client.request("PUT", "/job-schedules/report/rich", {"Schedule": LEAP_DAY, "BackoffLimit": 3, "Priority": 1})
-    dropping, again = (schedule("set", "--json", "--concurrency-policy=Forbid", "report/rich", LEAP_DAY) for _ in "12")
+    words = "set", "--json", "--replace", "--concurrency-policy=Forbid", "report/rich", LEAP_DAY
+    dropping, again = (schedule(*words) for _ in "12")
     assert (dropping.stderr.count("\n"), "BackoffLimit" in dropping.stderr, again.stderr) == (1, True, "")
     assert json.loads(again.stdout)["ConcurrencyPolicy"] == "Forbid"
 

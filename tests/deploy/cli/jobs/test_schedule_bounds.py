@@ -48,7 +48,7 @@ def test_end_in_the_past_gets_one_warning(run, command):
 @pytest.mark.parametrize(
     ("bounds", "cause"),
     [
-        ("--not-after=", "is not a day"),
+        ("--not-after=soon", "is not a day"),
         ("--not-after 2030-02-01T08:00", "has no offset"),
         ("--not-before 2030-02-02 --not-after 2030-02-01", "is before NotBefore"),
     ],
@@ -60,7 +60,7 @@ def test_invalid_bound_adds_no_schedule(simulation, run, bounds, cause):
 
 def test_ended_schedule_is_extended_without_a_warning(simulation, run):
     run("schedule set report/trial @daily --not-before 2030-01-01 --not-after 2030-01-05")
-    assert run("schedule set report/trial @daily").err == ""
+    assert run("schedule set report/trial --not-after=").err == ""
     simulation.advance(24 * HOUR)
     assert days(simulation) == [11]
 
@@ -133,7 +133,7 @@ def test_terminal_is_told_each_value_that_set_has_changed(simulation, run, monke
     settings = {"time_zone": "America/New_York", "not_after": "2099-01-31", "env": {"KEY": "hunter2"}, "paused": True}
     simulation.client.set_schedule("report", "trial", "15 9 * * *", ["a b", "\x1b[2J"], **settings)
     monkeypatch.setattr("sys.stderr.isatty", lambda: True)
-    arguments = ("set", "report/trial", "30 9 * * *", "--concurrency-policy", "Forbid")
+    arguments = ("set", "--replace", "report/trial", "30 9 * * *", "--concurrency-policy", "Forbid")
     lines = run("schedule", arguments=arguments).err.splitlines()
     assert [line.removeprefix("slimjobs: ") for line in lines if " -> " in line] == [
         "changed Schedule: 15 9 * * * -> 30 9 * * *",
@@ -144,7 +144,7 @@ def test_terminal_is_told_each_value_that_set_has_changed(simulation, run, monke
         "reset Environments: KEY=... -> (not set)",
         "changed Owner: simulation -> (not set)",
     ]
-    assert run("schedule", arguments=arguments).err == ""
+    assert run("schedule", arguments=arguments).err == "slimjobs: kept Paused: true\n"
     assert run("schedule set report/new @daily").err == ""
 
 

@@ -7,6 +7,7 @@ import pytest
 from slimjobs.client import Client
 from slimjobs.testing import Simulation
 from tests.deploy.cli.support.commands import in_process, slimjobs_in_process
+from tests.support.nodes import node
 
 pytestmark = pytest.mark.slow
 
@@ -62,28 +63,29 @@ def test_terminal_is_warned_only_the_first_time_too(simulation, arguments, warni
 @pytest.mark.parametrize("edit", [("argument",), ("--time-zone", "Asia/Tokyo"), ("--param", "DAY=2")], ids=" ".join)
 def test_script_is_warned_again_after_an_edit_and_after_its_undoing(simulation, edit):
     for more in ((), edit, ()):
-        assert ADVICE in schedule(simulation, "set", "report/acme", BURST, *more).stderr
+        assert ADVICE in schedule(simulation, "set", "--replace", "report/acme", BURST, *more).stderr
 
 
 def test_time_that_fires_during_the_command_is_no_change(simulation, monkeypatch):
     schedule(simulation, "set", "report/acme", BURST)
-    set_schedule = Client.set_schedule
+    edit_schedule = Client.edit_schedule
 
     def set_a_day_later(*arguments, **options):
         simulation.advance(86_400)
-        return set_schedule(*arguments, **options)
+        return edit_schedule(*arguments, **options)
 
-    monkeypatch.setattr(Client, "set_schedule", set_a_day_later)
+    monkeypatch.setattr(Client, "edit_schedule", set_a_day_later)
     repeated = schedule(simulation, "set", "--json", "report/acme", BURST)
     assert json.loads(repeated.stdout)["LastExecutionTimestamp"] > 0
     assert repeated.stderr == ""
 
 
 @pytest.mark.parametrize(("expression", "exit_code"), [(BURST, 0), ("61 * * * *", 2)])
-def test_ignored_token_is_reported_although_nothing_changes(simulation, expression, exit_code):
-    schedule(simulation, "set", "report/acme", BURST)
-    settings = {"SLIMJOBS_URL": simulation.url, "SLIMJOBS_TOKEN": "revoked"}
-    done = slimjobs_in_process("schedule", "set", "report/acme", expression, **settings)
+def test_ignored_token_is_reported_although_nothing_changes(tmp_path, expression, exit_code):
+    with node(tmp_path / "data", JOBS) as served:
+        schedule(served.ready(), "set", "report/acme", BURST)
+        settings = {"SLIMJOBS_URL": served.url, "SLIMJOBS_TOKEN": "unknown"}
+        done = slimjobs_in_process("schedule", "set", "report/acme", expression, **settings)
     assert done.returncode == exit_code
     assert done.stderr.count("ignored the token") == 1
     assert ADVICE not in done.stderr

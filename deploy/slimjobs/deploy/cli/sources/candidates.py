@@ -159,6 +159,4 @@ ANY_SCHEDULE: Final = Wanted("schedule list", "schedule", _schedules)
 SCHEDULE_TO_PAUSE: Final = Wanted("schedule list", "schedule", _active_schedules, otherwise=ANY_SCHEDULE)
 SCHEDULE_TO_RESUME: Final = Wanted("schedule list", "schedule", _paused_schedules, otherwise=ANY_SCHEDULE)
 SCHEDULE_TO_REMOVE: Final = Wanted("schedule list", "schedule outside the configuration", _added_schedules)
-SCHEDULE_TO_REPLACE: Final = SCHEDULE_TO_REMOVE._replace(
-    introduction="to replace one of the job's schedules, with all its arguments and settings"
-)
+SCHEDULE_TO_REPLACE: Final = SCHEDULE_TO_REMOVE._replace(introduction="to change one of the job's schedules")

@@ -169,7 +169,8 @@ def test_lowest_anyio_runs_the_async_client(lowest_environment):
 def test_lowest_versions_call_kubernetes(lowest, tmp_path):
     with forbidding_server() as (url, requests):
         kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", url)
-        with single_node(tmp_path / "node", build=lowest, KUBECONFIG=kubeconfig, SlimFaas__LogFormat="console") as node:
+        settings = {"SlimFaas__Orchestrator": "Kubernetes", "SlimFaas__LogFormat": "console"}
+        with single_node(tmp_path / "node", build=lowest, KUBECONFIG=kubeconfig, **settings) as node:
             until_healthy(node)
             node.until(lambda: "slimfaas_jobs_kubernetes_request_seconds" in metrics(node), "a request to Kubernetes")
     assert {headers["Authorization"] for _, headers in requests} == {"Bearer test"}

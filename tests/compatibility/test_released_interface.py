@@ -633,6 +633,7 @@ def metrics_with_optional_parts(directory):
         settings = {
             "SlimFaas__JobsConfiguration": json.dumps(jobs),
             "OPS_URL": url,
+            "SlimFaas__Orchestrator": "Kubernetes",
             "SlimFaas__TrustedNetworks": "127.0.0.0/8",
         }
         with single_node(directory, KUBECONFIG=kubeconfig, **settings) as node:

@@ -33,7 +33,7 @@ def run_in_shell(script, directory, files, **settings):
         "COLUMNS": "80",
         "TZ": "UTC",
         "LC_ALL": "C.UTF-8",
-        "SlimFaas__Orchestrator": "Process",  # also where the tests run in a pod, or with KUBECONFIG
+        "SlimFaas__Orchestrator": "Process",  # also where the tests run in a pod
         "GIT_CONFIG_GLOBAL": os.devnull,
         **dict.fromkeys(("GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME", "EMAIL"), "test"),
         "TMPDIR": str(directory),

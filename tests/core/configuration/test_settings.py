@@ -106,8 +106,12 @@ def test_defaults_in_a_pod() -> None:
     assert inside.log_format is LogFormat.JSON
 
 
-def test_kubeconfig_selects_kubernetes() -> None:
-    assert settings(Environment("laptop", kubeconfig_given=True)).orchestrator is OrchestratorKind.KUBERNETES
+def test_only_processes_that_nobody_chose_refuse_container_jobs() -> None:
+    assert settings(LAPTOP).refuses_container_jobs
+    assert settings(LAPTOP, SlimFaas__Orchestrator="").refuses_container_jobs
+    assert not settings(LAPTOP, SlimFaas__Orchestrator="process").refuses_container_jobs
+    assert not settings(LAPTOP, {"--orchestrator": "Process"}).refuses_container_jobs
+    assert not settings(POD).refuses_container_jobs
 
 
 def test_defaults_follow_chosen_orchestrator() -> None:
@@ -262,11 +266,11 @@ def test_every_setting_has_flag_default_and_meaning() -> None:
 def test_environment_is_detected(tmp_path: Path) -> None:
     outside = detect_environment({}, tmp_path)
     assert outside.host_name
-    assert (outside.in_pod, outside.kubeconfig_given, outside.namespace) == (False, False, None)
+    assert (outside.in_pod, outside.namespace) == (False, None)
     (tmp_path / "namespace").write_text("slimfaas-demo\n")
     (tmp_path / "token").write_text("")
-    inside = detect_environment({"KUBERNETES_SERVICE_HOST": "10.96.0.1", "KUBECONFIG": "/k"}, tmp_path)
-    assert (inside.in_pod, inside.kubeconfig_given, inside.namespace) == (True, True, "slimfaas-demo")
+    inside = detect_environment({"KUBERNETES_SERVICE_HOST": "10.96.0.1"}, tmp_path)
+    assert (inside.in_pod, inside.namespace) == (True, "slimfaas-demo")
 
 
 def test_only_docker_in_a_container_listens_everywhere_and_trusts_nobody() -> None:

@@ -25,11 +25,7 @@ def in_container() -> bool:
 
 
 def detect_environment(environment: Mapping[str, str], service_account: Path = SERVICE_ACCOUNT) -> Environment:
-    """Find this machine's name, the pod's service account, and whether stderr is a terminal.
-
-    A kubeconfig counts only if the variable KUBECONFIG names it: the one in the home directory may point to an
-    unrelated cluster.
-    """
+    """Find this machine's name, the pod's service account, and whether stderr is a terminal."""
     try:
         namespace = (service_account / "namespace").read_text("utf-8").strip() or None
     except (OSError, UnicodeDecodeError):
@@ -37,7 +33,6 @@ def detect_environment(environment: Mapping[str, str], service_account: Path = S
     return Environment(
         host_name=socket.gethostname() or "localhost",
         in_pod="KUBERNETES_SERVICE_HOST" in environment and os.path.exists(service_account / "token"),
-        kubeconfig_given=bool(environment.get("KUBECONFIG")),
         namespace=namespace,
         in_container=in_container(),
         on_terminal=sys.stderr.isatty(),

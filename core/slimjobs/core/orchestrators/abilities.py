@@ -30,6 +30,26 @@ No job requires this ability. Without it, nodes warn that the limits are ignored
 """
 
 
+def container_key(definition: Definition) -> str:
+    """The key that shows that a job was written for a container; empty if it has none."""
+    if definition.image:
+        return "Image"
+    return "" if definition.container is None else "Container"
+
+
+def host_refusal(job: str, definition: Definition) -> str:
+    """Why processes do not run this job unless the user has chosen them; empty if they do.
+
+    A command such as `rm -rf /cache` is harmless in its container, but not on the host.
+    """
+    if not (key := container_key(definition)):
+        return ""
+    return (
+        f"{job!r} has the key {key}, and no orchestrator was chosen: set SlimFaas__Orchestrator to Docker or "
+        "Kubernetes, or to Process to run its Command on the host"
+    )
+
+
 def missing(announced: Collection[str], required: Collection[str], definition: Definition) -> list[str]:
     """The abilities that a runner lacks for this definition. `required` are those that every job needs."""
     needed = (*required, *(ability for ability, is_needed in NEEDED_BY.items() if is_needed(definition)))

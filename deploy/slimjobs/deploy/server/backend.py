@@ -84,7 +84,9 @@ async def open_backend(
     if settings.runner is not None:
         required = (CONTAINERS,) if settings.orchestrator is OrchestratorKind.DOCKER else ()
         with claim_runner(settings.runner, opened.incarnation):
-            async with open_remote(settings.runner, required=required) as remote:
+            async with open_remote(
+                settings.runner, required=required, refuses_container_jobs=settings.refuses_container_jobs
+            ) as remote:
                 yield Backend(
                     remote,
                     DeclaredServices(remote, declaration),

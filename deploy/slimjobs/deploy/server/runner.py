@@ -71,6 +71,8 @@ def runner_settings(settings: Settings) -> RunnerSettings:
         settings.pass_proxy_variables,
         settings.linger_seconds,
         settings.enforce_resources,
+        # For a shared runner the nodes decide this, since it is their orchestrator that the user chooses.
+        refuses_container_jobs=settings.refuses_container_jobs and settings.runner is None,
     )
 
 

@@ -139,16 +139,30 @@ _WITH_ENFORCED_RESOURCES: Final = (
     ),
 )
 
+_REFUSED: Final = (
+    "makes its runs fail, since no orchestrator was chosen: set SlimFaas__Orchestrator to Docker or Kubernetes, or to "
+    "Process to run its Command on the host"
+)
+_REFUSED_KEYS: Final = frozenset({"Image", "Container"})
+
 _CONFIDENTIAL_KEYS: Final = frozenset(field.key for field in JOB_FIELDS if field.redact is not None)
 
 
 def configuration_warnings(
-    configuration: Configuration, orchestrator: OrchestratorKind | None, *, enforces_resources: bool = False
+    configuration: Configuration,
+    orchestrator: OrchestratorKind | None,
+    *,
+    enforces_resources: bool = False,
+    refuses_container_jobs: bool = False,
 ) -> Iterator[InputWarning]:
     """The warnings about all jobs and schedules. Without an orchestrator, only those that hold for any."""
     found: dict[InputWarning, None] = {}
     about = partial(
-        job_warnings, orchestrator=orchestrator, viewer=ADMINISTRATOR, enforces_resources=enforces_resources
+        job_warnings,
+        orchestrator=orchestrator,
+        viewer=ADMINISTRATOR,
+        enforces_resources=enforces_resources,
+        refuses_container_jobs=refuses_container_jobs,
     )
     for name, definition in configuration.definitions.items():
         # A Default without a program is usual: it makes triggers of unknown names fail.
@@ -184,6 +198,7 @@ def job_warnings(
     *,
     viewer: Rights,
     enforces_resources: bool = False,
+    refuses_container_jobs: bool = False,
 ) -> Iterator[InputWarning]:
     """The warnings about the definition `name`, which may include a run's overrides.
 
@@ -198,7 +213,8 @@ def job_warnings(
         limitations = _WITH_ENFORCED_RESOURCES
     for key, applies, effect, severity in limitations:
         if applies(definition) and (viewer.is_admin or key not in _CONFIDENTIAL_KEYS):
-            yield InputWarning(f"{name}: {key} {effect}", severity)
+            is_refused = refuses_container_jobs and key in _REFUSED_KEYS
+            yield InputWarning(f"{name}: {key} {_REFUSED if is_refused else effect}", severity)
     template = definition.pod_template if viewer.is_admin else None
     images, amounts = ((), ()) if template is None else _images_and_amounts(template)
     resources = definition.resources

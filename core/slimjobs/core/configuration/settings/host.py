@@ -13,7 +13,6 @@ class Environment(msgspec.Struct, frozen=True):
 
     host_name: str
     in_pod: bool = False
-    kubeconfig_given: bool = False
     namespace: str | None = None
     on_terminal: bool = False
     default_directory_used: bool = False

@@ -37,7 +37,14 @@ class ConfigurationSource:
     Call `load`, and do not start if `configuration` is None then. Afterwards, call `reload` every `POLL_SECONDS`.
     """
 
-    def __init__(self, text: str, file: Path | None = None, orchestrator: OrchestratorKind | None = None) -> None:
+    def __init__(
+        self,
+        text: str,
+        file: Path | None = None,
+        orchestrator: OrchestratorKind | None = None,
+        *,
+        refuses_container_jobs: bool = False,
+    ) -> None:
         self.configuration: Configuration | None = None
         self.problems: tuple[ConfigurationProblem, ...] = ()
         self.warnings: tuple[InputWarning, ...] = ()
@@ -47,13 +54,19 @@ class ConfigurationSource:
         self.file = file
         self._text = text
         self._orchestrator = orchestrator
+        self._refuses_container_jobs = refuses_container_jobs
         self._enforces_resources: Callable[[], bool] = lambda: False
         self._loaded_digest = self._last_digest = b""
 
     @classmethod
     def of(cls, settings: Settings) -> ConfigurationSource:
         """The source that the settings name; they never name two."""
-        return cls(settings.jobs_configuration, settings.jobs_configuration_file, settings.orchestrator)
+        return cls(
+            settings.jobs_configuration,
+            settings.jobs_configuration_file,
+            settings.orchestrator,
+            refuses_container_jobs=settings.refuses_container_jobs,
+        )
 
     @property
     def is_absent(self) -> bool:
@@ -106,8 +119,13 @@ class ConfigurationSource:
             self._find_warnings(self.configuration)
 
     def _find_warnings(self, configuration: Configuration) -> None:
-        is_enforced = self._enforces_resources()
-        self.warnings = tuple(configuration_warnings(configuration, self._orchestrator, enforces_resources=is_enforced))
+        warnings = configuration_warnings(
+            configuration,
+            self._orchestrator,
+            enforces_resources=self._enforces_resources(),
+            refuses_container_jobs=self._refuses_container_jobs,
+        )
+        self.warnings = tuple(warnings)
 
     def retry(self) -> None:
         """Make the next `reload` load the content even if it has not changed."""

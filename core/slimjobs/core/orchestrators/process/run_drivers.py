@@ -50,6 +50,7 @@ class RunnerSettings(msgspec.Struct, frozen=True):
     pass_proxy_variables: bool = False
     linger_seconds: float = 5
     enforce_resources: bool = False
+    refuses_container_jobs: bool = False
 
 
 @dataclass(frozen=True)

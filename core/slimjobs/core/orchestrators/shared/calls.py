@@ -19,7 +19,7 @@ from slimjobs.core.orchestrators.shared.address import shown
 from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
 from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, SendQueue, dial
 from slimjobs.core.orchestrators.shared.protocol import EffectRequest, EffectResponse, ForEffects, FrameTooLong, framed
-from slimjobs.core.ports import Create, Effect, Outcome, Rejected, Scale, Unavailable
+from slimjobs.core.ports import Create, Effect, Job, Outcome, Rejected, Scale, Unavailable
 
 CONNECT_TIMEOUT_SECONDS: Final = 2.0
 """How long an effect waits for a connection. A restarted runner is back within that time."""
@@ -91,8 +91,9 @@ class _Channel:
 class EffectClient:
     """Requests effects. `run` keeps the connection up."""
 
-    def __init__(self, address: RunnerAddress, required: tuple[str, ...]) -> None:
+    def __init__(self, address: RunnerAddress, required: tuple[str, ...], *, refuses_container_jobs: bool) -> None:
         self._required = required
+        self._refuses_container_jobs = refuses_container_jobs
         self._address = address
         self._channel: _Channel | None = None
         self._connected = trio.Event()
@@ -121,14 +122,20 @@ class EffectClient:
         if channel is None:
             return Unavailable(f"{self._error} (tried for {CONNECT_TIMEOUT_SECONDS:g} s)")
         # Checked for the connection that carries the job: the next one may lead to another version of the runner.
-        if isinstance(effect, Create) and (
-            missing := abilities.missing(channel.abilities, self._required, effect.job.definition)
-        ):
-            return Rejected(
+        if isinstance(effect, Create) and (refusal := self._refusal(effect.job, channel.abilities)):
+            return Rejected(refusal)
+        return await channel.carry_out(number, frame)
+
+    def _refusal(self, job: Job, announced: tuple[str, ...]) -> str:
+        """Why a runner with these abilities does not get the job; empty if it does."""
+        if missing := abilities.missing(announced, self._required, job.definition):
+            return (
                 f"the shared runner does not support {' and '.join(missing)}; it needs the version and the "
                 "orchestrator of the nodes"
             )
-        return await channel.carry_out(number, frame)
+        if self._refuses_container_jobs and abilities.CONTAINERS not in announced:
+            return abilities.host_refusal(job.job, job.definition)
+        return ""
 
     async def _wait_for_channel(self) -> _Channel | None:
         with trio.move_on_after(CONNECT_TIMEOUT_SECONDS):

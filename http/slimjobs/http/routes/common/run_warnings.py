@@ -53,7 +53,14 @@ def _warnings_about(api: ApiContext, version: Version, overrides: Overrides, vie
         if known_definition is version.definition:
             return known
     definition = effective(version.definition, overrides)
-    about = job_warnings(name, definition, api.settings.orchestrator, viewer=viewer, enforces_resources=is_enforced)
+    about = job_warnings(
+        name,
+        definition,
+        api.settings.orchestrator,
+        viewer=viewer,
+        enforces_resources=is_enforced,
+        refuses_container_jobs=api.settings.refuses_container_jobs,
+    )
     warnings = tuple(each.text for each in (*about, *key_warnings(name, definition, overrides)))
     if is_plain:
         if len(api.known_warnings) >= MAX_REMEMBERED_JOBS:

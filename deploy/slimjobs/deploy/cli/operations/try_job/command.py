@@ -44,11 +44,12 @@ class _TryCommand(click.Command):
 @click.option(
     "--orchestrator",
     type=click.Choice([OrchestratorKind.PROCESS.value, OrchestratorKind.DOCKER.value], case_sensitive=False),
-    default=OrchestratorKind.PROCESS.value,
     metavar="Process|Docker",
-    help="Run the job as a process, or in a container of Docker or Podman [Process].",
+    help="Run the job as a process, or in a container of Docker or Podman. Required for a job with an Image.",
 )
-def try_job(file: Path, job: str, arguments: Sequence[str], parameters: dict[str, str], orchestrator: str) -> None:
+def try_job(
+    file: Path, job: str, arguments: Sequence[str], parameters: dict[str, str], orchestrator: str | None
+) -> None:
     """Run JOB of the configuration FILE once, and print its output. Exit with 1 if it fails.
 
     This needs no service. The job does its real work, as you and outside the service's limits. No schedule fires, no
@@ -62,7 +63,7 @@ def try_job(file: Path, job: str, arguments: Sequence[str], parameters: dict[str
       slimjobs try --param DAYS=7 jobs.yaml report -- --format csv
     """
     configuration = load_argument(file)
-    trial = plan_trial(configuration, job, OrchestratorKind(orchestrator))
+    trial = plan_trial(configuration, job, None if orchestrator is None else OrchestratorKind(orchestrator))
     switch_user_if_installed(file, job)
     signals = StopSignals()
     try:

@@ -11,6 +11,7 @@ from slimjobs.core.configuration.document.jobs import EMPTY, Configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.configuration.settings.settings import OrchestratorKind
+from slimjobs.core.orchestrators.abilities import container_key
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.names import lower_case
@@ -33,8 +34,8 @@ class Trial(msgspec.Struct, frozen=True):
         return Configuration(definitions, default_is_built_in=self.declared_as != DEFAULT)
 
 
-def plan_trial(configuration: Configuration, job: str, orchestrator: OrchestratorKind) -> Trial:
-    """Raises `CommandError` if this job cannot be tried."""
+def plan_trial(configuration: Configuration, job: str, chosen: OrchestratorKind | None) -> Trial:
+    """Raises `CommandError` if this job cannot be tried. `chosen` is the orchestrator that the user has named."""
     name = lower_case(job) if lower_case(job) in configuration.definitions else DEFAULT
     definition = configuration.definitions[name]
     if configuration.source_of(name) is Source.BUILT_IN:
@@ -42,8 +43,15 @@ def plan_trial(configuration: Configuration, job: str, orchestrator: Orchestrato
     if definition.group_of:
         jobs = ", ".join(definition.group_of)
         raise CommandError(ExitCode.USAGE, f"'{job}' is a group, which has no program; try one of its jobs: {jobs}")
+    orchestrator = chosen or OrchestratorKind.PROCESS
     if orchestrator is OrchestratorKind.PROCESS and definition.image and not definition.command:
         raise CommandError(ExitCode.USAGE, f"'{job}' has an Image and no Command; add --orchestrator Docker")
+    if chosen is None and (key := container_key(definition)):
+        raise CommandError(
+            ExitCode.USAGE,
+            f"'{job}' has the key {key}; add --orchestrator Docker, "
+            "or --orchestrator Process to run its Command on this machine",
+        )
     return Trial(name, _isolated(definition), orchestrator)
 
 
@@ -55,8 +63,6 @@ def trial_notes(configuration: Configuration, job: str, trial: Trial) -> Iterato
         yield f"'{job}' runs with the settings of Default{did_you_mean(job, configuration.definitions)}"
     if any(each.overrides != Overrides() for each in configuration.schedules.get(lower_case(job), ())):
         yield "what its schedules override, such as Args, does not apply"
-    if trial.orchestrator is OrchestratorKind.PROCESS and trial.definition.image:
-        yield "its Command runs on this machine; to use its Image, add --orchestrator Docker"
 
 
 def _isolated(definition: Definition) -> Definition:

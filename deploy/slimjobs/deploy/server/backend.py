@@ -14,7 +14,7 @@ from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.node.startup import OpenedNode
 from slimjobs.core.orchestrators.kubernetes.api_server.access import Access
 from slimjobs.core.ports import Authenticator, Discovery, NullAuthenticator, Orchestrator
-from slimjobs.deploy.server.directory import lock_directory
+from slimjobs.deploy.server.directory import RUNNER_FOLDER, lock_directory
 from slimjobs.eventlog.histogram import Histogram
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ async def open_backend(
                     enforces_resources=remote.enforces_resources,
                 )
     else:
-        runner_directory = settings.directory / "runner"
+        runner_directory = settings.directory / RUNNER_FOLDER
         async with (
             lock_directory(runner_directory),
             open_own_runner(

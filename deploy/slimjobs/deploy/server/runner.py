@@ -26,7 +26,7 @@ from slimjobs.core.orchestrators.errors import CgroupUnusable, EngineAddressInva
 from slimjobs.core.orchestrators.process import DamagedObject, ProcessRunner, RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import AddressTaken, listening, serve_runner, shown
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.server.directory import DirectoryUnusable, lock_directory
+from slimjobs.deploy.server.directory import DirectoryUnusable, lock_directory, prepare_runner_directory
 from slimjobs.deploy.server.log_messages import configure_logging
 from slimjobs.deploy.server.process import failures_as_exit_codes, raise_descriptor_limit, stop_on_signal
 from slimjobs.deploy.server.threads import waiting_for_threads
@@ -101,6 +101,7 @@ async def _run(settings: Settings, address: RunnerAddress, socket_group: int | N
     stop, started = trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
         await nursery.start(stop_on_signal, stop, started)
+        prepare_runner_directory(settings.directory)
         with listening(address, socket_group) as listener:
             async with (
                 lock_directory(settings.directory) as lock_fd,

@@ -17,7 +17,7 @@ Read in this order:
 - `requests` (the state machine's requests and their responses), `errors`, `files` (the file system interface)
 - `batch` (the format of entries on disk), `segments` (which files contain which entries), `writer` (appends to them)
 - `slots`, `identity`, `snapshots`, `snapshot_download` (snapshots of other nodes)
-- `recovery` (what a crash can leave, and how it is repaired), `recovery_point`, `directory`
+- `recovery` (what a crash can leave, and how it is repaired), `recovery_point`, `directory`, `own_files`
 - `retention` (drops the log up to a snapshot), `log_start` (records that index)
 - `space` (fits the log to its volume), `limited` (a size limit that the volume does not show)
 - `store` (the synchronous facade), `worker` (batches requests), `disk_thread` (runs the worker)

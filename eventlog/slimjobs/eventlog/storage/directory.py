@@ -17,6 +17,7 @@ from slimjobs.eventlog.storage.errors import Damage, UnfinishedRecovery
 from slimjobs.eventlog.storage.files import LOCK, Files
 from slimjobs.eventlog.storage.identity import IDENTITY, TEMPORARY, Identity, write_identity
 from slimjobs.eventlog.storage.log_start import log_start_names
+from slimjobs.eventlog.storage.own_files import is_own_name
 from slimjobs.eventlog.storage.recovery import truncate_torn_tail
 from slimjobs.eventlog.storage.recovery_point import RecoveryPoint
 from slimjobs.eventlog.storage.segments import segment_names
@@ -70,7 +71,7 @@ def clean_up(files: Files, start: RecoveryPoint, hard_state: HardStateFile, mark
     for index, _ in start.damaged:
         mark_damaged(files, index)
     for name in files.names():
-        if name.endswith(TEMPORARY):
+        if name.endswith(TEMPORARY) and is_own_name(name):
             files.remove(name)
     truncate_torn_tail(files, start.scanned)
 
@@ -103,13 +104,13 @@ def set_aside_folders(files: Files) -> list[str]:
 # If a crash interrupts this, there is an identity without a hard state, which is damage, so the next start sets the
 # rest aside. If the log were moved first, the rest could look like a directory that never had a log.
 def set_aside(files: Files) -> str:
-    """Moves all files of a damaged directory, which this process has locked, into a new folder in it. Returns its name.
+    """Moves the node's files into a new folder of its damaged directory, which must be locked. Returns the name.
 
-    Nothing is deleted. The lock stays, because it is held, and so do folders, which are not part of the log.
+    Nothing is deleted. The lock stays, because it is held. So do folders, and files such as Compose's `tokens`.
     """
     number = max((int(folder.removeprefix("damaged-")) for folder in set_aside_folders(files)), default=0) + 1
     folder = f"damaged-{number}"
-    names = [name for name in files.names() if name not in {LOCK, HARD_STATE, IDENTITY}]
+    names = [name for name in files.names() if is_own_name(name) and name not in {LOCK, HARD_STATE, IDENTITY}]
     present = set(files.names())
     for name in (HARD_STATE, *names, IDENTITY):
         if name in present:

@@ -31,6 +31,7 @@ MARKER: Final = "marker"
 SLOT_OFFSETS: Final = (0, 4096)
 _SLOT: Final = struct.Struct("<8sQQQ")
 _CHECKSUM_BYTES: Final = 8
+SLOTS_FILE_BYTES: Final = SLOT_OFFSETS[1] + _SLOT.size
 
 
 class Slot(NamedTuple):
@@ -101,10 +102,17 @@ class Slots:
 def create_slots(files: Files, name: str, key: bytes) -> None:
     """Creates the file with zeros in both slots, durably except for its name, and allocates all its space."""
     with open_file(files, name, writable=True) as file:
-        files.write(file, bytes(SLOT_OFFSETS[1] + _SLOT.size), 0)
+        files.write(file, bytes(SLOTS_FILE_BYTES), 0)
         slots = Slots(files, name, key, file)
         for position in range(len(SLOT_OFFSETS)):
             slots.write(position, Slot(0, 0, 0))
+
+
+def has_slots_layout(content: bytes) -> bool:
+    """Whether this may be the content of such a file, with any key, or of one whose creation was interrupted."""
+    if len(content) < SLOTS_FILE_BYTES:
+        return not any(content)
+    return len(content) == SLOTS_FILE_BYTES and not any(content[_SLOT.size : SLOT_OFFSETS[1]])
 
 
 def open_slots(files: Files, name: str, key: bytes) -> Slots:

@@ -59,7 +59,7 @@ def snapshot_indices(files: Files) -> list[Index]:
 
 def has_snapshots(files: Files) -> bool:
     """Whether any snapshot was ever published here, readable or not."""
-    return any(name.startswith("snapshot-") and not name.endswith(TEMPORARY) for name in files.names())
+    return any(_NAME.fullmatch(name.removesuffix(_DAMAGED)) for name in files.names())
 
 
 class SnapshotWriter:
@@ -299,7 +299,7 @@ def mark_damaged(files: Files, index: Index) -> None:
 def remove_damaged_snapshots(files: Files) -> None:
     """Removes the snapshots that `mark_damaged` has renamed."""
     for name in files.names():
-        if name.endswith(_DAMAGED):
+        if name.endswith(_DAMAGED) and _NAME.fullmatch(name.removesuffix(_DAMAGED)):
             files.remove(name)
 
 

@@ -22,6 +22,7 @@ from slimjobs.eventlog.storage.directory import UNFINISHED_RECOVERY
 from slimjobs.eventlog.storage.errors import OutOfSpace
 from slimjobs.eventlog.storage.files import LOCK, DirectoryOnDisk, open_file
 from slimjobs.eventlog.storage.identity import IDENTITY
+from slimjobs.eventlog.storage.own_files import is_foreign, is_own_name
 from slimjobs.eventlog.storage.requests import SnapshotRefused
 from slimjobs.eventlog.storage.store import DEFAULTS, Storage, StorageOptions
 
@@ -84,14 +85,16 @@ def _staged(directory: Path) -> Iterator[DirectoryOnDisk]:
 def _check_empty(directory: Path) -> None:
     found = {each.name for each in directory.iterdir()} - _IGNORED if directory.exists() else set()
     if UNFINISHED_RECOVERY in found:
-        found -= {UNFINISHED_RECOVERY, *DirectoryOnDisk(directory).names()}
+        found -= {UNFINISHED_RECOVERY, *filter(is_own_name, DirectoryOnDisk(directory).names())}
+    if is_foreign(directory / LOCK):
+        found.add(LOCK)
     if found:
         raise DirectoryNotEmpty(f"{directory} is not empty: it has {', '.join(sorted(found)[:3])}")
 
 
 def _remove_files(*directories: DirectoryOnDisk) -> None:
     for files in directories:
-        for name in set(files.names()) - {LOCK}:
+        for name in set(filter(is_own_name, files.names())) - {LOCK}:
             files.remove(name)
         files.sync_names()
 

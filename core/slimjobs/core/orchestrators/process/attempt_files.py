@@ -9,11 +9,13 @@ from __future__ import annotations
 import os
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO, Final
 
 from slimjobs.core.orchestrators.process.guard.output import Masker
 from slimjobs.core.orchestrators.process.states import Exit, Program
+from slimjobs.core.orchestrators.process.uids import is_named_by_uid
 from slimjobs.core.ports import MAX_RESULT_BYTES, ObservedResult
 from slimjobs.core.text_files import TextFileError, open_regular, read_regular_text_file
 from slimjobs.eventlog.storage.descriptors import wait_for_descriptor
@@ -83,6 +85,13 @@ def take_result(path: Path, secrets: Sequence[bytes]) -> ObservedResult | None:
 def remove_results(folder: Path) -> None:
     """Remove a folder of results, as far as the disk allows."""
     shutil.rmtree(folder, ignore_errors=True)
+
+
+def remove_left_results(results: Path) -> None:
+    """Remove the folders of results that a former runner has left, as far as the disk allows."""
+    with suppress(OSError):
+        for name in filter(is_named_by_uid, os.listdir(results)):
+            remove_results(results / name)
 
 
 def result_of(file: BinaryIO, secrets: Sequence[bytes]) -> ObservedResult | None:

@@ -67,7 +67,7 @@ class ObjectFiles:
     def load(self) -> Iterator[RunObject]:
         """Load every object. Deletes half-written files, which were never acknowledged. Raises `DamagedObject`."""
         for path in sorted(self._directory.iterdir()):
-            if path.suffix == TEMPORARY_SUFFIX:
+            if path.match(f".*{_SUFFIX}{TEMPORARY_SUFFIX}"):
                 path.unlink()
             elif path.suffix == _SUFFIX:
                 yield _read(path)

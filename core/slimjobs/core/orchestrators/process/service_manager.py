@@ -33,7 +33,7 @@ def prepare(outputs: Path) -> None:
     Raises OSError if the disk refuses.
     """
     outputs.mkdir(mode=0o700, parents=True, exist_ok=True)
-    leftovers = list(outputs.iterdir())
+    leftovers = list(outputs.glob("*.[0-9]*.output"))
     if leftovers:
         kill_orphans(services_mark(outputs, {path.name for path in leftovers}))
     for path in leftovers:

@@ -22,7 +22,7 @@ from slimjobs.core.orchestrators.process.outputs.store import OutputLabel, Outpu
 from slimjobs.core.orchestrators.process.outputs.syncing import OutputSyncer
 from slimjobs.core.orchestrators.process.outputs.tracks import RingFile
 from slimjobs.core.orchestrators.process.states import RunObject
-from slimjobs.core.orchestrators.process.uids import uid_prefix
+from slimjobs.core.orchestrators.process.uids import is_named_by_uid, uid_prefix
 from slimjobs.core.ports import OutputMissing
 from slimjobs.core.ports.output import DISK, MAX_OUTPUT, MAX_STORED_OUTPUT
 from slimjobs.core.ports.runner_storage import StoredObject
@@ -113,7 +113,7 @@ class Outputs:
         """Create the folder, find waiting outputs and deletions, and remove other files of objects that are gone."""
         make_directory(self._folder, PRIVATE_DIRECTORY_MODE)
         self._store.prepare()
-        names = os.listdir(self._folder)
+        names = list(filter(is_named_by_uid, os.listdir(self._folder)))
         found = filter(None, map(_WAITING_NAME.fullmatch, names))
         labels = [OutputLabel(name[1], int(name[2]), name[3], int(name[4])) for name in found]
         self._waiting = {label[:2]: label for label in sorted(labels, key=lambda label: label.expires_at)}

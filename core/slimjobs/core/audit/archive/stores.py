@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import secrets
+import stat
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -12,7 +13,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from slimjobs.core.audit.archive.errors import ArchiveMismatch, ArchiveUnavailable
-from slimjobs.eventlog.storage.files import sync_directory
+from slimjobs.eventlog.storage.files import PRIVATE_DIRECTORY_MODE, sync_directory
 
 MAX_FILE_BYTES: Final = 256 * 1024 * 1024
 """Neither a file nor its decompressed content is read beyond this. A real one is far smaller."""
@@ -98,7 +99,8 @@ class DirectoryStore:
     def _prepare(self, folder: Path) -> None:
         """Once: create the folder for incomplete files, and remove what a killed archiver left there."""
         if not self._is_prepared:
-            folder.mkdir(parents=True, exist_ok=True)
+            self._make_root_private_if_new()
+            folder.mkdir(exist_ok=True)
             with suppress(PermissionError):
                 sync_directory(self._root.absolute().parent)
             for path in folder.iterdir():
@@ -106,6 +108,15 @@ class DirectoryStore:
                     if path.stat().st_mtime < time.time() - STALE_SECONDS:
                         path.unlink()
             self._is_prepared = True
+
+    # The folder's mode alone decides who reads the files, so one `chmod` can share an archive with its auditors.
+    def _make_root_private_if_new(self) -> None:
+        """Create the root for its owner only. An empty one that is open to all users becomes private too."""
+        self._root.mkdir(PRIVATE_DIRECTORY_MODE, parents=True, exist_ok=True)
+        mode = stat.S_IMODE(self._root.stat().st_mode)
+        if mode & stat.S_IRWXO and not self.names(""):
+            with suppress(PermissionError):  # a mount point may belong to root, or have a fixed mode
+                self._root.chmod(mode & ~(stat.S_IRWXG | stat.S_IRWXO))
 
     @contextmanager
     def _errors(self, action: str) -> Iterator[None]:

@@ -42,6 +42,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 from slimjobs.eventlog.events.archives import is_archive_id
 from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
 from slimjobs.eventlog.utc import utc_offset_millis
 
 _FILE = FileName(path_type=Path)
@@ -214,7 +215,7 @@ def _prove(location: ArchiveLocation, run: str, output: Path | None) -> None:
         if output is None:
             click.echo(content, nl=False)
         else:
-            _write(output, content)
+            _write(output, content, mode=PRIVATE_FILE_MODE)
             print_stderr(f"slimjobs: wrote {len(proof.lines)} events to {output}")
 
 
@@ -241,10 +242,10 @@ def _read(path: Path) -> bytes:
         raise ArchiveMismatch(f"cannot read {path}: {error}") from None
 
 
-def _write(path: Path, content: bytes, *, replace: bool = False) -> None:
+def _write(path: Path, content: bytes, *, replace: bool = False, mode: int = 0o666) -> None:
     target, is_created = Path(f"{path}.{os.getpid()}.tmp") if replace else path, False
     try:
-        with target.open("xb") as file:
+        with open(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
             is_created = True
             file.write(content)
             file.flush()

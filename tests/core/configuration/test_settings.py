@@ -11,7 +11,6 @@ from slimjobs.core.configuration.settings.host import Environment
 from slimjobs.core.configuration.settings.setting_types import LoopbackAddress, Peer, UnixAddress
 from slimjobs.core.configuration.settings.settings import SETTINGS, LogFormat, LogLevel, OrchestratorKind, Settings
 from slimjobs.core.node.host import detect_environment
-from slimjobs.eventlog.events.roles import Role
 from tests.core.configuration.support.settings import LAPTOP, read_result, settings
 
 POD = Environment(host_name="slimfaas-0", in_pod=True, namespace="slimfaas-demo")
@@ -30,7 +29,7 @@ def test_defaults_on_a_laptop() -> None:
         namespace="default",
         installation=None,
         gate_pods=False,
-        internal_role=Role.ADMIN,
+        internal_role=None,
         orchestrator=OrchestratorKind.PROCESS,
         http_host="127.0.0.1",
         http_port=5000,

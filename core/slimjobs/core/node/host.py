@@ -15,6 +15,9 @@ from slimjobs.core.configuration.settings.host import Environment
 # Where the kubelet mounts a pod's service account (Kubernetes, "Accessing the Kubernetes API from a Pod").
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
+POD_VARIABLE: Final = "KUBERNETES_SERVICE_HOST"
+"""The kubelet sets it in every container."""
+
 _DEFAULT_DIRECTORY_MARKS: Final = ("data/identity", "data/objects")
 """Paths that show that the default directory is in use: a file of every log, and the folder of a shared runner."""
 
@@ -32,7 +35,7 @@ def detect_environment(environment: Mapping[str, str], service_account: Path = S
         namespace = None
     return Environment(
         host_name=socket.gethostname() or "localhost",
-        in_pod="KUBERNETES_SERVICE_HOST" in environment and os.path.exists(service_account / "token"),
+        in_pod=POD_VARIABLE in environment and os.path.exists(service_account / "token"),
         namespace=namespace,
         in_container=in_container(),
         on_terminal=sys.stderr.isatty(),

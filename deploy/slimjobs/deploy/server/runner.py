@@ -5,8 +5,8 @@ SlimData__Directory. The runner locks that directory, and so does its guard unti
 killing the runner ends its jobs, like stopping a node that has its own runner. The next start loads its objects.
 Only containers go on, and are adopted then.
 
-Any client can execute programs as this user. So it listens only on this machine. Prefer a Unix socket, which
-only this user can open, to a loopback port, which is open to everybody on the machine.
+Any client can execute programs as this user. So it listens only on this machine, and admits only this user, or the
+group that a Unix socket was given.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def run_until_stopped(settings: Settings, socket_group: int | None) -> None:
     if settings.runner is None:
         raise CommandError(ExitCode.USAGE, f"SlimFaas__Runner is not set; it must be {RUNNER.description}")
     if socket_group is not None and not isinstance(settings.runner, UnixAddress):
-        raise CommandError(ExitCode.USAGE, "--socket-group needs a unix: address; a port is open to every local user")
+        raise CommandError(ExitCode.USAGE, "--socket-group needs a unix: address; a port admits only this user")
     with failures_as_exit_codes(EXIT_CODES), waiting_for_threads():
         trio.run(_run, settings, settings.runner, socket_group)
 

@@ -2,7 +2,7 @@
 
 A data directory may hold both: `slimjobs serve` uses `./data`, and a project may keep `download.csv.tmp` there. A node
 removes, moves and overwrites only the files that `is_own_name` accepts. Some of those names are common, such as `lock`.
-So before a directory is first used, `foreign_files` looks for files that have such a name, but that no node has written.
+So before a directory is first used, `foreign_files` looks for files that have such a name, but that no node wrote.
 """
 
 from __future__ import annotations
@@ -37,15 +37,16 @@ def is_founded(directory: Path) -> bool:
     names = os.listdir(directory)
     if any(map(_LOG.fullmatch, names)):
         return True
-    return IDENTITY in names and any(
-        name in names and not is_foreign(directory / name) for name in (IDENTITY, HARD_STATE)
-    )
+    if IDENTITY not in names:
+        return False
+    return any(name in names and not is_foreign(directory / name) for name in (IDENTITY, HARD_STATE))
 
 
 def foreign_files(directory: Path) -> list[str]:
     """What a node would overwrite or move in a directory that is not founded yet. Raises OSError."""
-    names = (name for name in os.listdir(directory) if name in _FOUNDING_FILES or _BESIDE_THE_LOG.fullmatch(name))
-    return sorted(name for name in names if is_foreign(directory / name))
+    names = [name for name in os.listdir(directory) if name in _FOUNDING_FILES or _BESIDE_THE_LOG.fullmatch(name)]
+    may_have_begun = LOCK in names  # the lock is the first file; without it, even an empty `marker` is not a node's
+    return sorted(name for name in names if not may_have_begun or is_foreign(directory / name))
 
 
 def is_foreign(path: Path) -> bool:

@@ -262,6 +262,7 @@ def test_embedded_runner_locks_its_directory(tmp_path: Path, address: str) -> No
 
 @pytest.mark.slow
 def test_damaged_object_is_named(tmp_path: Path, address: str) -> None:
+    (tmp_path / "lock").write_text("4711\n")
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "torn.json").write_bytes(b"{")
     result = refused_runner(tmp_path, SlimFaas__Runner=address)
@@ -281,6 +282,7 @@ def test_runner_listens_only_locally(tmp_path: Path, wrong: str) -> None:
 
 def test_runner_flags_match_the_settings_it_uses() -> None:
     used = set(re.findall(r"(?<!configuration\.)\bsettings\.(\w+)", inspect.getsource(runner_module)))
+    used.remove("refuses_container_jobs")  # derived from the orchestrator
     assert {each.name for each in serve_and_runner.runner.params} == used | {"socket_group"}  # only a flag
 
 

@@ -101,8 +101,8 @@ async def _run(settings: Settings, address: RunnerAddress, socket_group: int | N
     stop, started = trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
         await nursery.start(stop_on_signal, stop, started)
-        prepare_runner_directory(settings.directory)
         with listening(address, socket_group) as listener:
+            prepare_runner_directory(settings.directory)
             async with (
                 lock_directory(settings.directory) as lock_fd,
                 open_own_runner(settings.directory, settings, lock_fd=lock_fd, closing=stop) as runner,

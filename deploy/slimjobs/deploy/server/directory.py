@@ -72,6 +72,8 @@ def _in_the_way_of_a_runner(directory: Path) -> list[str]:
     lock = directory / LOCK
     if is_foreign(lock):
         return [LOCK]
+    if any(directory.glob("objects/*-slimfaas-job-*.json")):
+        return []  # a runner has runs here
     # A runner creates these three first. Two are enough, since an operator may have deleted one.
     if sum((lock.exists(), (directory / "objects").is_dir(), (directory / "reserve").is_dir())) >= 2:
         return []

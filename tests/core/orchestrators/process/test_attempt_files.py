@@ -15,6 +15,7 @@ from slimjobs.core.node.notifications.messages import render
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.process.attempt_files import MAX_SECRET_BYTES, result_of
 from slimjobs.core.orchestrators.process.guard.output import Masker
+from slimjobs.core.orchestrators.process.uids import new_uid
 from slimjobs.core.orchestrators.shared import open_remote
 from slimjobs.core.ports import ObservedResult
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, NotifyOutcome
@@ -163,9 +164,11 @@ async def test_job_may_do_anything_to_its_result_file(tmp_path):
 async def test_result_survives_a_restart_until_the_ttl_is_set(tmp_path):
     async with open_world(tmp_path) as world:
         job = await world.run(job_with(f"printf 42 > {RESULT}", keep_result=True))
-    (tmp_path / "results" / "left-by-a-crash").touch()
+    left_by_a_crash = tmp_path / "results" / f"{new_uid(job.run)}.1"
+    left_by_a_crash.mkdir()
+    (left_by_a_crash / "result").touch()
     async with open_world(tmp_path) as world:
-        assert not (tmp_path / "results" / "left-by-a-crash").exists()
+        assert not left_by_a_crash.exists()
         assert (await world.ended(job)).result == ObservedResult(b"42")
         await world.expire(job, 3600)
         await world.wait_for(lambda: world.jobs[job.name].ttl_seconds is not None)

@@ -312,14 +312,16 @@ def test_root_recovers_as_the_owner_of_the_folder(backup, home, mode, owner):
 
 @as_root
 @pytest.mark.slow
-@pytest.mark.parametrize(("link", "target"), [("data", "empty"), ("data/lock", "file")])
-def test_root_writes_through_no_link_of_the_owner(backup, home, link, target):
+@pytest.mark.parametrize(
+    ("link", "target", "reason"), [("data", "empty", "Permission denied"), ("data/lock", "file", "it has lock")]
+)
+def test_root_writes_through_no_link_of_the_owner(backup, home, link, target, reason):
     (home.parent / "empty").mkdir()
     (home.parent / "file").write_text("kept")
     script = f"mkdir -p $(dirname {link}); ln -s {home.parent / target} {link}"
     subprocess.run(["sh", "-ec", script], cwd=home, user="nobody", check=True)
     done = slimjobs("cluster", "recover", "--from", str(backup), "--directory", str(home / "data"))
-    assert (done.returncode, "Permission denied" in done.stderr) == (2, True)
+    assert (done.returncode, reason in done.stderr) == (2, True)
     assert (os.listdir(home.parent / "empty"), (home.parent / "file").read_text()) == ([], "kept")
 
 

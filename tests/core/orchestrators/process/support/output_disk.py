@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import uuid
 from contextlib import closing
 
 from msgspec.structs import replace
@@ -39,7 +40,12 @@ class Disk:
 
     def ended(self, text, job="job", days=7):
         run = RunObject(
-            f"{job}-slimfaas-job-a", f"uid{next(self._numbers)}", "", b"", "", Program((), store_output_days=days)
+            f"{job}-slimfaas-job-a",
+            str(uuid.UUID(int=next(self._numbers))),
+            "",
+            b"",
+            "",
+            Program((), store_output_days=days),
         )
         path = self.outputs.path(run.uid, 1)
         with closing(TimedOutput(bytes(path), bytes(times_path(path)), 4 * MIB)) as output:

@@ -84,7 +84,10 @@ def _checked_plan(request: Request, layout: Layout) -> Plan:
     plan = make_plan(request, layout, Package.running())
     settings = plan.settings
     warnings = configuration_warnings(
-        plan.configuration, settings.orchestrator, enforces_resources=settings.enforce_resources
+        plan.configuration,
+        settings.orchestrator,
+        enforces_resources=settings.enforce_resources,
+        refuses_container_jobs=settings.refuses_container_jobs,
     )
     from_cron = (*wrong_user_warnings(plan), *crontab_warnings(plan.configuration, plan.user, layout))
     probed = probe_services(plan)

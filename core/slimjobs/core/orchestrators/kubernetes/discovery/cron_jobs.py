@@ -184,7 +184,7 @@ def read_cron_job(cron_job: CronJob, errors: list[CronJobError], warnings: list[
         warnings += ignored_timing(spec)
     warnings += _ignored_fields(manifest)
 
-    document = RelaxedDocument(msgspec.json.encode(values))
+    document = RelaxedDocument(msgspec.json.encode({key: value for key, value in values.items() if value is not None}))
     definition = read_definition(document.root)
     errors += (_definition_error(problem.path, problem.text) for problem in document.problems)
     if errors:

@@ -5,7 +5,7 @@ import pytest
 from slimjobs.core.configuration.document.jobs import read_texts
 from slimjobs.core.configuration.document.texts import ConfigurationText
 from slimjobs.core.configuration.fields.job_fields import OVERRIDE_KEYS
-from slimjobs.core.configuration.key_places import KEYS_BY_PLACE
+from slimjobs.core.configuration.key_places import KEYS_BY_PLACE, places_of
 from slimjobs.core.configuration.schema.document import configuration_schema
 
 
@@ -42,6 +42,11 @@ def schedule(keys):
 def test_error_names_the_place(text, ending):
     [problem] = read_texts([ConfigurationText(text, may_be_yaml=True)]).problems
     assert problem.text.endswith(ending)
+
+
+def test_request_is_told_only_of_jobs_triggers_and_schedules():
+    assert places_of("TimeZone", is_body=True) == ["a schedule"]
+    assert places_of("Job", is_body=True) == []
 
 
 def test_places_have_the_keys_of_the_schema():

@@ -10,6 +10,9 @@ from __future__ import annotations
 from typing import Final
 
 TOP_LEVEL: Final = "the top level of the configuration"
+_JOB: Final = "a job in 'Configurations'"
+_TRIGGER: Final = "a trigger"
+_SCHEDULE: Final = "a schedule"
 
 _OVERRIDABLE: Final = (
     "Args Image Resources Environments DependsOn BackoffLimit TtlSecondsAfterFinished RestartPolicy Parameters"
@@ -18,15 +21,15 @@ _OF_RUNS: Final = f"{_OVERRIDABLE} Priority NotBefore ConcurrencyKey"
 
 KEYS_BY_PLACE: Final = {
     TOP_LEVEL: "Configurations Schedules Dependencies Webhooks Pools",
-    "a job in 'Configurations'": f"""{_OVERRIDABLE}
+    _JOB: f"""{_OVERRIDABLE}
         ImagesWhitelist Command Visibility NumberParallelJob MaxQueuedJobs ActiveDeadlineSeconds
         ImagePullDeadlineSeconds AllowReferenceOverrides PodTemplate AllowedOverrides KeepFailedOutputBytes
         KeepSucceededOutputBytes StoreOutputDays KeepResult OnSuccess OnFailure AllowPublicParents Notify
         StartDeadlineSeconds StopSidecars MaxPriority MaxDelaySeconds JobMetadata PodFailurePolicy Pool
         NumberParallelPerKey Requeue ReplaceQueued ExpectSuccessSeconds CatchUpSeconds WorkingDirectory Container
         GroupOf Description Hook FinishesOnStop""",
-    "a trigger": _OF_RUNS,
-    "a schedule": f"{_OF_RUNS} Schedule TimeZone ConcurrencyPolicy StartingDeadlineSeconds NotAfter",
+    _TRIGGER: _OF_RUNS,
+    _SCHEDULE: f"{_OF_RUNS} Schedule TimeZone ConcurrencyPolicy StartingDeadlineSeconds NotAfter",
     "an entry of 'Webhooks'": "Url UrlFile UrlVariable Secret SecretFile SecretVariable Format Faults OutputLines Job",
     "an entry of 'Pools'": "Slots MinHoldSeconds",
     "an entry of 'Dependencies'": "Command ReadyPort ReplicasAtStart TimeoutSecondBeforeSetReplicasMin",
@@ -38,6 +41,7 @@ KEYS_BY_PLACE: Final = {
 }
 
 
-def places_of(key: str) -> list[str]:
-    """The places that take this key, in any case. Empty if it is no key of the configuration."""
-    return [place for place, keys in KEYS_BY_PLACE.items() if key.lower() in keys.lower().split()]
+def places_of(key: str, *, is_body: bool = False) -> list[str]:
+    """The places that take this key, in any case. Whoever sends `Job` in a request does not mean a webhook's key."""
+    places = (_JOB, _TRIGGER, _SCHEDULE) if is_body else KEYS_BY_PLACE
+    return [place for place in places if key.lower() in KEYS_BY_PLACE[place].lower().split()]

@@ -139,7 +139,7 @@ def _key_hint(key: str, known: Collection[str]) -> str:
 
 def _suggestion(member: JsonLocation, key: str, known: Collection[str]) -> str:
     """Where a key of another object belongs, or else which key is probably meant."""
-    if places := places_of(key):
+    if places := places_of(key, is_body=member.document.is_body):
         typos = [each for each in known if is_typo(key.lower(), each.lower())]  # such as `Pools` for `Pool`
         return f"; it belongs to {' or '.join(places)}{did_you_mean(key, typos)}"
     similar = did_you_mean(key, known)

@@ -91,6 +91,14 @@ def test_rows_that_are_not_quite_json_are_refused(tmp_path, content):
         read(tmp_path, content)
 
 
+@pytest.mark.parametrize(
+    ("name", "content"), [("items", "---\n- a\n- b"), ("items", "# all\nphotos:\n  - Args: [a]"), ("items.yml", "a: 1")]
+)
+def test_yaml_is_refused(tmp_path, name, content):
+    with pytest.raises(CommandError, match="not read as YAML"):
+        read(tmp_path, content, name)
+
+
 def test_quoted_lines_stay_text_with_a_warning(tmp_path, capfd):
     assert read(tmp_path, '"a"\n"b"').items == [{"Args": ['"a"']}, {"Args": ['"b"']}]
     assert "with jq, add the option -r" in capfd.readouterr().err
@@ -200,8 +208,6 @@ def test_tsv_needs_no_quoting(tmp_path):
 @pytest.mark.parametrize(
     ("name", "content", "words"),
     [
-        ("items", "---\n- a\n- b", "not read as YAML"),
-        ("items", "# all\nphotos:\n  - Args: [a]", "not read as YAML"),
         ("items", "-a\n-1\ntotal.csv", ""),
         ("items", "3 a\n4 b\n7 total", "line 3 looks like a row of totals"),
         ("items.csv", "A,N\na,3\nb,4\nGrand Total,7\n,\n", "line 4 looks like a row of totals"),

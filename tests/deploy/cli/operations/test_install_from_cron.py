@@ -89,6 +89,14 @@ def test_lines_of_other_users_and_in_files_with_dots_are_warnings(machine, comma
     ]
 
 
+@pytest.mark.parametrize("period", ["1", "@monthly"])
+def test_line_of_the_anacrontab_is_found(machine, period):
+    machine.write("etc/anacrontab", f"# 1 5 old tidy-shop --all\n{period}\t10\ttidy\ttidy-shop --all\n")
+    configuration = machine.plan(jobs_file(machine, SCRIPT), "root").configuration
+    [problem] = crontab_problems(configuration, "root", machine.layout)
+    assert f"would run twice: line 2 of {machine.root}/etc/anacrontab has its command" in problem
+
+
 def test_only_the_first_installation_tests_every_webhook_for_faults(machine):
     machine.jobs.write_text(json.dumps({"Webhooks": {"ops": {"Url": URL, "Faults": True}, "shop": {"Url": URL}}}))
     assert list(webhooks_to_test(machine.plan(machine.jobs, "root", machine.alert_url))) == ["ops", "alerts"]

@@ -124,7 +124,7 @@ def _parse(
             problem = f"line {error.lineno}, column {error.colno}: {error.msg}"
             warn(f"this begins like a JSON array but is none ({problem}), so each line becomes one item")
     elif suffix in (".yaml", ".yml") or _is_yaml_list(sample):
-        warn("items are not read as YAML, so each line becomes one item, even with a dash; use plain lines or JSON")
+        raise ValueError("items are not read as YAML; use JSON, or a .txt file with one argument on a line and no dash")
     elif sample and all(_is_json(line, str) for line in sample):
         warn("each line is in double quotes, which become part of its argument; with jq, add the option -r")
     elif sign := items_table.table_sign(sample):

@@ -43,8 +43,8 @@ def parse_entry(line: str, *, has_user: bool) -> Entry:
     """Split a line that is neither a comment nor an assignment. Raises `NotImportable`."""
     if _ANACRON.match(line):
         raise NotImportable(
-            "this is a line of an anacrontab; leave it to anacron, or write it as `0 3 * * * COMMAND`, without its "
-            "delay and name, and give the schedule StartingDeadlineSeconds, so that it starts after an outage too"
+            "this is a line of an anacrontab; leave it to anacron, or move it to a crontab as `0 3 * * * COMMAND`, "
+            "without its delay and name, and give the schedule StartingDeadlineSeconds for a start after an outage"
         )
     user = r"(?P<user>\S+)[ \t]+" if has_user else ""
     if (match := re.fullmatch(rf"{_TIMES}{user}(?P<command>\S.*)", line, re.ASCII)) is None:

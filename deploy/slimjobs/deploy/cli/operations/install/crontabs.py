@@ -19,6 +19,8 @@ from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.projections.runs.effective import effective
 
 _TIMES: Final = r"\s*(?:@\w+|[0-9*]\S*(?:\s+\S+){4})\s+"
+_ANACRON_LINE: Final = r"\s*(?:@\w+|[0-9]+)\s+[0-9]+\s+\S+\s+(?P<command>.*)"
+"""A period, a delay, a name and a command, which runs as root."""
 _COMMAND: Final = r"(?P<command>(?:\\.|[^\\%])*)"
 """The command of a line. It ends at an unescaped `%`, where the command's input begins."""
 _BEFORE_COMMENT: Final = r"""(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^'"\\])*?(?=\s#)"""
@@ -65,11 +67,13 @@ def duplicates(configuration: Configuration, crontab: str) -> Iterator[tuple[int
 
 
 def _system_duplicates(configuration: Configuration, layout: Layout) -> Iterator[tuple[Path, int, str, str]]:
-    """The file, the number, the user and the job of each such line in the system's crontabs."""
+    """The file, the number, the user and the job of each such line in the system's crontabs and anacrontab."""
     for file in (layout.system_crontab, *sorted(layout.system_crontabs.glob("*"))):
         if not re.fullmatch(_IGNORED_BY_CRONIE, file.name):
             for number, entry, job in _matches(configuration, _text(file), rf"{_TIMES}(?P<user>\S+)\s+{_COMMAND}"):
                 yield file, number, entry["user"], job
+    for number, _, job in _matches(configuration, _text(layout.anacrontab), _ANACRON_LINE):
+        yield layout.anacrontab, number, "root", job
 
 
 def _matches(configuration: Configuration, crontab: str, pattern: str) -> Iterator[tuple[int, re.Match[str], str]]:

@@ -53,4 +53,5 @@ class Layout:
         self.swaps = root / "proc/swaps"
         self.system_crontab = root / "etc/crontab"
         self.system_crontabs = root / "etc/cron.d"
+        self.anacrontab = root / "etc/anacrontab"
         self.user_crontabs = [root / "var/spool" / each for each in ("cron", "cron/crontabs", "cron/tabs")]

@@ -5,8 +5,8 @@ import shutil
 import pytest
 
 from tests.eventlog.transport.support.users import AS_OTHER_USER, OTHER_UID, as_root
-from tests.support.builds import CURRENT, LAST_CODE, extract_release
-from tests.support.clusters import cluster
+from tests.support.builds import CURRENT, LAST_CODE, extract_release, patched
+from tests.support.clusters import Cluster, cluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.real_start, as_root]
 
@@ -51,3 +51,15 @@ def test_users_may_differ_if_the_check_of_peers_is_off(tmp_path):
         for node in nodes:
             node.start(SlimData__CheckPeerAddresses="false")
         nodes.until(lambda: holds_secret(replaced), "the node of the other user has the log")
+
+
+def test_nodes_that_cannot_find_users_form_a_cluster_and_say_so(tmp_path):
+    blind = patched("from slimjobs.eventlog.transport import socket_owners as s; s._working_search = lambda: None")
+    with Cluster(tmp_path, {}, build=blind) as nodes:
+        nodes.start().ready()
+        node = nodes["node-0"]
+        assert node.request("GET", "/cluster").status == 403
+        node.headers["Authorization"] = f"Bearer {(node.directory / 'local-token').read_text().strip()}"
+        [problem] = [each for each in node.get("/jobs/status")["Problems"] if "cannot find the user" in each]
+        assert "Local callers need a token" in problem
+        assert "Any local user can pose as a peer" in problem

@@ -1,8 +1,8 @@
-// Signing in with a token, and out again.
+// Signing in with a token.
 
 import { h } from "../lib/dom.js";
-import { identify, refresh, service } from "../lib/service.js";
-import { forgetToken, storeToken } from "../lib/token.js";
+import { identify, service } from "../lib/service.js";
+import { storeToken } from "../lib/token.js";
 import { field, fieldError, input, openDialog } from "./dialog.js";
 
 const SERVICE_ACCOUNT_COMMAND = "kubectl create token NAME --audience slimfaas";
@@ -37,9 +37,4 @@ export function openSignIn() {
       "Stay signed in, also in other tabs",
     ),
   );
-}
-
-export function signOut() {
-  forgetToken();
-  refresh();
 }

@@ -44,12 +44,31 @@ export class InterruptedError extends ApiError {
   }
 }
 
+/** The token of a request is gone, so the response must not be shown. */
+class TokenGoneError extends ApiError {
+  constructor() {
+    super(0, "You were signed out before the service responded. If you had asked for a change, check its outcome.");
+  }
+}
+
+/** @param {string | null} token the one that was stored when the request began */
+function requireToken(token) {
+  if (token && token !== storedToken()) throw new TokenGoneError();
+}
+
 /** The error for a request that ended without its whole response. */
 const unanswered = (signal, message) =>
   signal?.reason === INTERRUPTED ? new InterruptedError() : new ApiError(0, message);
 
-/** The signal of each response, which also ends the reading of its body. */
-const signalOf = new WeakMap();
+/** For each response: its `signal`, which also ends the reading of its body, and the `viewerToken` at its request. */
+const requestOf = new WeakMap();
+
+let onTokenRefused;
+
+/** Sets what happens when a read shows that the stored token no longer counts. It must forget the token. */
+export function whenTokenIsRefused(handler) {
+  onTokenRefused = handler;
+}
 
 let readsAreStale = false;
 
@@ -61,6 +80,7 @@ export function allowStaleReads(isAllowed) {
 /** The response if it is a success. Throws ApiError. A `signal` of null means no timeout. */
 export async function request(method, path, { query, body, headers, token = storedToken(), signal, redirect } = {}) {
   const limit = signal === undefined ? timeoutSignal(READ_TIMEOUT_MS) : signal;
+  const viewerToken = storedToken();
   let response;
   try {
     response = await fetch(path + queryString(query), {
@@ -74,9 +94,14 @@ export async function request(method, path, { query, body, headers, token = stor
   } catch {
     throw unanswered(limit, "The service does not respond.");
   }
-  signalOf.set(response, limit);
+  // A node serves such a read as if it had no token. Its empty lists would pass for those of the token's holder.
+  const isTokenRefused = method === "GET" && response.headers.get("WWW-Authenticate")?.includes("invalid_token");
+  if (isTokenRefused && token && token === storedToken()) onTokenRefused();
+  requireToken(viewerToken);
+  requestOf.set(response, { signal: limit, viewerToken });
   if (response.ok || response.status === NOT_MODIFIED) return response;
   const problem = await response.json().catch(() => null);
+  requireToken(viewerToken);
   if (response.type === "opaqueredirect" || (!problem?.detail && [401, 403].includes(response.status)))
     throw new SignedOutError();
   const message = problem?.detail ?? `The response was ${response.status}.`;
@@ -95,9 +120,11 @@ const keepDigits = (_, value, context) =>
 
 /** The body of a response as "json", "text" or "blob". Throws ApiError if it breaks off or is invalid. */
 export async function bodyOf(response, form = "json") {
+  const { signal, viewerToken } = requestOf.get(response);
   const body = await response[form === "json" ? "text" : form]().catch(() => {
-    throw unanswered(signalOf.get(response), "The response broke off, or took too long to arrive.");
+    throw unanswered(signal, "The response broke off, or took too long to arrive.");
   });
+  requireToken(viewerToken);
   try {
     return form === "json" ? JSON.parse(body, /\d{16}/.test(body) ? keepDigits : undefined) : body;
   } catch {
@@ -211,6 +238,7 @@ export async function create(path, { query, body } = {}) {
     const isReplayed = response.headers.has("Idempotent-Replayed");
     return { ...created, remark: isReplayed && "An earlier try had already gone through, so it was not repeated. " };
   } catch (error) {
+    if (error instanceof TokenGoneError) throw error;
     if (!isOutcomeUnknown(error)) {
       if (open.tries === 1) openKeys.delete(identity);
       throw error;

@@ -1,6 +1,6 @@
 // What the page knows about the service as a whole: whether it responds, how far its log goes, and who the viewer is.
 
-import { ApiError, InterruptedError, allowStaleReads, bodyOf, getJson, request } from "./api.js";
+import { ApiError, InterruptedError, allowStaleReads, bodyOf, getJson, request, whenTokenIsRefused } from "./api.js";
 import { adjustClock, intervalNumber, now } from "./format.js";
 import { forgetToken, storedToken } from "./token.js";
 import { LogWatch } from "./watch.js";
@@ -39,14 +39,15 @@ export const may = (right) => !isExternal() && Boolean(RIGHTS[service.caller.Rol
 /** The same for something that external callers may do with a public job too. */
 export const mayUse = (right) => isExternal() || may(right);
 
-export const canSignIn = () => service.caller.SignIn && !may("admin") && !storedToken();
+export const canSignIn = () => service.caller?.SignIn && !may("admin") && !storedToken();
 
 export const isUnreachable = (member) =>
   member.Name !== service.cluster.Leader && !(member.LastContactMs >= 0 && member.LastContactMs < UNREACHABLE_MS);
 
 /**
  * Dispatches "redraw" and "refresh" for the router, "changed" for a new `state` or `index`, "identified" as soon as
- * `service.caller` is set, and "expired" when the service stops accepting the token.
+ * `service.caller` is set, "forgotten" when the token and that caller are gone, and then "expired" if that is because
+ * the service has stopped accepting the token.
  */
 export const signals = new EventTarget();
 
@@ -65,18 +66,36 @@ let isIdentifying = false;
 /** False just after the viewer has signed in or out, while `service.caller` is still the previous one. */
 export const isCallerCurrent = () => storedToken() === checked.token;
 
+let tokenInUse = storedToken();
+
+/** Forgets the caller if its token was removed or replaced, here or in another tab. This needs no request. */
+function followToken() {
+  const former = tokenInUse;
+  tokenInUse = storedToken();
+  if (!former || former === tokenInUse) return;
+  Object.assign(service, { caller: undefined, cluster: undefined });
+  checked.token = undefined;
+  signals.dispatchEvent(new Event("forgotten"));
+}
+
+export function signOut() {
+  forgetToken();
+  followToken();
+  refresh();
+}
+
+addEventListener("storage", followToken);
+whenTokenIsRefused(() => {
+  signOut();
+  signals.dispatchEvent(new Event("expired"));
+});
+
 async function updateCaller() {
   const token = storedToken();
   if (isIdentifying || (token === checked.token && performance.now() < checked.callerAt + CALLER_INTERVAL_MS)) return;
   isIdentifying = true;
   try {
-    let caller = await identify(token);
-    if (token && caller.TokenRefused) {
-      if (token === storedToken()) forgetToken();
-      signals.dispatchEvent(new Event("expired"));
-      caller = await identify(null);
-    }
-    service.caller = caller;
+    service.caller = await identify(token);
     checked = { token, callerAt: performance.now(), clusterInterval: undefined };
     signals.dispatchEvent(new Event("identified"));
   } catch (error) {
@@ -121,6 +140,7 @@ const watch = new LogWatch(accept, doubtCaller);
 
 /** Asks for the parts of `service` that are due. A visible tab calls it every second. */
 export async function updateService() {
+  followToken();
   watch.resume();
   if (isDisconnected()) return;
   await updateCaller();

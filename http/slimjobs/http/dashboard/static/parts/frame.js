@@ -1,10 +1,10 @@
 // What surrounds every view: the navigation, the state of the service, the viewer, and the theme.
 
-import { openSignIn, signOut } from "../dialogs/sign-in.js";
+import { openSignIn } from "../dialogs/sign-in.js";
 import { SESSION_ENDED } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { ZONE, clock, number, offset } from "../lib/format.js";
-import { canSignIn, isUnreachable, may, mayUse, redraw, service } from "../lib/service.js";
+import { canSignIn, isUnreachable, may, mayUse, redraw, service, signOut } from "../lib/service.js";
 import { storedToken } from "../lib/token.js";
 import { badge, button, hiddenText, icon, quiet } from "./widgets.js";
 
@@ -39,18 +39,20 @@ function switchTheme() {
 
 function viewer() {
   const { caller } = service;
-  if (!caller) return null;
+  const signOutButton = storedToken() && button("Sign out", signOut, { kind: "small", key: "sign-out" });
+  if (!caller) return signOutButton;
   if (!caller.Internal)
     return [
       caller.Name && h("span", { class: "viewer" }, caller.Name),
       h("span", { "data-tip": caller.Reason }, badge("Public jobs only")),
-      caller.SignIn && button("Sign in", openSignIn, { kind: "small" }),
+      canSignIn() && button("Sign in", openSignIn, { kind: "small" }),
+      signOutButton,
     ];
   return [
     caller.Name && h("span", { class: "viewer" }, caller.Name),
     !may("admin") && h("span", { "data-tip": `For ${caller.Jobs.join(", ") || "all jobs"}` }, badge(caller.Role)),
     canSignIn() && button("Sign in", openSignIn, { kind: "small" }),
-    storedToken() && button("Sign out", signOut, { kind: "small" }),
+    signOutButton,
   ];
 }
 
@@ -77,7 +79,7 @@ function warning() {
     return "There is no leader, so the service accepts no changes. This is what one node knows, which may be behind.";
   if (service.state === "signedOut") return SESSION_ENDED;
   if (service.state !== "lost") return "";
-  const shown = service.seenAt >= 0 ? `This is its state at ${clock(service.seenAt)}. ` : "";
+  const shown = service.caller && service.seenAt >= 0 ? `This is its state at ${clock(service.seenAt)}. ` : "";
   return `The service does not respond. ${shown}Retrying…`;
 }
 

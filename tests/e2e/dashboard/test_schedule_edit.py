@@ -116,7 +116,7 @@ def test_wrong_times_are_shown_at_their_field_and_not_saved(page, served):
     before = served.get(path)
     form = edit(page, served, path)
     expression(form).fill("61 2 * * *")
-    with page.expect_response(lambda response: response.request.method == "PUT"):
+    with page.expect_response(lambda response: response.request.method == "PATCH"):
         press(form, "Save")
     expect(expression(form)).to_have_accessible_description(re.compile("61"))
     assert served.get(path) == before
@@ -136,64 +136,49 @@ def test_passed_over_time_is_made_up_with_a_button(page, served):
 
 
 @pytest.mark.parametrize(
-    ("owner", "editor", "warning", "new_owner"),
-    [
-        (TOKENS["operate"], TOKEN, "you become its owner instead of operate", "on-call"),
-        (TOKEN, TOKENS["operate"], "you become its owner", "operate"),
-    ],
-    ids=["administrator", "operator"],
+    ("owner", "editor", "body"),
+    [(TOKENS["operate"], TOKEN, NIGHTLY), (TOKEN, TOKENS["operate"], WHOLE), ("", TOKEN, NIGHTLY)],
+    ids=["of an operator", "with values hidden from the editor", "of an external caller"],
 )
-def test_new_owner_is_warned_first(page, served, owner, editor, warning, new_owner):
-    path = add(served, NIGHTLY | {"Args": [new_owner], "Parameters": {"ACCOUNT": "acme"}}, owner)
+def test_other_callers_schedule_keeps_its_owner_and_input(page, served, owner, editor, body):
+    path = add(served, body, owner)
     before = served.get(path)
-    expect(edit(page, served, path, editor)).to_contain_text(warning)
+    expression(edit(page, served, path, editor)).fill("30 3 * * *")
     confirm(page, "Save")
-    assert served.get(path) == before  # nothing was edited, so the owner stays
-    page.get_by_role("button", name="Edit").click()
-    expression(page.get_by_role("dialog")).fill("30 3 * * *")
-    confirm(page, "Save")
-    assert differences(before, served.get(path)) == {"Schedule": "30 3 * * *", "Owner": new_owner}
+    assert differences(before, served.get(path)) == {"Schedule": "30 3 * * *"}
 
 
-def test_change_by_somebody_else_is_reported_and_kept(page, served):
+def test_change_by_somebody_else_is_kept(page, served):
     path = "/job-schedules/report/contested"
     send(served, "PUT", path, NIGHTLY | {"Args": ["old"]})
     form = edit(page, served, path)
-    expression(form).fill("30 3 * * *")
-    theirs = send(served, "PUT", path, {"Schedule": "0 5 * * *", "Args": ["new"]})
-    press(form, "Save")
-    expect(form.get_by_role("alert")).to_contain_text("changed this schedule meanwhile. It is now: Every day at 05:00")
-    assert served.get(path) == theirs
-    send(served, "POST", f"{path}/pause")
+    form.get_by_label("Last day").fill("2031-12-31")
+    theirs = send(served, "PUT", path, {"Schedule": "0 5 * * *", "TimeZone": "Asia/Tokyo", "Args": ["new"]})
     confirm(page, "Save")
-    assert differences(theirs, served.get(path)) == {"Schedule": "30 3 * * *", "Paused": True}
+    expect(page.locator(".toast")).to_contain_text("The schedule is now: Every day at 05:00 (Asia/Tokyo)")
+    assert differences(theirs, served.get(path)) == {"NotAfter": "2031-12-31"}
+
+
+def test_unchanged_form_undoes_no_change_by_somebody_else(page, served):
+    path = "/job-schedules/report/untouched"
+    send(served, "PUT", path, NIGHTLY)
+    expect(expression(edit(page, served, path))).to_have_value(NIGHTLY["Schedule"])
+    theirs = send(served, "PUT", path, {"Schedule": "0 5 * * *"})
+    confirm(page, "Save")
+    expect(page.locator(".toast")).to_contain_text("You have changed nothing.")
+    assert differences(theirs, served.get(path)) == {}
 
 
 @pytest.mark.usefixtures("failing_requests")
-@pytest.mark.parametrize("moment", ["before-saving", "while-saving"])
-def test_removed_schedule_is_not_added_again(page, served, moment):
-    path = f"/job-schedules/report/{moment}"
+def test_removed_schedule_is_not_added_again(page, served):
+    path = "/job-schedules/report/removed"
     send(served, "PUT", path, NIGHTLY)
     form = edit(page, served, path)
     expression(form).fill("30 3 * * *")
-
-    def remove_first(route):
-        if route.request.method == "PUT":
-            send(served, "DELETE", path)
-        route.continue_()
-
-    if moment == "while-saving":
-        page.route("**/job-schedules/report/*", remove_first)
-    else:
-        send(served, "DELETE", path)
+    send(served, "DELETE", path)
     press(form, "Save")
     expect(form.get_by_role("alert")).to_contain_text("Somebody has removed this schedule")
-    assert moment not in [each.get("Alias") for each in served.get("/job-schedules/report")]
-
-
-def expect_no_form(dialog, text):
-    expect(dialog).to_contain_text(text)
-    expect(dialog.get_by_role("button")).to_have_text(["Close"])
+    assert "removed" not in [each.get("Alias") for each in served.get("/job-schedules/report")]
 
 
 def edit_declared(page, served):
@@ -237,17 +222,6 @@ def test_schedule_of_a_cron_job_gets_the_keys_as_json(page, served):
     expression(form).fill("@daily")
     form.get_by_label("First day").fill("2031-01-01")
     expect(form.locator("pre")).to_have_text('"Schedule": "@daily",\n"NotBefore": "2031-01-01"')
-
-
-@pytest.mark.parametrize("token", [TOKEN, TOKENS["operate"]], ids=["administrator", "operator"])
-def test_external_callers_schedule_is_not_taken_over(page, served, token):
-    expect_no_form(edit(page, served, add(served, NIGHTLY, token=""), token), "An external caller has added it")
-
-
-@pytest.mark.parametrize("hidden", ["ConcurrencyKey", "Environments", "Parameters"])
-def test_schedule_with_hidden_values_needs_an_administrator(page, served, hidden):
-    path = add(served, NIGHTLY | {hidden: WHOLE[hidden]})
-    expect_no_form(edit(page, served, path, TOKENS["operate"]), "hidden from you")
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@
 import { h, render } from "../lib/dom.js";
 import { quiet } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
-import { timesFields, timesOf } from "./schedule-times.js";
+import { changedKeys, timesFields, timesOf } from "./schedule-times.js";
 
 /**
  * @typedef {import("./schedule-times.js").Times} Times
@@ -35,9 +35,8 @@ function whereToChange(schedule) {
  * @param {Declared} schedule
  * @param {Times} times
  */
-function changedKeys(schedule, times) {
-  const former = timesOf(schedule);
-  const keys = /** @type {(keyof Times)[]} */ (Object.keys(times)).filter((key) => times[key] !== former[key]);
+function instructions(schedule, times) {
+  const keys = changedKeys(schedule, times);
   if (!keys.length) return quiet("Change a field to see the keys to put there.");
   const isYaml = isInConfiguration(schedule);
   const lines = keys
@@ -57,6 +56,6 @@ export function openDeclaredSchedule(schedule, title) {
   const keys = h("div", { class: "changed-keys", "aria-live": "polite" });
   /** @param {Times | null} times */
   const showKeys = (times) =>
-    render(keys, times ? changedKeys(schedule, times) : quiet("The keys appear here once the fields are valid."));
+    render(keys, times ? instructions(schedule, times) : quiet("The keys appear here once the fields are valid."));
   openDialog({ title }, timesFields(timesOf(schedule), showKeys), h("p", null, whereToChange(schedule)), keys);
 }

@@ -26,6 +26,17 @@ export const timesOf = (values) => ({
 });
 
 /**
+ * The keys in which the form's times differ from those of the schedule that it was opened for.
+ *
+ * @param {Times} schedule
+ * @param {Times} times
+ */
+export function changedKeys(schedule, times) {
+  const former = timesOf(schedule);
+  return /** @type {(keyof Times)[]} */ (Object.keys(times)).filter((key) => times[key] !== former[key]);
+}
+
+/**
  * The next instants of a schedule, as the service computes them.
  *
  * @param {Times} times

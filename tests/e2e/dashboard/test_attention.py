@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 from slimjobs.testing import Simulation
 from tests.e2e.dashboard.support.browser import card, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, ended, post, runs_of
+from tests.e2e.dashboard.support.refusals import unavailable
 from tests.support.nodes import node, slimjobs
 from tests.support.processes import until
 
@@ -145,7 +146,7 @@ def test_dismissal_of_an_old_pause_names_what_it_marks(page, served):
 
 @pytest.mark.usefixtures("failing_requests")
 def test_unreadable_list_is_not_shown_as_empty(page, served):
-    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(status=503, json={"detail": "It is busy."}))
+    page.route(re.compile(r"\d/attention"), lambda route: route.fulfill(**unavailable("It is busy.")))
     visit(page, served.url)
     expect(card(page, "Needs attention")).to_contain_text("This list cannot be read: It is busy.")
 

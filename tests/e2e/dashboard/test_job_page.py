@@ -11,6 +11,7 @@ from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
 from tests.e2e.dashboard.support.browser import card, fact, keep_signed_in, press, row, visit
 from tests.e2e.dashboard.support.jobs import FAILS, SUCCEEDS, post
 from tests.e2e.dashboard.support.past import DAY, HOUR, MINUTE, SECOND, START_MS, TOKEN, made_up_past, node_at
+from tests.e2e.dashboard.support.refusals import unavailable
 from tests.support.processes import until
 
 ERROR = "pg_dump: error: <b>connection</b> refused"
@@ -172,9 +173,7 @@ def test_group_and_removed_job_show_their_errors(page, served, show):
 
 @pytest.mark.usefixtures("failing_requests")
 def test_due_times_are_shown_without_the_history(page, show):
-    page.route(
-        re.compile(r"\d/(runs|stats)\?"), lambda route: route.fulfill(status=503, json={"detail": "Rebuilding."})
-    )
+    page.route(re.compile(r"\d/(runs|stats)\?"), lambda route: route.fulfill(**unavailable("Rebuilding.")))
     show("/monthly")
     expect(fact(page, "Last run")).to_have_text("Rebuilding.")
     expect_strip(page, ["Unknown"])

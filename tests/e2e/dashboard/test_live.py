@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 
 from tests.e2e.dashboard.support.browser import NARROW, card, confirm, fact, press, row, visit
 from tests.e2e.dashboard.support.jobs import SLEEPS, SUCCEEDS, WAITS, ended, post
+from tests.e2e.dashboard.support.refusals import unavailable
 from tests.support.clusters import cluster
 from tests.support.nodes import node
 from tests.support.ports import free_port
@@ -277,7 +278,7 @@ def test_busy_node_is_not_reported_as_lost(page, served):
 
     def refuse(route):
         refused.append(urlsplit(route.request.url).path)
-        route.fulfill(status=503, json={"detail": "This node is busy."}, headers={"retry-after": "1"})
+        route.fulfill(**unavailable("This node is busy.", {"retry-after": "1"}))
 
     visit(page, f"{served.url}/#/job-7")
     page.route(re.compile(r"/(jobs/status|runs|cluster)\b"), refuse)
@@ -307,8 +308,8 @@ def test_only_end_of_log_is_read(page, served):
 @pytest.mark.usefixtures("failing_requests")
 def test_page_works_without_history(start, page, served):
     run = start("counts")
-    problem = {"detail": "The history is being rebuilt."}
-    page.route(re.compile(r"\d/(runs|stats|changes)"), lambda route: route.fulfill(status=503, json=problem))
+    rebuilding = unavailable("The history is being rebuilt.")
+    page.route(re.compile(r"\d/(runs|stats|changes)"), lambda route: route.fulfill(**rebuilding))
     overview = served.get("/jobs/overview")
     overview["Jobs"] = [job | {"Lane": None, "UsualMilliseconds": None} for job in overview["Jobs"]]
     page.route("**/jobs/overview?*", lambda route: route.fulfill(json=overview))

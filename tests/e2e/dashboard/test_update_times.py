@@ -4,6 +4,7 @@ import pytest
 
 from tests.e2e.dashboard.support.browser import card, row
 from tests.e2e.dashboard.support.jobs import WAITS, post
+from tests.e2e.dashboard.support.refusals import unavailable
 from tests.support.nodes import node
 from tests.support.processes import until
 
@@ -149,7 +150,7 @@ def test_invalid_body_is_not_called_silence(tab, page):
 
 @pytest.mark.usefixtures("failing_requests")
 def test_busy_node_is_reported_after_ten_seconds(tab, page, served):
-    busy = {"status": 503, "json": {"detail": "This node is busy."}, "headers": {"retry-after": "1"}}
+    busy = unavailable("This node is busy.", {"retry-after": "1"})
     page.route("**/jobs/status?*", lambda route: route.fulfill(**busy))
     page.evaluate("sent.length = 0")
     served.trigger("waits")

@@ -1,6 +1,6 @@
 // Triggering a run.
 
-import { create, getJson, send } from "../lib/api.js";
+import { create, dryRun, getJson } from "../lib/api.js";
 import { h, render } from "../lib/dom.js";
 import { rememberUrl } from "../lib/urls.js";
 import { descriptionOf } from "../parts/description.js";
@@ -15,7 +15,7 @@ export function openTrigger(job, definition, args, parameters) {
   const verdict = h("div", { class: "verdict good", role: "status" });
   const check = async (values) => {
     render(verdict);
-    const { StartsAtOnce, Warnings = [] } = await send("POST", `dry-run/${job}`, { body: overridesOf(values) });
+    const { StartsAtOnce, Warnings = [] } = await dryRun(`dry-run/${job}`, { body: overridesOf(values) });
     render(
       verdict,
       `It would be accepted, and ${StartsAtOnce ? "start at once" : "wait in the queue"}.`,

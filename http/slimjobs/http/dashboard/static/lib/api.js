@@ -10,16 +10,16 @@ const MAX_COPIES = 16;
 const NOT_MODIFIED = 304;
 
 /**
- * A request that did not succeed. `status` is 0 without a response; `errors` and `type` are those of a problem
- * document. `retryAfterMs` is set if the node is there but busy.
+ * A request that did not succeed. `status` is 0 without a response from a node. `problem` is the problem document,
+ * and `errors` its errors by field. `retryAfterMs` is set if the node is there but busy.
  */
 export class ApiError extends Error {
-  constructor(status, message, errors = [], retryAfterMs = 0, type = "") {
+  constructor(status, message, errors = [], retryAfterMs = 0, problem = {}) {
     super(message);
     this.status = status;
     this.errors = errors;
     this.retryAfterMs = retryAfterMs;
-    this.type = type;
+    this.problem = problem;
   }
 
   /** Whether the same request would get the same response. */
@@ -77,6 +77,10 @@ export function allowStaleReads(isAllowed) {
   readsAreStale = isAllowed;
 }
 
+/** Gateways send problem documents too, and their 503 does not mean that nothing was done. */
+const isFromNode = (response, problem) =>
+  response.headers.has("X-SlimFaas-Index") || String(problem?.type).startsWith("urn:slimjobs:problem:");
+
 /** The response if it is a success. Throws ApiError. A `signal` of null means no timeout. */
 export async function request(method, path, { query, body, headers, token = storedToken(), signal, redirect } = {}) {
   const limit = signal === undefined ? timeoutSignal(READ_TIMEOUT_MS) : signal;
@@ -104,10 +108,11 @@ export async function request(method, path, { query, body, headers, token = stor
   requireToken(viewerToken);
   if (response.type === "opaqueredirect" || (!problem?.detail && [401, 403].includes(response.status)))
     throw new SignedOutError();
+  if (response.status >= 500 && !isFromNode(response, problem))
+    throw new ApiError(0, `The service does not respond: a gateway reports the error ${response.status}.`);
   const message = problem?.detail ?? `The response was ${response.status}.`;
-  // A proxy responds with 503 when the node is gone, but not with a problem document.
   const retryAfterMs = (problem && 1000 * response.headers.get("Retry-After")) || 0;
-  throw new ApiError(response.status, message, problem?.errors, retryAfterMs, problem?.type);
+  throw new ApiError(response.status, message, problem?.errors, retryAfterMs, problem ?? {});
 }
 
 /** A GET of the service's state. */
@@ -190,14 +195,22 @@ const write = (method, path, { query, body, headers } = {}) =>
   request(method, path, {
     query,
     body: body && JSON.stringify(body),
-    headers: { ...headers, ...(body && { "Content-Type": "application/json" }) },
+    headers: { ...(body && { "Content-Type": "application/json" }), ...headers },
     signal: timeoutSignal(WRITE_TIMEOUT_MS),
   });
 
+/** A POST that only says what would happen. Returns its JSON. */
+export const dryRun = async (path, options) => bodyOf(await write("POST", path, options));
+
 /** A request that changes something. Returns its JSON, if it has any. */
 export async function send(method, path, options) {
-  const response = await write(method, path, options);
-  return response.status === 204 ? null : bodyOf(response);
+  try {
+    const response = await write(method, path, options);
+    return response.status === 204 ? null : await bodyOf(response);
+  } catch (error) {
+    if (error.status !== 0 || error instanceof TokenGoneError) throw error;
+    throw new ApiError(0, `${error.message} The request may or may not have been carried out.`);
+  }
 }
 
 /** The service keeps a generated key for 10 minutes. The other half is a margin for a request that is delayed. */
@@ -207,7 +220,7 @@ const CHECK_FIRST = "An earlier try may have gone through. Check that before you
 /** For each request that is under way or whose outcome is unknown: its key, its tries, and until when it is safe. */
 const openKeys = new Map();
 
-const isOutcomeUnknown = (error) => [0, 500, 502, 504].includes(error.status);
+const isOutcomeUnknown = (error) => [0, 500, 504].includes(error.status);
 
 /**
  * A POST that creates something. Until it has succeeded, repeating it uses the same key, so it takes effect once.
@@ -229,7 +242,7 @@ export async function create(path, { query, body } = {}) {
   try {
     const response = await write("POST", path, { query, body, headers: { "Idempotency-Key": key } }).catch((error) => {
       // Another try may have used the key, and then one without it would be a duplicate.
-      if (open.tries > 1 || error.type !== "urn:slimjobs:problem:too-many-keys") throw error;
+      if (open.tries > 1 || error.problem.type !== "urn:slimjobs:problem:too-many-keys") throw error;
       open.until = 0;
       return write("POST", path, { query, body });
     });
@@ -241,6 +254,7 @@ export async function create(path, { query, body } = {}) {
     if (error instanceof TokenGoneError) throw error;
     if (!isOutcomeUnknown(error)) {
       if (open.tries === 1) openKeys.delete(identity);
+      else error.message += " An earlier try may have gone through.";
       throw error;
     }
     const advice = open.until ? "Try again now: it will not be done twice." : "Check whether it was done.";

@@ -24,6 +24,11 @@ export function openSignIn() {
     { title: "Sign in", action: "Sign in", submit },
     h("p", null, role ? `Your address has the role ${role}.` : ["You see only public jobs. ", service.caller.Reason]),
     field("Token", input("Token", { type: "password", autocomplete: "current-password" }), [
+      service.caller.TokenKinds.includes("Local") && [
+        "The content of the file ",
+        h("code", null, "local-token"),
+        " in the node's data directory, which changes when the node restarts. ",
+      ],
       service.caller.TokenKinds.includes("Named") && "Your token from the service's access token file. ",
       service.caller.TokenKinds.includes("ServiceAccount") && [
         "For a service account: ",

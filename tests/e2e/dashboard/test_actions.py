@@ -222,7 +222,7 @@ def test_cancel_and_delete_ask_first(page, served):
     assert served.get("/job/stopped") == []
 
 
-def test_selection_is_cancelled_retried_and_deleted(page, served):
+def test_selection_is_cancelled_deleted_and_retried(page, served):
     first, second, third = (served.trigger("selected") for _ in range(3))
     visit(page, f"{served.url}/#runs?job=selected")
 
@@ -235,10 +235,10 @@ def test_selection_is_cancelled_retried_and_deleted(page, served):
 
     act("Cancel", [first, second], "Cancel 2 runs")
     expect(page.locator("td .status")).to_have_text(["Queued", "Cancelled", "Cancelled"])
-    act("Retry", [first, third], "Retry 1 run")
-    assert runs_of(served, "selected")[0]["RetryOf"] == first
-    expect(page.locator("td .status")).to_have_text(["Queued", "Queued", "Cancelled", "Cancelled"])
     act("Delete", [third], "Delete 1 run")
+    expect(page.locator("td .status")).to_have_text(["Deleted", "Cancelled", "Cancelled"])
+    act("Retry", [first, third], "Retry 1 run")
+    assert runs_of(served, "selected")[0]["RetryOf"] == third
     expect(page.locator("td .status")).to_have_text(["Queued", "Deleted", "Cancelled", "Cancelled"])
     page.get_by_label(f"Select {first}").check()
     press(card(page, "Selection"), "Cancel")

@@ -213,7 +213,7 @@ def test_bulk_retry_says_what_it_leaves_out(page, served):
     assert len(served.get("/job/bulk?status=Queued")) == 51 + 52
     page.get_by_role("row").nth(1).get_by_role("checkbox").check()
     press(card(page, "Selection"), "Retry")
-    expect(dialog).to_contain_text("Included: 1 run already has a retry.")
+    expect(page.locator(".toast").last).to_contain_text("nothing to retry. Left out: 1 run already has a retry")
     visit(page, f"{served.url}/#/bulk/{retried}")
     expect(page.locator(".page-header .badge")).to_have_text("Retried")
 

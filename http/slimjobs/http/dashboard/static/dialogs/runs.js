@@ -1,12 +1,12 @@
-// Retrying, cancelling and deleting one run, or many.
+// Cancelling and deleting one run or many, and retrying many.
 
-import { create, getJson, send } from "../lib/api.js";
+import { create, dryRun, getJson, send } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
-import { navigate, rememberUrl, runUrl } from "../lib/urls.js";
+import { rememberUrl } from "../lib/urls.js";
 import { searchWarning } from "../parts/search-warning.js";
 import { perform, toast } from "../parts/toasts.js";
-import { button, runLink, statusOf } from "../parts/widgets.js";
+import { button } from "../parts/widgets.js";
 import { openDialog } from "./dialog.js";
 
 const ACTIONS = {
@@ -31,15 +31,6 @@ const ACTIONS = {
 };
 
 const SPARED = "Unfinished runs that were triggered before the period are left alone.";
-
-/** Retries a run. With `isOpened`, the page goes to the new one. */
-export const retryRun = (run, isOpened) =>
-  perform(`retry ${run.Id}`, async () => {
-    const isStillHere = rememberUrl();
-    const { Id, remark } = await create(`runs/${run.Id}/retry`);
-    if (isOpened && isStillHere()) navigate(runUrl(run.Job, Id));
-    return [remark, `Retried ${run.Job}: `, runLink(run.Job, Id)];
-  });
 
 /** Ends the delay of a run. */
 export const startRun = (run) =>
@@ -87,36 +78,37 @@ async function withoutLaterRuns(filter) {
 const haveRetry = (runs) => `${count(runs, "run")} already ${runs === 1 ? "has" : "have"} a retry`;
 const wereCancelled = (runs) => `${count(runs, "run")} ${runs === 1 ? "was" : "were"} cancelled`;
 
-/** A sentence for each kind of run that a retry by filters leaves out, from the service's response. */
+/** A sentence for each kind of run that a retry leaves out, from the service's response. */
 const leftOut = ({ SkippedRetried: retried, SkippedCancelled: cancelled }) => [
   retried > 0 && `Left out: ${haveRetry(retried)}, a make-up or a replacement. `,
   cancelled > 0 && `Left out: ${wereCancelled(cancelled)}; search for the reason Cancelled to retry such runs. `,
 ];
 
-/** The same for runs that were selected one by one, which are retried nevertheless. */
-function takenAnyway(runs) {
-  const retried = runs.filter((run) => run.Retried).length;
-  const cancelled = runs.filter((run) => statusOf(run) === "Cancelled").length;
-  return [retried > 0 && `Included: ${haveRetry(retried)}.`, cancelled > 0 && `Included: ${wereCancelled(cancelled)}.`];
-}
+/** The service would retry cancelled runs that are named by id, so the page leaves them out of a selection itself. */
+const cancelledAmong = async (ids) => (await getJson("runs", { id: ids, reason: "Cancelled" })).map((run) => run.Id);
 
 /**
  * Says how many of the runs that match a filter of `GET /runs` an action applies to, and applies it if confirmed.
- * `search` is the text by which the runs were found, also if they were then selected one by one.
+ * `listFilter` is the filter by which the runs were found, also if they were then selected one by one.
  */
-export const confirmMany = (action, filter, onDone, { search, includeRetried }) =>
+export const confirmMany = (action, filter, onDone, { listFilter, includeRetried }) =>
   perform("many", async () => {
     const { verb, done, effect, applies } = ACTIONS[action];
     const path = `runs/${action}`;
     const isStillHere = rememberUrl();
     const scope = filter.from && action !== "retry" ? `${applies} ${SPARED}` : applies;
-    const query = filter.id ? filter : { ...(await withoutLaterRuns(filter)), includeRetried };
-    const preview = await send("POST", path, { query: { ...query, dryRun: true } });
-    const remarks = filter.id && action === "retry" ? takenAnyway(await getJson("runs", filter)) : leftOut(preview);
+    const query = { ...(filter.id ? filter : await withoutLaterRuns(filter)), includeRetried };
+    const skipsCancelled = action === "retry" && filter.id && listFilter.reason !== "Cancelled";
+    const cancelled = skipsCancelled ? await cancelledAmong(filter.id) : [];
+    query.id &&= query.id.split(",").filter((id) => !cancelled.includes(id)).join();
+    // A request with an empty `id` would select by the other filters alone.
+    const preview = query.id === "" ? { Count: 0 } : await dryRun(path, { query: { ...query, dryRun: true } });
+    const leftOutOf = (counts) => leftOut({ ...counts, SkippedCancelled: counts.SkippedCancelled || cancelled.length });
+    const remarks = leftOutOf(preview);
     if (!isStillHere()) return;
     const include = (_, element) => {
       element.closest("dialog, .toast").remove();
-      confirmMany(action, filter, onDone, { search, includeRetried: true });
+      confirmMany(action, filter, onDone, { listFilter, includeRetried: true });
     };
     const offer = preview.SkippedRetried > 0 && button("Include retried runs", include, { kind: "small" });
     if (!preview.Count) {
@@ -126,13 +118,13 @@ export const confirmMany = (action, filter, onDone, { search, includeRetried }) 
     const submit = async () => {
       const result = await (action === "retry" ? create(path, { query }) : send("POST", path, { query }));
       onDone();
-      return [result.remark, `${done} ${count(result.Count, "run")}. `, leftOut(result)];
+      return [result.remark, `${done} ${count(result.Count, "run")}. `, leftOutOf(result)];
     };
     const question = `${verb} ${count(preview.Count, "run")}`;
     const isPartial = !filter.id || preview.Count < filter.id.split(",").length;
     const form = openDialog(
       { title: `${question}?`, action: question, submit, isDestructive: action !== "retry" },
-      searchWarning(search),
+      searchWarning(listFilter.q),
       h("p", null, effect),
       remarks.filter(Boolean).map((remark) => h("p", null, remark)),
       offer && h("p", null, offer),

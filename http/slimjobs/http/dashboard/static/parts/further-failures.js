@@ -4,7 +4,7 @@
 // The node decides which failures are unresolved. `slimjobs status` chooses among them as this file does.
 
 import { openRunDismissal } from "../dialogs/dismissals.js";
-import { retryRun } from "../dialogs/runs.js";
+import { retryRun } from "../dialogs/retry.js";
 import { getNewPage } from "../lib/api.js";
 import { causeText } from "../lib/causes.js";
 import { h } from "../lib/dom.js";

@@ -3,7 +3,7 @@
 // "if it hangs: slimjobs cancel report/ID && slimjobs retry report/ID" becomes "if it hangs: cancel and retry it", with a
 // link to that run. A command that the dashboard has no action for is shown as it is. A remedy may have several steps.
 
-import { retryRun } from "../dialogs/runs.js";
+import { retryRun } from "../dialogs/retry.js";
 import { runSchedule } from "../dialogs/schedules.js";
 import { h } from "../lib/dom.js";
 import { may } from "../lib/service.js";

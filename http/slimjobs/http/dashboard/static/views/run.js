@@ -2,7 +2,8 @@
 
 import { phasesChart } from "../charts/phases.js";
 import { openRunDismissal } from "../dialogs/dismissals.js";
-import { cancelRun, deleteRun, retryRun, startRun } from "../dialogs/runs.js";
+import { retryRun } from "../dialogs/retry.js";
+import { cancelRun, deleteRun, startRun } from "../dialogs/runs.js";
 import { openTriggerLike } from "../dialogs/trigger.js";
 import { ApiError, getJson } from "../lib/api.js";
 import { timeoutText } from "../lib/causes.js";

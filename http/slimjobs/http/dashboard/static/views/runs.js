@@ -126,7 +126,7 @@ export function runsView(query) {
       );
     // With `param`, a selected group does not take along items that have another value.
     const chosen = () => (isAllSelected ? filter : { id: [...selected].join(), param: filter.param });
-    const act = (action) => () => confirmMany(action, chosen(), clear, { search: filter.q });
+    const act = (action) => () => confirmMany(action, chosen(), clear, { listFilter: filter });
     const selectAll = () => {
       isAllSelected = true;
       redraw();

@@ -60,6 +60,12 @@ async def detail(site, response):
     return (await site.admin.get(f"/runs/{response.json['Id']}")).json
 
 
+async def test_delivery_that_asks_for_a_dry_run_starts_no_run(site):
+    assert (await site.admin.post("/hooks/smoke?dryRun=true", push())).status == 400
+    assert await runs(site) == []
+    assert (await site.admin.post("/hooks/smoke?dryRun=false", push())).status == 202
+
+
 @each_scheme
 async def test_signature_starts_one_untrusted_run_of_a_private_job(site, job):
     body = push(commits=[{"size": 7}], Args=["ignored"])

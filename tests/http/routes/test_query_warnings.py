@@ -32,9 +32,7 @@ async def test_trigger_names_ignored_parameters(client):
         "42": ["the query parameter '42' was ignored"],
         "Wait=5": ["the query parameter 'Wait' was ignored; did you mean 'wait'?"],
         "wait=5s": ["the query parameter 'wait' was ignored; it must be a positive number of seconds"],
-        "dry_run": [
-            "the query parameter 'dry_run' was ignored; this was a real trigger, a dry run is POST /dry-run/NAME"
-        ],
+        "dryRun=false": ["the query parameter 'dryRun' was ignored"],
     }
     for query, warnings in expected.items():
         response = await client.post(f"/job/report?{query}")
@@ -42,6 +40,26 @@ async def test_trigger_names_ignored_parameters(client):
     many = (await client.post("/job/report?" + "&".join(f"{'p' * 250}{n}" for n in range(25)))).json["Warnings"]
     assert (len(many), many[-1]) == (11, "15 further query parameters were ignored")
     assert max(map(len, many)) < 250
+
+
+@pytest.mark.parametrize(
+    ("path", "body"),
+    [
+        ("/job/report", b""),
+        ("/job/report/eu", b""),
+        ("/jobs", b'[{"Name": "report"}]'),
+        ("/job-schedules/report", b'{"Schedule": "* * * * *"}'),
+    ],
+)
+async def test_dry_run_parameter_is_refused_unless_it_is_false(client, path, body):
+    for query in ("dryRun=true", "dryRun", "dry_run=1", "DRY-RUN=All", "wait=5&dryrun=false&dryrun=yes"):
+        response = await client.post(f"{path}?{query}", body)
+        assert response.status == 400, query
+        assert "POST /dry-run/NAME" in response.json["detail"]
+    assert (await client.get("/runs")).json == []
+    assert (await client.get("/job-schedules/report")).json == []
+    for query in ("dryRun=false", "dry_run=0"):
+        assert (await client.post(f"{path}?{query}", body)).status in (201, 202)
 
 
 async def test_other_routes_name_ignored_parameters(client):

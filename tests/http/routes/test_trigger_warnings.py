@@ -32,13 +32,12 @@ async def client(node):
 
 
 @pytest.mark.parametrize("action", ["cancel", "retry", "start", "cancel/"])
-async def test_path_like_an_action_starts_a_run_and_names_the_right_route(client, action):
-    response = await client.post(f"/job/export/{RUN}/{action}")
-    [warning] = response.json["Warnings"]
-    assert (response.status, warning.endswith(f"POST /runs/{RUN}/{action.rstrip('/')}")) == (202, True)
-    assert (await client.get(f"/job/export/{response.json['Id']}")).json["Path"] == f"{RUN}/{action}"
-    assert (await client.post(f"/job/export/{RUN}/{action}?wait=0.01")).json["Warnings"] == [warning]
-    assert (await client.post(f"/dry-run/export/{RUN}/{action}")).json["Warnings"] == [warning]
+async def test_path_like_an_action_is_refused_and_names_the_right_route(client, action):
+    for root in ("job", "dry-run"):
+        response = await client.post(f"/{root}/export/{RUN}/{action}")
+        assert response.status == 400
+        assert f"POST /runs/{RUN}/{action.rstrip('/')}" in response.json["detail"]
+    assert (await client.get("/runs")).json == []
 
 
 async def test_other_paths_get_no_warning(client):

@@ -135,6 +135,8 @@ class RouteArguments:
                 problems.append(_invalid(parameter, texts))
         if request.query and not ignores_query:
             problems += _wrong_names([each for each in parameters if each.location == "query"], request.query)
+        elif request.query and request.method == "POST":
+            problems += _unsupported_dry_run(request.query)
         if problems:
             raise bad_request(*problems)
 
@@ -168,6 +170,18 @@ def _wrong_names(declared: Sequence[Parameter[object]], query: Mapping[str, Sequ
         if len(query.get(each.name, ())) > 1 and not isinstance(each.parse, Repeated):
             problems.append(f"the parameter '{each.name}' is given twice")
     return problems
+
+
+def _unsupported_dry_run(query: Mapping[str, Sequence[str]]) -> list[str]:
+    """The error for `dryRun` in any spelling, unless it is false. If a route ignored it, the job would really run."""
+    for name, texts in query.items():
+        is_dry_run = name.lower().replace("-", "").replace("_", "") == "dryrun"
+        if is_dry_run and any(_parse_switch(text) is not False for text in texts):
+            return [
+                f"this route has no parameter '{printable(name)}', so nothing was done; to check a trigger without "
+                "running it, POST /dry-run/NAME without that parameter"
+            ]
+    return []
 
 
 def bad_request(*details: str) -> BadRequest:

@@ -259,21 +259,30 @@ def test_estimated_start_is_shown(served, command):
 
 
 @pytest.mark.parametrize(
-    ("words", "arguments", "warnings"),
+    ("words", "arguments"),
     [
-        ("echo --priority 5 --at=noon --in x --dry-run", "--priority 5 --at=noon --in x --dry-run", 4),
-        ("--priority 5 echo a --priority high", "a --priority high", 1),
-        ("--key --at echo --dry-runs", "--dry-runs", 0),
-        ("echo --key --in a", "a", 0),
-        ("echo -- --dry-run", "--dry-run", 0),
-        ("-- echo --dry-run", "--dry-run", 0),
+        ("--priority 5 echo a -- --priority high", "a --priority high"),
+        ("--key --at echo --dry-runs", "--dry-runs"),
+        ("echo --key --in a", "a"),
+        ("echo -- --dry-run", "--dry-run"),
+        ("-- echo --dry-run", "--dry-run"),
     ],
 )
-def test_options_after_name_go_to_the_job(served, command, words, arguments, warnings):
-    printed = command("run", *words.split())
-    run = served.client.get(printed.out.strip())
-    assert (list(run.args), run.priority) == (arguments.split(), 5 if words.startswith("--priority") else 0)
-    assert printed.err.count("stands after NAME") == warnings
+def test_other_words_after_name_go_to_the_job(served, command, words, arguments):
+    run = served.client.get(command("run", *words.split()).out.strip())
+    assert list(run.args) == arguments.split()
+    assert run.priority == (5 if words.startswith("--priority") else 0)
+
+
+@pytest.mark.parametrize(
+    "option", ["--dry-run", "--param A=1", "--items -", "--priority 5", "--concurrency-key k", "--at=noon", "--in 1h"]
+)
+def test_leading_option_after_name_is_refused(served, command, option):
+    before = {run.id for run in served.client.runs()}
+    refusal = command("run", "echo", "a", *option.split(), code=2).err
+    assert f"{re.split('[ =]', option)[0]} stands after NAME" in refusal
+    assert "after `--`" in refusal
+    assert {run.id for run in served.client.runs(job="echo")} <= before
 
 
 def test_dry_run_triggers_nothing(served, command):

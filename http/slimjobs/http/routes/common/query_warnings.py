@@ -20,8 +20,6 @@ def query_warnings(
     for name in unknown[:MAX_UNKNOWN]:
         if (key := body_keys.get(name.lower().partition("[")[0])) is not None:
             hint = f"; '{key}' belongs in the JSON body"
-        elif name.lower().replace("-", "").replace("_", "") == "dryrun" and "wait" in known:
-            hint = "; this was a real trigger, a dry run is POST /dry-run/NAME"
         else:
             hint = did_you_mean(name, known)
         warnings.append(f"the query parameter '{printable(name)}' was ignored{hint}")

@@ -39,7 +39,7 @@ from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.common.creation import REPLAYABLE, CreatedJson, created, not_created
 from slimjobs.http.routes.common.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.common.query_warnings import query_warnings
-from slimjobs.http.routes.common.run_warnings import early_warning, item_warnings, path_warnings, run_warnings
+from slimjobs.http.routes.common.run_warnings import early_warning, item_warnings, run_warnings
 from slimjobs.http.routes.parameters import JOB, KEY, Id, Parameter, RouteArguments, in_path
 from slimjobs.http.routes.triggers.trigger_bodies import (
     BATCH_ITEM,
@@ -62,6 +62,7 @@ _LONG_GROUP_BYTES: Final = PARSE_SLICE_BYTES // 8  # an item may be as short as 
 _T = TypeVar("_T")
 
 _UNSAFE_IN_PATH: Final = re.compile("[\0\ufffd]")  # invalid UTF-8 was decoded as U+FFFD
+_ACTION_ON_RUN: Final = re.compile("(?P<id>[a-z2-7]{16})/(?P<action>cancel|retry|start)/?")
 
 # The path after the name belongs to the caller. Like Quart, ignore extra slashes at the start.
 _TRIGGER_PATH: Final = re.compile(r"/+(?P<root>job|dry-run)/(?P<name>[^/]+|\Z)(?:/(?P<id>[^/].*)?)?", re.S)
@@ -142,7 +143,8 @@ def match(path: str) -> tuple[declaration.Route, dict[str, str]] | None:
     refusals=declaration.ENQUEUE,
     parameters=(JOB, REST_OF_PATH, KEY, TRIGGER_WAIT),
     body=TRIGGER_BODY,
-    description="The same, with the path after the job's name passed to the run as `SLIMFAAS_JOB_PATH`.",
+    description="The same, with the path after the job's name passed to the run as `SLIMFAAS_JOB_PATH`. A run's id "
+    "followed by `/cancel`, `/retry` or `/start` is refused, since those actions are under `/runs`.",
 )
 @group.add(
     "POST /job/{name}",
@@ -204,7 +206,9 @@ def _query_warnings(arguments: RouteArguments) -> tuple[str, ...]:
     description="It is refused exactly as the trigger would be now. Nothing is written, and the key stays unused.",
 )
 async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    sent = await _send_single(api, context, arguments, lambda each: api.view(CheckTrigger(each), stale=False))
+    sent = await _send_single(
+        api, context, arguments, lambda each: api.view(CheckTrigger(context.as_decided(each)), stale=False)
+    )
     if isinstance(sent, HttpResponse):
         return sent
     job, (reply, _, warnings) = arguments[JOB], sent
@@ -244,9 +248,7 @@ async def _send_single(
         [requested], reply = command.runs, await send(command)
         if not isinstance(reply.value, (RunsAccepted, DryRun)):
             return reply, requested.run, ()
-        warnings = path_warnings(requested.path) if requested.path else ()
-        for _, due_at in reply.value.due_early:
-            warnings += (early_warning(due_at),)
+        warnings = tuple(early_warning(due_at) for _, due_at in reply.value.due_early)
         warnings += run_warnings(api, context, [(job, requested.overrides)])
         if requested.items:
             warnings += item_warnings(job, requested.items)
@@ -422,6 +424,10 @@ def _accepted_batch(batch: Batch, accepted: RunsAccepted, index: int, warnings: 
 
 def _path_problems(path: str) -> list[FieldError]:
     """Problems of the path after the job's name, which becomes an environment variable of the container."""
+    if (found := _ACTION_ON_RUN.fullmatch(path)) is not None:  # nothing reveals whether that run exists
+        run, action = found.groups()
+        advice = f"to {action} the run {run}, POST /runs/{run}/{action}"
+        return [FieldError("", f"this path would trigger a new run, so nothing was done; {advice}")]
     if not _UNSAFE_IN_PATH.search(path) and len(path) <= MAX_PATH_CHARACTERS:
         return []
     return [

@@ -6,7 +6,6 @@ import json
 import time
 from collections.abc import Sequence
 from functools import cache
-from itertools import islice
 from typing import Final
 
 import click
@@ -26,38 +25,33 @@ from slimjobs.deploy.streams import print_stderr, printable
 from slimjobs.eventlog.utc import utc_offset_millis
 
 LEADING_OPTIONS: Final = ("--param", "--items", "--priority", "--concurrency-key", "--at", "--in", "--dry-run")
-"""Options that count only before NAME. After it they are arguments of the job, as they were in release 0.1.0."""
+"""Options that count only before NAME. After it they may be meant for slimjobs or for the job, and are refused."""
 
 PREVIEWED_ITEMS: Final = 5
 
-_MASK: Final = "\0"  # no argument of a process can contain it
-
 
 class _RunCommand(click.Command):
-    """Hides the `LEADING_OPTIONS` that stand after NAME from click's parser, so that they end up in ARGS."""
+    """Refuses the `LEADING_OPTIONS` between NAME and `--`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         options = {name: each for each in self.get_params(ctx) if isinstance(each, click.Option) for name in each.opts}
-        masked, words, is_after_name = [], iter(args), False
+        words = iter(args)
+        is_after_name = False
         for word in words:
             name, has_value, _ = word.partition("=")
             if word == "--":
-                masked += [word, *words]
-            elif is_after_name and name in LEADING_OPTIONS:
-                masked.append(_MASK + word)
-                if not ctx.resilient_parsing:
-                    print_stderr(
-                        f"slimjobs: {name} stands after NAME, so it goes to the job. Put it before NAME if it is meant "
-                        "for slimjobs, or after `--` to avoid this warning"
-                    )
-            elif name not in options:
-                masked.append(word)
+                break
+            if is_after_name and name in LEADING_OPTIONS and not ctx.resilient_parsing:
+                raise click.UsageError(
+                    f"{name} stands after NAME, so nothing was triggered. Put it before NAME if it is meant for "
+                    "slimjobs, or after `--` if it is an argument of the job.",
+                    ctx,
+                )
+            if name not in options:
                 is_after_name = True
-            else:
-                masked += [word, *islice(words, 0 if has_value or options[name].is_flag else 1)]
-        rest = super().parse_args(ctx, masked)
-        ctx.params["arguments"] = tuple(word.removeprefix(_MASK) for word in ctx.params["arguments"] or ())
-        return rest
+            elif not (has_value or options[name].is_flag):
+                next(words, None)  # its value
+        return super().parse_args(ctx, args)
 
 
 @click.command("run", cls=_RunCommand, context_settings={"ignore_unknown_options": True})
@@ -110,8 +104,8 @@ def run_job(
 ) -> None:
     """Trigger the job NAME. ARGS, if given, replace its default arguments.
 
-    Put options before NAME: after it, --param, --items, --priority, --concurrency-key, --at, --in and --dry-run go to
-    the job.
+    Put options before NAME: after it, --param, --items, --priority, --concurrency-key, --at, --in and --dry-run are
+    refused.
 
     Unknown options are passed on as ARGS, and so is everything after `--`.
 

@@ -208,7 +208,7 @@ def test_action_refuses_a_run_of_another_job(client):
     client.delete(run)
     with pytest.raises(NotFound):
         client.retry(f"echo/{run.id}")
-    client.delete(client.retry(f"SLEEP/{run.id}"))
+    client.delete(client.retry(f"SLEEP/{run.id}", skip_retried=False))  # it may still be stopping
 
 
 def test_results_tolerate_unknown_and_missing_fields():
@@ -297,13 +297,12 @@ def test_later_refusal_keeps_the_outcome_unknown(connect, served, client, later)
 @pytest.mark.parametrize(
     ("response", "is_unknown"),
     [
-        (foreign(500), True),
-        (foreign(524), True),
+        (foreign(501), True),
         (foreign(200), True),
         (problem(500, "x"), True),
         (foreign(401), False),
     ],
-    ids=["500", "524", "200", "node-500", "401"],
+    ids=["501", "200", "node-500", "401"],
 )
 def test_unclear_response_leaves_the_outcome_unknown(connect, served, response, is_unknown):
     with relay(served, refuse_with(response)) as proxy, pytest.raises(ClientError) as caught:

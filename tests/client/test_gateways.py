@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from slimjobs.client import AsyncClient, LimitReached, ResponseLost, UnexpectedServer, WaitTimeout
+from slimjobs.http.server.response_encoder import closing_response
 from tests.client.support.scripted import ENDED, RUN, from_node, response, stream_head
 
 PROBLEM = {"Content_Type": "application/problem+json"}
@@ -130,6 +131,39 @@ async def test_write_without_a_key_is_not_repeated(serve, clock, refusal, kind):
         await AsyncClient(server.url, generate_keys=False).trigger("work")
     copy = pickle.loads(pickle.dumps(caught.value))
     assert (server.times, copy.is_temporary, copy.retry_after) == ([0], True, 7)
+
+
+GATEWAY_FAILURES = pytest.mark.parametrize(
+    "failure",
+    [
+        pytest.param(response(status, b'{"type": "about:blank"}', **headers), id=f"{status}-{form}")
+        for status in (500, 502, 503, 504, 507, 520, 524, 530)
+        for form, headers in (("plain", {}), ("problem", PROBLEM))
+    ],
+)
+
+
+@GATEWAY_FAILURES
+async def test_outcome_is_unknown_after_any_failure_of_a_gateway(serve, clock, failure):
+    server = await serve(failure)
+    with pytest.raises(UnexpectedServer, match=r"the proxy at .* may or may not have been carried out") as caught:
+        await AsyncClient(server.url, generate_keys=False).trigger("work")
+    assert caught.value.outcome_unknown
+    assert len(server.times) == 1
+
+
+@GATEWAY_FAILURES
+@pytest.mark.parametrize(("method", "argument"), [("trigger", "work"), ("wait", RUN)])
+async def test_wait_and_write_with_a_key_go_on_after_any_failure_of_a_gateway(serve, clock, failure, method, argument):
+    server = await serve(failure)
+    await getattr(AsyncClient(server.url), method)(argument)
+    assert len(server.times) == 2
+
+
+async def test_write_without_a_key_is_repeated_if_a_node_has_refused_its_connection(serve, clock):
+    server = await serve(closing_response(503, "Too many connections."))
+    await AsyncClient(server.url, generate_keys=False).trigger("work")
+    assert len(server.times) == 2
 
 
 async def test_rate_limit_keeps_an_earlier_outcome_unknown(serve, clock):

@@ -12,14 +12,17 @@ from typing import Any, Final, NamedTuple
 from .retry_after import retry_after_seconds
 
 UNAVAILABLE: Final = frozenset({502, 503, 504})
-"""Statuses of a temporary outage, from the service or from a proxy in front of it."""
+"""Statuses of a temporary outage, if they come from a node."""
+
+_UNSUPPORTED: Final = (501, 505)
+"""A server that lacks the method or the version of HTTP is no gateway in front of slimjobs."""
 
 PROXY_CAUSES: Final = {
     413: "says that the request is too large",
     429: "limits the rate of requests",
-    **dict.fromkeys(UNAVAILABLE, "says that the service is unavailable"),
+    **{status: "says that the service is unavailable" for status in range(500, 600) if status not in _UNSUPPORTED},
 }
-"""What a status means if it comes from a proxy."""
+"""What a status means if it comes from a proxy. Some have statuses of their own, such as Cloudflare's 520 to 530."""
 
 PROBLEM_URN: Final = "urn:slimjobs:problem:"
 _MAY_BE_DONE: Final = "; the request may or may not have been carried out"
@@ -79,12 +82,12 @@ class ResponseLost(ClientError):
 
 
 class UnexpectedServer(ClientError):
-    """The response is not from slimjobs. With 413, 429 or 502 to 504 it is probably from a proxy in front of it."""
+    """The response is not from slimjobs. With 413, 429 or 5xx it is probably from a proxy in front of it."""
 
     def __init__(self, url: str, status: int, is_write: bool = False, headers: Message | None = None) -> None:
         super().__init__(url, status, is_write)
         self.url, self.status = url, status
-        self.is_temporary = status in UNAVAILABLE or status == 429
+        self.is_temporary = status in PROXY_CAUSES and status != 413
         self.outcome_unknown = is_write and not 300 <= status < 500
         headers = headers or Message()
         self.retry_after = retry_after_seconds(headers)

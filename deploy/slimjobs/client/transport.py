@@ -134,9 +134,11 @@ def problem_error(url: str, request: OutgoingRequest, status: int, headers: Mess
         unknown = _unknown_part(request, refused)
     except (ValueError, TypeError, AttributeError):
         return errors.UnexpectedServer(url, status, request.is_write, headers)
+    is_from_node = INDEX_HEADER in headers or refused.problem.get("type", "").startswith(errors.PROBLEM_URN)
+    if status >= 500 and not is_from_node:  # the gateway may have passed the request on, and lost only the response
+        return errors.UnexpectedServer(url, status, request.is_write, headers)
     if unknown:
         return errors.ServerTooOld(url, f"know {unknown}")
-    is_from_node = INDEX_HEADER in headers or refused.problem.get("type", "").startswith(errors.PROBLEM_URN)
     if status == http.HTTPStatus.TOO_MANY_REQUESTS and not is_from_node:
         refused.is_temporary = True
     return refused

@@ -4,7 +4,7 @@
 It is sent again only if that cannot apply it twice:
 
     no connection, or 503 from a node    nothing was done: always
-    no response, 504, a proxy's 502-504  the outcome is unknown: only reads, idempotent writes, and writes with a key
+    no response, 504, a gateway's 5xx    the outcome is unknown: only reads, idempotent writes, and writes with a key
     a gateway's 429                      the same, since a gateway may limit responses as well as requests
 """
 

@@ -92,13 +92,17 @@ def continue_response() -> bytes:
 
 
 def closing_response(status: int, detail: str, retry_seconds: int = 1) -> bytes:
-    """A complete response with a problem document, after which the connection ends."""
+    """A complete response with a problem document, after which the connection ends.
+
+    It reflects no entry of the log. But without the header of the index, clients would take it for a gateway's.
+    """
     body = problem_body(status, detail)
     return b"HTTP/1.1 %d \r\ncontent-type: %s\r\ncontent-length: %d\r\n%sconnection: close\r\ndate: %s\r\n\r\n%s" % (
         status,
         PROBLEM_JSON,
         len(body),
-        b"cache-control: no-store\r\n" + (b"retry-after: %d\r\n" % retry_seconds if status == 503 else b""),
+        b"x-slimfaas-index: 0\r\ncache-control: no-store\r\n"
+        + (b"retry-after: %d\r\n" % retry_seconds if status == 503 else b""),
         _date(),
         body,
     )

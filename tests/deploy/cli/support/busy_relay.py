@@ -19,7 +19,8 @@ def busy_relay(url):
     class Relay(BaseHTTPRequestHandler):
         def do_GET(self):
             if next(is_busy):
-                self.respond(503, [("Content-Type", "application/problem+json")], json.dumps(BUSY).encode())
+                headers = [("Content-Type", "application/problem+json"), ("X-SlimFaas-Index", "1")]
+                self.respond(503, headers, json.dumps(BUSY).encode())
             else:
                 self.do_POST()
 

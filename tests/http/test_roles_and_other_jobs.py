@@ -90,7 +90,7 @@ async def test_follow_up_is_retried_with_its_inherited_parameters(clients, orche
     orchestrator.end(parse_run_id(follow_up["Id"]), 1)
     await in_status(clients.admin, follow_up["Id"], "Failed")
     for client in (clients.admin, clients.operate):
-        response = await client.post(f"/runs/{follow_up['Id']}/retry")
+        response = await client.post(f"/runs/{follow_up['Id']}/retry?skipRetried=false")
         assert response.status == 202, response.body
         assert (await in_status(client, response.json["Id"], "Running"))["Id"] in orchestrator.untrusted
     assert (await clients.operate.post("/job/deploy-next", ACME)).status == 403

@@ -14,7 +14,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "rest-bulk-retry-takes-retried-runs",
         "http/routes/runs/run_actions.py",
-        "retried=not include_retried and not requested.ids,",
+        "retried=not include_retried,",
         "retried=False,",
         CALLERS,
     ),

@@ -119,8 +119,8 @@ def test_frozen_first_url_gets_only_probes(service, monkeypatch, line):
 
 def test_healthy_url_is_probed_once_and_a_single_one_never(service):
     with recording_proxy(service) as first, recording_proxy(service) as only:
-        command(f"{first.url},{service.url}", f"retry {service.failed}")
-        command(only.url, f"retry {service.failed}")
+        command(f"{first.url},{service.url}", f"retry --include-retried {service.failed}")
+        command(only.url, f"retry --include-retried {service.failed}")
     assert [each.target for each in first.requests] == ["/health", *(each.target for each in only.requests)]
 
 

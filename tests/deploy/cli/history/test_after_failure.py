@@ -67,13 +67,13 @@ def story(tmp_path_factory):
 
         first = ended(client.trigger, "pay", 1)
         archive()
-        second, sibling = ended(client.retry, first, 1), ended(client.retry, first, 1)
+        second, sibling = ended(client.retry, first, 1), ended(client.retry, first, 1, skip_retried=False)
         archive()
-        success = ended(client.retry, second, 0)
+        success = ended(client.retry, second, 0, skip_retried=False)
         client.delete(success)
         expected |= dict.fromkeys((first, second, sibling), (success, None))
         for repeated in (success, first):  # the earlier success did not follow these failures
-            expected[ended(client.retry, repeated, 1)] = None, None
+            expected[ended(client.retry, repeated, 1, skip_retried=False)] = None, None
         ended(client.retry, success, 0)
         ended(client.trigger, "pay", 0)
 

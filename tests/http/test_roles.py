@@ -130,7 +130,7 @@ async def test_input_of_a_role_stays_untrusted_when_an_administrator_repeats_it(
     with_input = [await started(clients.trigger, "deploy-web", ARGS), await started(clients.trigger, "deploy-web/path")]
     await fail(clients, orchestrator, with_input[0])
     schedule = (await clients.operate.post("/job-schedules/deploy-web", YEARLY | ARGS)).json["Id"]
-    repetitions = f"/runs/{with_input[0]}/retry", f"/job-schedules/deploy-web/{schedule}/run"
+    repetitions = f"/runs/{with_input[0]}/retry?skipRetried=false", f"/job-schedules/deploy-web/{schedule}/run"
     for target in repetitions:
         with_input.append((await clients.admin.post(target)).json["Id"])
         await in_status(clients.admin, with_input[-1], "Running")
@@ -205,7 +205,7 @@ async def test_reader_gets_everything_about_its_private_jobs(clients, orchestrat
         "/status-jobs",
     ):
         assert b"deploy-web" in (await clients.read.get(target)).body, target
-    assert (await clients.proxy.get("/attention")).json == []
+    assert [each["Kind"] for each in (await clients.proxy.get("/attention")).json] == ["FailuresUnknown"]
     assert b"maintenance" in (await clients.read.get("/jobs/status")).body
     assert b"slimfaas_jobs_ready" not in (await clients.read.get("/metrics")).body
     assert b"slimfaas_jobs_ready" in (await clients.operate_all.get("/metrics")).body

@@ -53,9 +53,9 @@ def test_status_says_when_it_sees_only_public_jobs(command, monkeypatch, tmp_pat
     monkeypatch.delenv("SLIMJOBS_TOKEN")
     assert command("status").err == ""
     with node(tmp_path / "data", DEFINITIONS, SlimFaas__TrustedNetworks="none") as closed:
-        printed = command(f"status --url {closed.url}")
-    assert printed.out.startswith("nothing needs attention\n")
-    assert "public jobs only" in printed.err
+        printed = command(f"status --url {closed.url}", code=1)
+    assert "nothing needs attention" not in printed.out
+    assert "only public jobs" in printed.err
 
 
 def test_token_with_its_name_is_recognised_and_not_printed(command, monkeypatch):

@@ -1,9 +1,11 @@
 """A caller without a role must not take an empty result for good news."""
 
+import json
 import secrets
 
 import pytest
 
+from slimjobs.client import Client
 from tests.deploy.cli.support.commands import in_process
 from tests.support.nodes import node
 
@@ -37,16 +39,15 @@ def command(served, monkeypatch, capfd, tmp_path):
 @pytest.mark.parametrize(
     ("line", "code"),
     [
-        ("history", 0),
-        ("history --failed", 0),
-        ("history --json", 0),
-        ("history --csv", 0),
-        ("changes --kind Queue", 0),
+        ("history open", 0),
+        ("history open --failed", 0),
+        ("history open --json", 0),
+        ("history open --csv", 0),
+        ("changes open --kind Queue", 0),
         ("list open", 0),
         ("list open --json", 0),
-        ("schedule list", 0),
         ("schedule list open --json", 0),
-        ("events --type RunFailed", 0),
+        ("events --job open --type RunFailed", 0),
         ("show open", 1),
         ("logs open", 1),
         ("result open", 1),
@@ -63,6 +64,59 @@ def test_empty_result_says_that_only_public_jobs_were_searched(command, monkeypa
     assert (with_role.out, NOTE in with_role.err) == (external.out, False)
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        "status",
+        "status --json",
+        "history",
+        "history --failed --since 1h",
+        "history --json",
+        "history --csv --quiet",
+        "changes",
+        "list",
+        "list --json",
+        "schedule list",
+        "events --type RunFailed",
+    ],
+)
+def test_command_about_all_jobs_fails_and_says_how_to_sign_in(served, command, monkeypatch, line):
+    external = command(line, 1)
+    assert external.err.count("only public jobs were searched; for the others, set SLIMJOBS_TOKEN") == 1
+    assert served.get("/whoami")["Reason"] in external.err
+    assert "nothing needs attention" not in external.out
+    monkeypatch.setenv("SLIMJOBS_TOKEN", READER)
+    assert "only public jobs" not in command(line).err
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "retry --failed --yes",
+        "retry --failed --dry-run",
+        "cancel --status Queued --yes",
+        "history secret --failed",
+        "list secret",
+        "cluster status",
+        f"wait {UNKNOWN_ID}",
+    ],
+)
+def test_command_that_needs_hidden_runs_fails(command, line):
+    assert command(line, 1).out == ""
+
+
+def test_monitor_without_a_role_gets_a_fault(served, command):
+    [entry] = served.get("/attention")
+    assert (entry["Kind"], entry["Severity"]) == ("FailuresUnknown", "Fault")
+    assert json.loads(command("status --json", 1).out)["Problems"] == [entry["Text"]]
+    assert Client(served.url, token=READER).attention() == []
+
+
+def test_status_gives_no_all_clear_although_an_older_node_lists_no_fault(command, monkeypatch):
+    monkeypatch.setattr(Client, "attention", lambda *_, **__: [])
+    assert command("status", 1).out == ""
+
+
 def test_empty_result_names_the_limit_of_a_role(command, monkeypatch):
     for token, note in ((PARTIAL, "were searched: op*"), (STARTER, "only its own runs")):
         monkeypatch.setenv("SLIMJOBS_TOKEN", token)
@@ -70,11 +124,12 @@ def test_empty_result_names_the_limit_of_a_role(command, monkeypatch):
         assert note in command(f"explain {UNKNOWN_ID}", 1).err
 
 
-def test_result_with_rows_has_the_note_only_for_a_period_or_an_export(command):
-    assert command("changes").err == command("list").err == ""
-    assert NOTE in command("changes --since 1d").err
-    exported = command("changes --csv").err
-    assert (NOTE in exported, "the callers are hidden" in exported) == (True, True)
+def test_result_about_a_public_job_has_the_note_only_for_a_period_or_an_export(command):
+    assert command("changes open").err == ""
+    assert NOTE in command("changes open --since 1d").err
+    exported = command("changes open --csv").err
+    assert NOTE in exported
+    assert "the callers are hidden" in exported
     assert exported.endswith("caller sees: only public jobs\n")
 
 
@@ -83,7 +138,7 @@ def test_pools_are_refused_instead_of_empty(command):
 
 
 def test_status_fails_if_its_token_is_refused(command, monkeypatch):
-    without = command("status")
+    without = command("status", code=1)
     monkeypatch.setenv("SLIMJOBS_TOKEN", secrets.token_hex(32))
     refused = command("status", code=1)
     assert (refused.out, "the token was refused" in refused.err) == (without.out, True)

@@ -83,9 +83,10 @@ def test_commands_see_private_jobs_until_the_token_is_gone(tmp_path, install):
 
         (tmp_path / "tokens").write_text(f"other:{OTHER_TOKEN}\n")
         status = in_new_shell("status")
-        assert (status.returncode, status.stdout) == (1, "")
+        assert status.returncode == 1
+        assert status.stdout.startswith("Failed runs cannot be listed: an external caller sees only public jobs")
         assert ("use sudo" if os.geteuid() else "no valid token named admin") in status.stderr
-        assert in_new_shell("status", "--url", served.url).returncode == 0
+        assert in_new_shell("status", "--url", served.url).returncode == 1
 
 
 @pytest.mark.slow

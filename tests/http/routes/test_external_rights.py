@@ -103,8 +103,9 @@ async def test_lists_and_events_have_no_private_runs(client, external, published
             text = (await caller.get(target)).body.decode()
             assert own in text
             assert any(each in text for each in (*runs, SECRET)) == (caller is client), text
-    for target in (f"/job/{job}?status=Running", f"/job/{job}?status=Failed", "/jobs/recent", "/stats", "/attention"):
+    for target in (f"/job/{job}?status=Running", f"/job/{job}?status=Failed", "/jobs/recent", "/stats"):
         assert (await external.get(target)).json == []
+    assert [each["Kind"] for each in (await external.get("/attention")).json] == ["FailuresUnknown"]
     assert runs[1] not in json.dumps((await external.get("/status-jobs")).json)
 
 

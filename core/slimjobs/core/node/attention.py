@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from slimjobs.core.attention import AttentionEntry, AttentionKind, AttentionSeverity
 from slimjobs.core.decide.access import missing_right
 from slimjobs.core.decide.errors import Unavailable, UnavailableKind
@@ -25,6 +27,8 @@ async def attention_query(
         return Reply(service.settled, refused.refusal)
     except HistoryError as error:
         failures = (_failures_unknown(str(error), 503, "try again, or ask another node"),)
+    if not viewer.has_role:
+        failures += (_PRIVATE_JOBS_HIDDEN,)
     reply = await service.query(ShowCluster(), stale)
     if not isinstance(cluster := reply.value, ClusterView):
         return reply
@@ -47,3 +51,10 @@ async def last_failures(service: NodeService, viewer: Rights, *, stale: bool) ->
 def _failures_unknown(reason: str, status: int, remedy: str) -> AttentionEntry:
     text = f"Failed runs cannot be listed: {reason} (HTTP {status})"
     return AttentionEntry(AttentionKind.FAILURES_UNKNOWN, AttentionSeverity.FAULT, text, remedy)
+
+
+# A monitor that has lost its token would otherwise report for ever that all is well. Every external caller gets this
+# entry, so it does not reveal whether private jobs exist.
+_PRIVATE_JOBS_HIDDEN: Final = _failures_unknown(
+    "an external caller sees only public jobs.", 403, "send a token with the role read"
+)

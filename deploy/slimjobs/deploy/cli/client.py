@@ -125,9 +125,40 @@ def warn_if_restricted(service: client.Client) -> None:
             print_warning(restriction)
 
 
+def read_caller(service: client.Client) -> Row | None:
+    """The response of `/whoami`; None if it is refused."""
+    with suppress(client.RequestRefused, client.UnexpectedServer):  # a proxy may forbid the route
+        caller: Row = service.request("GET", "/whoami").body
+        return caller
+    return None
+
+
+def hidden_jobs_error(caller: Row | None) -> str:
+    """Why an answer about all jobs is incomplete for this caller, and how to get in. Empty if it has a role for them.
+
+    A command without a job's name exits with 1 then. Otherwise a monitor that has lost its token would report for
+    ever that all is well.
+    """
+    if caller is None or not _sees_only_public_jobs(caller):
+        return ""
+    return ". ".join(filter(None, (restriction_of(caller), caller.get("Reason"))))
+
+
+def fail_if_jobs_are_hidden(caller: Row | None) -> None:
+    """Raise `CommandError` with 1 if there is a `hidden_jobs_error`."""
+    if error := hidden_jobs_error(caller):
+        raise CommandError(ExitCode.FAILED, f"incomplete: {error}")
+
+
+def _sees_only_public_jobs(caller: Row) -> bool:
+    return not caller["Internal"] or caller.get("Role") == "backup"  # with that role, an address reads as external
+
+
 def restriction_of(caller: Row) -> str:
     """The warning for a caller that does not see all runs, or else an empty text. `caller` is from `/whoami`."""
-    if not caller["Internal"]:
+    if caller.get("TokenRefused") and not caller["Internal"]:
+        return "only public jobs were searched, because the token was refused"
+    if _sees_only_public_jobs(caller):
         return f"only public jobs were searched; for the others, {sign_in_advice()}"
     if caller.get("Role") == "trigger":
         return "the role trigger sees only its own runs"

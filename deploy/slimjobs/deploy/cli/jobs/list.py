@@ -7,7 +7,13 @@ import click
 from slimjobs.client.transport import quote_segment
 from slimjobs.core.configuration.nearest import nearest
 from slimjobs.deploy.cli.arguments.options import client_options
-from slimjobs.deploy.cli.client import connect, read_json, warn_if_restricted
+from slimjobs.deploy.cli.client import (
+    connect,
+    fail_if_jobs_are_hidden,
+    read_caller,
+    read_json,
+    warn_if_restricted,
+)
 from slimjobs.deploy.cli.printing.json_stream import print_array
 from slimjobs.deploy.cli.reports.failures import with_causes
 from slimjobs.deploy.cli.reports.lists import print_runs, print_status
@@ -27,8 +33,10 @@ def list_command(name: str | None, status: str | None, url: str, as_json: bool) 
     if name is None:
         client = connect(url)
         with read_json(client, "/jobs/status") as reader:
-            if not print_status(reader, as_json):
-                warn_if_restricted(client)
+            has_jobs = print_status(reader, as_json)
+        fail_if_jobs_are_hidden(read_caller(client))
+        if not has_jobs:
+            warn_if_restricted(client)
     else:
         list_runs(url, name, status, as_json)
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from slimjobs.deploy.cli.arguments.filters import NO_END, HistoryFilter
-from slimjobs.deploy.cli.client import Row, is_admin, restriction_of
+from slimjobs.deploy.cli.client import Row, hidden_jobs_error, is_admin, restriction_of
 from slimjobs.deploy.cli.printing.tables import local_time
 from slimjobs.deploy.cli.reports.lost_runs import judge_lost_periods
 from slimjobs.deploy.cli.reports.restarts import restarts_for
@@ -33,7 +33,7 @@ class ListRequest(NamedTuple):
 class Coverage(NamedTuple):
     notes: list[str]
     errors: list[str]
-    """Why the list certainly lacks a part of the requested period."""
+    """Why the list certainly lacks a part of what was requested."""
     summary: str = ""
     """The last line of an export, without its count."""
 
@@ -56,6 +56,9 @@ def coverage_of(source: HistorySource, request: ListRequest, count: int, *, is_c
     elif ends_at and (where.statuses or where.reason) and (unfinished := _unfinished_runs(source, where, ends_at)):
         runs = "1 run" if unfinished == 1 else f"{unfinished} runs"
         notes.append(f"the outcome of {runs} of this period is unknown: {source.describe_end()}")
+    hidden_jobs = hidden_jobs_error(source.viewer()) if where.job is None else ""
+    if hidden_jobs:
+        errors.append(hidden_jobs)
 
     is_look_at_newest = count and not request.is_export and (first, last) == (0, NO_END)
     if is_look_at_newest:
@@ -177,7 +180,8 @@ def _role_notes(viewer: Row | None, request: ListRequest, count: int) -> Iterato
     where = request.where
     # A request that names a job outside the caller's role is refused.
     sees_named_job = where.job is not None and viewer.get("Role") in ("read", "operate")
-    if (restriction := restriction_of(viewer)) and not (count and sees_named_job):
+    is_error = where.job is None and hidden_jobs_error(viewer)
+    if (restriction := restriction_of(viewer)) and not (is_error or (count and sees_named_job)):
         yield restriction
     if request.listing == "changes" and where.job is None and where.kind in (None, "Pool", "Member", "Cluster"):
         yield "only administrators see the changes of pools, nodes and the cluster"

@@ -44,7 +44,8 @@ group: Final = RouteGroup("runs", right=Right.SEE)
     ),
     refusals=READ,
     parameters=(LIMIT, OUTAGE, STALE),
-    description="With `stale`, a follower leaves out what only other nodes know, such as stuck runs.",
+    description="With `stale`, a follower leaves out what only other nodes know, such as stuck runs. "
+    "An external caller always gets the fault `FailuresUnknown`, since it cannot see private jobs.",
     shared=True,
 )
 async def list_attention(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:

@@ -31,9 +31,9 @@ DEFINITIONS = [
 
 
 @asynccontextmanager
-async def serving(**settings):
+async def serving(definitions=DEFINITIONS, **settings):
     async with (
-        live_node(DEFINITIONS) as live,
+        live_node(definitions) as live,
         running(live.node, ApiSettings(trusted_networks=LOOPBACK, **settings)) as client,
     ):
         yield client
@@ -115,7 +115,7 @@ async def test_listed_schedule_can_be_posted_back():
 
 
 async def test_masked_schedule_is_not_posted_back_with_empty_values():
-    async with serving() as client:
+    async with serving([DEFINITIONS[0], ("open", Definition(image="a:1", visibility=Visibility.PUBLIC))]) as client:
         given = [{"name": "A", "value": "1"}, {"name": "B", "value": ""}]
         await client.post("/job-schedules/open", {"Schedule": "0 0 1 1 *", "Environments": given})
         [masked] = (await client.get("/job-schedules/open", EXTERNAL)).json

@@ -146,9 +146,23 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "external-overrides-are-trusted",
         "core/decide/runs/trigger.py",
-        "is_trusted=is_trusted, is_stored=author",
-        "is_trusted=True, is_stored=author",
+        "is_trusted=is_trusted, is_stored=is_stored",
+        "is_trusted=True, is_stored=is_stored",
         ("http/test_external_overrides.py::test_unsafe_variable_is_refused_if_external",),
+    ),
+    Mutant(
+        "retry-of-a-scheduled-run-redirects-a-secret",
+        "core/decide/runs/trigger.py",
+        "is_scheduled = not is_retry and (",
+        "is_scheduled = (",
+        ("core/machine/test_exposed_secrets.py::test_new_request_needs_an_entry_for_its_variable",),
+    ),
+    Mutant(
+        "expired-run-forgets-its-caller",
+        "projections/runs/tables.py",
+        "version.is_private, run.external)",
+        "version.is_private)",
+        ("http/test_runs_of_the_operator.py::test_expiry_changes_nothing",),
     ),
     Mutant(
         "external-schedule-fires-as-internal",

@@ -8,6 +8,7 @@ from slimjobs.core.decide.errors import UnknownRun, WrongState
 from slimjobs.core.decide.runs.finishing import MAY_HAVE_FINISHED, logged_finish
 from slimjobs.core.decide.runs.stopping import BulkEnding
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.ports import ObservedAttempt, ObservedResult, Phase
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events import runs, schedules
@@ -33,8 +34,8 @@ DEFINITIONS = {"fib": FIB, "next": definition(cap=1), "mend": definition(cap=1)}
 PROMISED_SECONDS = 30
 
 
-def new_world(**definitions):
-    world = World(DEFINITIONS | definitions)
+def new_world(settings=None, **definitions):
+    world = World(DEFINITIONS | definitions, settings)
     world.settle()
     return world
 
@@ -325,9 +326,9 @@ def test_cancelled_group_stops_a_pod_that_stays():
     assert ends(world, item) == ["Succeeded", "next"]
 
 
-def scheduled(fib=FIB):
+def scheduled(fib=FIB, settings=None):
     """A world in which a schedule for every minute has just started a run."""
-    world = new_world(fib=fib)
+    world = new_world(settings, fib=fib)
     plan = schedules.Plan("* * * * *", "UTC", concurrency=schedules.ConcurrencyPolicy.REPLACE)
     world.request(commands.AddSchedule(ID, "fib", plan, internal=True))
     while not logged(world, schedules.ScheduleFired):
@@ -349,7 +350,8 @@ def test_replace_keeps_the_outcome(seconds_before, is_deleted):
 
 
 def test_stop_by_an_external_caller_leaves_no_time_owed():
-    world, run = scheduled(replace(definition(cap=1), visibility=Visibility.PUBLIC))
+    held = MachineSettings(event_level=10)  # from level 11 on, an external caller cannot stop the operator's run
+    world, run = scheduled(replace(definition(cap=1), visibility=Visibility.PUBLIC), held)
     exit_with_0(world)
     pass_seconds(world, PROMISED_SECONDS)
     stop(world, commands.CancelRun(run, internal=False))

@@ -132,11 +132,13 @@ def test_unknown_run_has_no_owner() -> None:
     assert [resolver.job_of(RunId(bytes(10))) for resolver in resolvers] == [None, None]
 
 
-def test_kept_output_is_hidden_like_its_run(builder: LogBuilder) -> None:
-    kept = [OutputKept(succeeded_run(builder, job), job, 1, b"why") for job in ("fib", "secret")]
+def test_external_caller_gets_only_the_kept_output_of_external_runs(builder: LogBuilder) -> None:
+    builder.trigger("fib", internal=False)
+    builder.trigger("fib", "secret")
+    kept = [OutputKept(run, job, 1, b"why") for job, run in builder.runs]
     by_state = StateResolver(builder.state)
     outside = EventFilter(by_state, EventQuery(None, viewer=EXTERNAL))
-    assert [outside.select(event) for event in kept] == [(kept[0], "fib"), None]
+    assert [outside.select(event) for event in kept] == [(kept[0], "fib"), None, None]
     forgotten = OutputKept(RunId(b"forgotten!"), "fib", 1, b"why")
     assert outside.select(forgotten) is None
     assert EventFilter(by_state, EventQuery("fib", viewer=ADMINISTRATOR)).select(forgotten) == (forgotten, "fib")

@@ -68,7 +68,7 @@ JOB_KEYS_BY_TOPIC: Final = {
         "Visibility": "`Public` lets external callers see and trigger the job.",
         "AllowedOverrides": (
             "What external callers may override, such as `[Args, Environments/REPORT_*]`. Set it in every public job: "
-            "by default, they may override everything but unsafe variables, or no variable if the job has a secret."
+            "by default, they may override everything but unsafe variables, and no variable if the job has a secret."
         ),
         "MaxPriority": "The highest priority that external callers may ask for.",
         "MaxDelaySeconds": "The longest delay that external callers may ask for.",

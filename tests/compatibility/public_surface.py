@@ -22,6 +22,9 @@ from tests.support.ports import LOOPBACK, free_port
 PRODUCT_DEFAULTS = dict.fromkeys(DEFAULT_SETTINGS)
 """Unsets the launcher's settings. The product's own defaults are part of what a release promises."""
 
+IGNORING_IMAGES = {"SlimFaas__Orchestrator": "Process"}
+"""The upgrade step for the released data, whose jobs have an `Image` and ran as processes."""
+
 
 def installed_in(venv):
     """The command of a virtual environment. Neither its path nor its working directory leads to the working tree."""
@@ -73,7 +76,7 @@ def open_archive(archive, root, *, build=CURRENT, **settings):
     settings = {"SlimData__RetentionDays": 36_500, "SlimFaas__BackoffSeconds": 0.05, **settings}
     for configuration in filter(Path.exists, (root / "jobs.json", root / "jobs")):
         settings["SlimFaas__JobsConfigurationFile"] = configuration
-    settings = PRODUCT_DEFAULTS | archive.release.token_settings | settings
+    settings = PRODUCT_DEFAULTS | IGNORING_IMAGES | archive.release.token_settings | settings
     with Cluster(root, settings, names=archive.nodes, build=build) as cluster:
         yield cluster.start().ready()
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from typing import Final
 
@@ -25,7 +24,6 @@ MAX_REMEMBERED_JOBS: Final = 16
 """Each remembered job may keep a definition in memory that has been replaced since."""
 
 _NO_OVERRIDES: Final = Overrides()
-_LIKE_AN_ACTION: Final = re.compile(r"(?P<id>[a-z2-7]{16})/(?P<action>cancel|retry|start)/?")
 
 
 def run_warnings(api: ApiContext, context: RequestContext, runs: Iterable[tuple[str, Overrides]]) -> tuple[str, ...]:
@@ -77,14 +75,6 @@ def item_warnings(group: str, items: Iterable[ItemRequest]) -> tuple[str, ...]:
             amounts = *resources.requests.items(), *resources.limits.items()
             found |= dict.fromkeys(each.text for each in size_warnings(f"{group}, an item", amounts))
     return tuple(found)
-
-
-def path_warnings(path: str) -> tuple[str, ...]:
-    """The warning for a trigger whose path reads like an action on a run. Nothing reveals whether that run exists."""
-    if (found := _LIKE_AN_ACTION.fullmatch(path)) is None:
-        return ()
-    run, action = found["id"], found["action"]
-    return (f"this triggers a new run with the path '{path}'; to {action} the run {run}, POST /runs/{run}/{action}",)
 
 
 def early_warning(due_at: int) -> str:

@@ -114,6 +114,17 @@ async def test_stranger_reads_only_what_a_strangers_run_wrote(service, caller):
 
 
 @for_each_caller
+async def test_withheld_result_is_not_mistaken_for_none(service, caller):
+    run = await started(getattr(service, caller), "report")
+    await end(service, run, 0)
+    [listed] = (await service.stranger.get(f"/runs?id={run}&results=true")).json
+    detail = (await service.stranger.get(f"/runs/{run}")).json
+    status = (await service.stranger.get(f"/runs/{run}/status")).json
+    for shown in (listed, detail, status):
+        assert shown.get("ResultWithheld", False) == (caller == "operator")
+
+
+@for_each_caller
 async def test_expiry_changes_nothing(service, caller):
     run = await started(getattr(service, caller), "brief")
     await end(service, run, 1)

@@ -101,6 +101,7 @@ NEVER_SET = {
     },
     "HistoryRunDetailJson": {
         "result_masked": "it is inferred from the result for each request",
+        "result_withheld": "only external callers get it",
         **dict.fromkeys(("logs_url", "estimated_start_timestamp"), _ADDED_BY_ROUTE),
     },
 }

@@ -105,4 +105,6 @@ def _repetition(item: RunRecord, group: RunRecord, read: ReadRun) -> RunRecord |
 
 
 def _lacks_result(run: RunRecord) -> bool:
+    if run.get("ResultWithheld"):
+        return True
     return bool(run["Partial"] and run.get("Result") is None and (run.get("Definition") or {}).get("KeepResult"))

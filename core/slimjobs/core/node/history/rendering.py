@@ -165,6 +165,7 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     result: str | msgspec.UnsetType = msgspec.UNSET
     result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
     result_masked: bool | msgspec.UnsetType = msgspec.UNSET
+    result_withheld: bool | msgspec.UnsetType = msgspec.UNSET
     failure: str | msgspec.UnsetType = msgspec.UNSET
     parent: str | msgspec.UnsetType = msgspec.UNSET
     output: str | msgspec.UnsetType = msgspec.UNSET
@@ -208,7 +209,8 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     """A run with its events and attempts. `Definition` is as in `Run`, null if unknown. `WaitMilliseconds` is its time
     in the queue, -1 while it is still there. `LogEvents` are its events with all their fields, as in `/events`.
     `Retries` are the last 100 runs that repeat it, oldest first. `Result` is what a job with `KeepResult` returned.
-    With `ResultMasked`, `***` in it stands for a secret. `Warnings` name what makes its outcome doubtful.
+    With `ResultMasked`, `***` in it stands for a secret. `ResultWithheld`: it has a result, which this external caller
+    may not read. `Warnings` name what makes its outcome doubtful.
     A failed run has `SucceededRetry`, `MadeUpBy`, `SettledBy` and `Dismissal`, each null if none was found. If one may
     have been missed, `NotChecked` says why. `DismissedWhileOpen` is true if the dismissal was of this run, or the
     failure was still a fault. It is also true if the failure was unresolved, and either under 24 hours old or dismissed
@@ -229,6 +231,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     result: str | msgspec.UnsetType = msgspec.UNSET
     result_truncated: bool | msgspec.UnsetType = msgspec.UNSET
     result_masked: bool | msgspec.UnsetType = msgspec.UNSET
+    result_withheld: bool | msgspec.UnsetType = msgspec.UNSET
     warnings: Sequence[str] | msgspec.UnsetType = msgspec.UNSET
     logs_url: str | msgspec.UnsetType = msgspec.UNSET
     succeeded_retry: SucceededRetryJson | msgspec.UnsetType | None = msgspec.UNSET

@@ -52,6 +52,8 @@ class WorkStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The count of the reason `Ahead` in `why`, or 0."""
     attempt_reason: str | None
     """Why the last attempt ended, such as `OOMKilled`."""
+    result_withheld: bool | msgspec.UnsetType = msgspec.UNSET
+    """Present if the run has a result that this external caller may not read."""
 
 
 class FoundWork(msgspec.Struct, frozen=True):

@@ -42,6 +42,9 @@ def show_result(name: str, url: str, directory: LogLocation | None, as_json: boo
             raise CommandError(ExitCode.FAILED, f"{run.ref} has not ended; `slimjobs wait {run.ref}` waits for it")
         if run.progress is not None:
             _print_items(source, run)
+        elif run.raw.get("ResultWithheld"):
+            rule = "external callers may read only the results of runs that were triggered externally"
+            raise CommandError(ExitCode.FAILED, f"{run.ref}: {rule}; to send a token, set SLIMJOBS_TOKEN")
         elif run.result is None:
             raise CommandError(ExitCode.FAILED, f"{run.ref} has no result: {_why_no_result(run)}")
         elif as_json:

@@ -120,8 +120,9 @@ def run_waits(
 
 
 def visible_result(tables: Tables, scope: Scope, row: StoredRun) -> dict[str, Any]:
-    """See `HistoryQueries.result`."""
-    return result_fields(tables, row) if may_touch(scope.viewer, row.external) else {}
+    """The `result_fields`, or a mark if the caller may not read them. No result would mean that the job wrote none."""
+    fields = result_fields(tables, row)
+    return {"result_withheld": True} if fields and not may_touch(scope.viewer, row.external) else fields
 
 
 def result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:

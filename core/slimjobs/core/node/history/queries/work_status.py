@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
+from msgspec import UNSET
+
 from slimjobs.core.node.history.queries.conditions import Scope, visible
 from slimjobs.core.node.history.queries.details import visible_result
 from slimjobs.core.node.history.rendering import HistoryRunJson
@@ -94,6 +96,7 @@ def work_of(tables: Tables, scope: Scope, run: RunId, latest: StoredRun, summary
         why=None,
         runs_ahead=None,
         attempt_reason=_attempt_reason(latest) if has_outcome else None,
+        result_withheld=result.get("result_withheld", UNSET),
     )
     return FoundWork(status, latest, summary.progress or None)
 

@@ -112,7 +112,7 @@ def runs(sh, service):
         sh.both("wait {run}", "show {run}", "explain {run}", "result {run}", f"list {job}", run=run)
         for flags in ("", "--tail 1", "--attempt 1 --timestamps", "--follow"):
             sh(f"logs {{run}} {flags}", run=run)
-        sh.both("explain --compare {run}", "retry --wait {run}", "cancel {run}", run=run)
+        sh.both("explain --compare {run}", "retry --include-retried --wait {run}", "cancel {run}", run=run)
     sh.section = "failures"
     sh.both("status", "list", "list broken --status Failed", "retry --failed --dry-run", "retry --failed --yes")
     sh("retry --failed")

@@ -263,11 +263,11 @@ async def test_tail_shows_each_caller_what_the_routes_of_single_runs_do(clients,
         client, expected = getattr(clients, name), {}
         for run in (*runs, follow_up):
             detail, output = await client.get(f"/runs/{run}"), await client.get(f"/runs/{run}/logs")
-            if detail.status == output.status == 200:
+            if detail.status == 200:
                 [cause] = [each["Detail"] for each in detail.json["Events"] if each["Type"] == "RunFailed"]
-                expected[run] = cause, output.body.decode(), detail.json["Parent"]
+                expected[run] = cause, output.body.decode() if output.status == 200 else None, detail.json["Parent"]
         listed = (await client.get("/runs?tail=1")).json
-        assert {run["Id"]: (run["Failure"], run["Output"], run.get("Parent", "")) for run in listed} == expected
+        assert {run["Id"]: (run["Failure"], run.get("Output"), run.get("Parent", "")) for run in listed} == expected
         seen[name] = len(listed), sum("Parent" in run for run in listed)
     assert seen == {
         "admin": (5, 1),

@@ -90,7 +90,7 @@ def test_retry_names_the_command_that_starts_the_waiting_try(served, command):
     command(*re.search("'slimjobs (start .*?)'", command("retry", first, code=1).err)[1].split())
     until(lambda: served.client.status(first).has_ended, "its last try has failed")
     retry = command("retry", first).out.strip()
-    assert "Go on with its newest retry, patient/" in command("retry", first, code=1).err
+    assert f"Go on with its newest retry, {retry}" in command("retry", first, code=1).err
     assert "has a retry already" in command("retry", first, "--skip-retried", code=1).err
     assert "either" in command("retry", first, "--skip-retried", "--include-retried", code=2).err
     command("cancel", retry)

@@ -17,7 +17,7 @@ from slimjobs.core.node.history import api, rendering
 from slimjobs.core.node.history.queries import conditions as history_conditions
 from slimjobs.core.node.history.queries import overview, retries, work_status
 from slimjobs.core.node.history.queries.comparison import ComparisonQuery
-from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_and_retries, result_fields, run_detail
+from slimjobs.core.node.history.queries.details import RESULT_SIZE, result_and_retries, run_detail, visible_result
 from slimjobs.core.node.history.queries.failures import failure_fields, while_they_fit
 from slimjobs.core.node.history.queries.groups import progress_of, without_hidden_groups
 from slimjobs.core.node.history.queries.parameter_filter import parameter_error
@@ -315,7 +315,7 @@ class HistoryReader:
     def result(self, run: RunId) -> views.HistoryResult[dict[str, Any]]:
         """See `HistoryQueries`."""
         row = self._find(run)
-        return self._result({} if row is None else result_fields(self.tables, row))
+        return self._result({} if row is None else visible_result(self.tables, self._scope, row))
 
     @_query
     def work_statuses(self, runs: Sequence[RunId]) -> views.HistoryResult[list[FoundWork]]:

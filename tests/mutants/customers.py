@@ -214,7 +214,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "set-schedule-is-refused-after-it-took-effect",
         ADDITION,
-        "if _may_have_taken_effect(state, command, known, at) else",
+        "if may_have_taken_effect(state, command, known, at) else",
         "if False else",
         ("core/machine/test_set_schedule.py::test_second_delivery_is_not_refused_for_the_hidden_values_of_the_first",),
     ),

@@ -25,7 +25,6 @@ class AttentionKind(StrEnum):
     RUN_FAILED = "RunFailed"
     IMAGE_NOT_PULLED = "ImageNotPulled"
     JOB_OVERDUE = "JobOverdue"
-    JOB_UNDECLARED = "JobUndeclared"
     QUEUE_PAUSED = "QueuePaused"
     QUEUE_LIMITED = "QueueLimited"
     POOL_PAUSED = "PoolPaused"

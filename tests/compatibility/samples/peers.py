@@ -761,6 +761,9 @@ REQUESTS |= {
     "SetSchedule/grant": SetSchedule(SCHEDULE, "fib", DAILY, internal=False, grant=GRANT),
     "SearchSchedules": SearchSchedules(False, GRANT, "fib", "customer-17", owing=True, offset=50, limit=50),
     "ListSchedules/filtered": ListSchedules("fib", True, schedule=SCHEDULE, parameters=(("CUSTOMER", "17"),)),
+    "RestoreBackup/job_removed": RestoreBackup(
+        Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, job_removed=True),))
+    ),
     "RestoreBackup/alias": RestoreBackup(
         Backup("c1", 9, AT, (BackupSchedule(SCHEDULE, "fib", PLAN, AT, alias="customer-17"),))
     ),

@@ -78,7 +78,8 @@ def test_firing_uses_rights_of_author(internal, changes, reason):
     assert world.request(commands.AddSchedule(ID, "fib", PLAN, internal)) == commands.ScheduleCreated(ID)
     assert isinstance(next_instant(world), schedule_events.ScheduleFired)
     redefine(world, **changes)
-    assert [reason in problem for problem in problems(world)] == ([] if internal else [True])
+    cannot_fire = [problem for problem in problems(world) if "cannot fire" in problem]
+    assert [reason in problem for problem in cannot_fire] == ([] if internal else [True])
     event = next_instant(world)
     if internal:
         assert isinstance(event, schedule_events.ScheduleFired)
@@ -122,19 +123,14 @@ def test_owner_survives_backup_and_restricts_every_firing():
 
 @pytest.mark.parametrize("visibility", Visibility)
 @pytest.mark.parametrize("grant", [None, Grant(Role.OPERATE, "ops", ("fib",))])
-def test_schedule_of_a_role_does_not_fall_back_to_default(visibility, grant):
+def test_schedule_of_a_removed_job_does_not_fall_back_to_default(visibility, grant):
     world = new_world(visibility=visibility)
     world.request(commands.AddSchedule(ID, "fib", schedule_events.Plan("* * * * *", "UTC"), not grant, grant=grant))
     default = commands.DeclaredDefinition(Definition(command=("other",)), Source.CONFIGURATION)
     world.request(commands.Configure({"default": default}))
     event = next_instant(world)
-    if grant is None:
-        assert isinstance(event, schedule_events.ScheduleFired)
-    else:
-        assert (event.reason, "'fib' is no longer defined" in event.detail) == (
-            schedule_events.SkipReason.REFUSED,
-            True,
-        )
+    assert event.reason is schedule_events.SkipReason.REFUSED
+    assert "'fib' was removed" in event.detail
     redefine(world)
     assert isinstance(next_instant(world), schedule_events.ScheduleFired)
 
@@ -183,12 +179,13 @@ def test_unsafe_authorless_run_now_is_internal_only():
     )
 
 
-def test_allowed_overrides_protect_schedule_without_author():
-    world = new_world(allowed_overrides=("Args",))
+def test_schedule_without_author_is_the_operators():
+    world = new_world()
     restore_without_author(world, (ID, "fib", schedule_events.Plan("* * * * *", "UTC")))
     for command in (
         commands.PauseSchedule("fib", ID, True, internal=False),
         commands.RemoveSchedule("fib", ID, internal=False),
+        commands.RunSchedule("fib", ID, RunId(b"external-1"), internal=False),
     ):
         assert isinstance(world.request(command), Forbidden)
 

@@ -213,7 +213,7 @@ async def test_unknown_ids_and_methods(client: Client) -> None:
         ("GET", f"{location}/fires?limit=0", 400),
         ("GET", f"{location}/fires?form=1", 400),
         ("PUT", "/job-schedules/fibonacci", 405),
-        ("PATCH", location, 405),
+        ("PATCH", "/job-schedules/fibonacci", 405),
     ):
         response = await client.request(method, target)
         assert response.status == status, (method, target, response.body)

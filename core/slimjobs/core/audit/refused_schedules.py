@@ -23,11 +23,11 @@ from slimjobs.core.decide import errors
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules.firing import forbid_fallback
 from slimjobs.core.decide.schedules.management import with_declared_ids
-from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
+from slimjobs.core.decide.schedules.validity import refuse_left_behind
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, LevelRaised
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
-from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.levels import EVENT_LEVEL, encode
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleId, schedule_id_text
 from slimjobs.projections.fold import apply_events
@@ -138,6 +138,7 @@ class _Leader:
         self, before: Mapping[str, Definition], after: Mapping[str, Definition], schedules: Sequence[ScheduleInput]
     ) -> None:
         self._state = State()
+        apply_events(self._state, [LevelRaised(EVENT_LEVEL)])
         self._declare(before)
         # A removal marks the schedules that it leaves behind. One schedule stands for all of its job and role.
         self._stand_ins: dict[tuple[str, AuthorRole], ScheduleId] = {}
@@ -165,8 +166,8 @@ class _Leader:
         """Why the schedule's next run would be refused; empty if it would be accepted. See the leader's `Scheduler`."""
         state = self._state
         stand_in = state.schedules.by_id[self._stand_ins[schedule.job, assumption.role]]
-        if (forbidden := forbid_fallback(state, stand_in)) is not None:
-            return forbidden.detail
+        if (left_behind := refuse_left_behind(state, stand_in)) is not None:
+            return left_behind.detail
         request = RunRequest(_RUN, schedule.job, schedule.overrides, scheduled_at=0, owner=stand_in.owner)
         trigger = Trigger((request,), internal=stand_in.author is not Author.EXTERNAL)
         decided = decide_trigger(state, trigger, _LIMITS, assumption.image_required, 0, records_refusal=True)

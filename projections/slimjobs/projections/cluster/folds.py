@@ -10,6 +10,7 @@ from slimjobs.eventlog.events import cluster
 from slimjobs.eventlog.events.archives import ArchiveAdvanced, ArchiveForgotten
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged
 from slimjobs.eventlog.events.retention import HistoryDropped
+from slimjobs.projections.definitions.removal_folds import note_level
 from slimjobs.projections.queues.slots import set_predecessors
 from slimjobs.projections.runs.tables import keep_finished
 from slimjobs.projections.state import EFFECTS, ClockState, Condition, State, unpack_finished
@@ -68,6 +69,7 @@ def _archive_forgotten(state: State, event: ArchiveForgotten) -> None:
 
 
 def _level_raised(state: State, event: cluster.LevelRaised) -> None:
+    note_level(state, event.level)
     state.level = event.level
 
 

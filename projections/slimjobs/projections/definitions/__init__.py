@@ -4,5 +4,5 @@ Each declaration creates a `Version` with a new number, and `State.current` name
 version that accepted it, so a later change does not alter its image or arguments. An old version is dropped when its
 last run leaves the lists. All versions of one name share a queue, whose cap is that of the latest.
 
-`removed_jobs` remembers the jobs that have left runtime schedules behind.
+`removal_folds` marks the schedules that a removed job leaves behind.
 """

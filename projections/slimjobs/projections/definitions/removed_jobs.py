@@ -1,12 +1,7 @@
-"""Remembers the removed jobs whose runtime schedules may now start another program: that of `Default`.
+"""What event level 10 remembers of a removed job. Later levels mark its schedules instead (see `removal_folds`).
 
-Take a job `payroll`, to which an application has added a nightly schedule:
-
-    Mon  a reload renames the job            `payroll` gets a row, since `Default` has another command
-    Tue  the schedule's run succeeds         the row stays: that run has not made the payroll
-    Wed  someone removes the schedule        the row is dropped. A dismissal or the job's return drops it too
-
-The fault `JobUndeclared` follows from the row. `removal_folds` changes this table.
+A job gets a row only if `Default` has another program for one of its runtime schedules. The row is dropped with the
+last of those schedules, by a dismissal, or when the job returns. Logs of that level must keep folding like this.
 """
 
 from __future__ import annotations
@@ -24,7 +19,7 @@ REMOVED_JOBS_LEVEL: Final = 10
 
 @added(REMOVED_JOBS_LEVEL)
 class RemovedJob(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """How the job's program differed from that of `Default` at the removal. Later edits of `Default` are intended."""
+    """How the job's program differed from that of `Default` at the removal."""
 
     at: int
     """When the job was removed (Unix ms)."""

@@ -40,6 +40,7 @@ _MISSED: Final = frozenset(
 )
 _NO_OVERRIDES: Final = Overrides()
 FORMER_PLANS_LEVEL: Final = 10
+JOB_REMOVED_LEVEL: Final = 11
 _NO_DEFAULTS: Final = Definition()
 
 FormerPlan = tuple[int, str, str]
@@ -54,6 +55,7 @@ FormerPlan = tuple[int, str, str]
 @added(usual_time.USUAL_TIME_LEVEL, "successes")
 @added(8, "alias")
 @added(FORMER_PLANS_LEVEL, "former_plans")
+@added(JOB_REMOVED_LEVEL, "job_removed")
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
@@ -95,6 +97,8 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     alias: str = ""
     former_plans: tuple[FormerPlan, ...] = ()
     """Oldest first. Without `CatchUpSeconds`, only a change of zone adds one."""
+    job_removed: bool = False
+    """Its job was removed after it was last set. The job may have returned, so read this through `is_left_behind`."""
 
     def plan_of(self, owed_instant: int) -> schedules.Plan:
         """The plan with the expression and the zone that an owed time was due in. That zone gives it its date."""
@@ -205,6 +209,7 @@ def added_schedule(event: schedules.ScheduleAdded, at: int) -> Schedule:
         administrator=event.administrator,
         missed_at=NEVER if event.missed_at is None else event.missed_at,
         alias=event.alias,
+        job_removed=event.job_removed,
     )
 
 
@@ -223,6 +228,7 @@ def replaced(schedule: Schedule, event: schedules.ScheduleAdded) -> Schedule:
         owner=event.owner,
         administrator=event.administrator,
         alias=event.alias,
+        job_removed=False,
         unfinished=schedule.unfinished if tracks_runs else (),
         # A skip that is not owed could not be made up for any more, since it is no instant of the new plan.
         missed_at=schedule.missed_at if has_same_times else NEVER,
@@ -297,7 +303,7 @@ class Schedules:
     def hide(self, job: str, private: bool) -> None:
         """Records the visibility of a removed definition for the schedules that it leaves behind.
 
-        The schedule of a role always becomes private, which also keeps it from falling back to Default.
+        The schedule of a role always becomes private. Below event level 11, that keeps it from starting Default.
         """
         for schedule in self.of(job):
             schedule.private = private or bool(schedule.owner)

@@ -32,7 +32,7 @@ OwedRow = tuple[ScheduleId, Owed]
 
 def _apply_dismissal(state: State, event: JobDismissed) -> None:
     intended.mark(state, event)  # silences the job's notices that the event names, such as a long pause
-    state.removed_jobs.pop(event.job, None)  # only by its own name, so that a dismissal of `Default` cannot hide it
+    state.removed_jobs.pop(event.job, None)  # only event level 10 has such rows
     for schedule in schedules_of_dismissed(state, event.job):
         dismissal_folds.drop_owed_times(state, schedule)
     definitions = dismissal_folds.definitions_of(state, event.job)

@@ -203,7 +203,7 @@ def test_service_makes_the_changes_that_were_announced(file):
             "it is paused, and the new schedule '0 4 29 2 *' takes over the pause",
             "its runs stay, with the old definition: 1 queued, 0 active",
             "its pause holds only its remaining runs; a job with another name will not be paused",
-            "the added schedule import/ID stays: it will start Default, or be skipped",
+            "the added schedule import/ID stays, and will miss its times",
         ]
         announced = json.loads(nodes.slimjobs("diff", "-", "--json", stdin=changed, SLIMJOBS_URL=node.url).stdout)
         assert client.request("GET", "/changes").body == earlier

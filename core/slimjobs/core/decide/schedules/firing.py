@@ -21,13 +21,12 @@ import msgspec
 from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.decision import Decision
-from slimjobs.core.decide.errors import Forbidden, Refusal
+from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.schedules.management import next_instant, run_id_for_instant, skip
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.schedules.tables import Schedule
-from slimjobs.projections.state import State
 
 MAX_DETAIL_LENGTH: Final = 500
 
@@ -43,14 +42,6 @@ class FiringContext(msgspec.Struct, frozen=True):
 
 RunFactory = Callable[[RunRequest], Decision | Refusal]
 """Decides a trigger of one run, by the same rules as for callers."""
-
-
-# A role's job patterns are not stored with its schedule, so it is unknown whether they cover Default.
-def forbid_fallback(state: State, schedule: Schedule) -> Forbidden | None:
-    """Refuse the schedule of a role while its job's definition is removed: Default would run another program."""
-    if not (schedule.owner and schedule.private) or schedule.job in state.current:
-        return None
-    return Forbidden(f"'{schedule.job}' is no longer defined, and a role's schedule does not fall back to 'default'.")
 
 
 def runs_to_replace(

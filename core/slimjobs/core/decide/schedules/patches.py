@@ -21,6 +21,7 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs.group_items import forbid_items
 from slimjobs.core.decide.schedules import addition
 from slimjobs.core.decide.schedules.management import Calendar
+from slimjobs.core.decide.schedules.validity import refuse_left_behind
 from slimjobs.eventlog.events.definitions import Overrides, ParameterValue, Resources, Source
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.runs import RunId
@@ -73,7 +74,8 @@ def _as_replacement(state: State, command: EditSchedule, known: Schedule | None)
         return errors.DeclaredElsewhere(command.job, command.schedule, known.source)
     plan = patched(known.plan, command.patch)
     refusal = (
-        _forbid_items(state, command)
+        refuse_left_behind(state, known)  # only a replacement says that Default is meant
+        or _forbid_items(state, command)
         or _refuse_bounds(plan, command.patch)
         or _forbid_hidden_values(state, command, known, plan)
     )

@@ -103,6 +103,7 @@ def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Ev
         owner=saved.owner,
         administrator=saved.administrator,
         alias=saved.alias,
+        job_removed=saved.job_removed,
     )
     if due != NEVER and due <= at and saved.paused_since == NEVER:
         yield skip_until_restore(saved.schedule, saved.job, timetable, due, at)

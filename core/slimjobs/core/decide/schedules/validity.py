@@ -4,17 +4,33 @@ from __future__ import annotations
 
 from slimjobs.core.decide import access
 from slimjobs.core.decide.commands import RunRequest
+from slimjobs.core.decide.errors import NotPossible
 from slimjobs.core.decide.runs.group_items import GroupItems
 from slimjobs.core.decide.runs.trigger import validate_runs
+from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Right
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author
+from slimjobs.projections.definitions.removal_folds import is_left_behind
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
 
+def refuse_left_behind(state: State, schedule: Schedule) -> NotPossible | None:
+    """Refuse the runs of a removed job's schedule. They would start the program of Default, and count as successes."""
+    if not is_left_behind(state, schedule):
+        return None
+    how = "replace it" if schedule.source is Source.API else "change its entry"
+    return NotPossible(
+        f"The job '{schedule.job}' was removed, so this schedule starts nothing. Declare the job again, or remove the "
+        f"schedule. To let it start Default, {how}."
+    )
+
+
 def why_invalid(state: State, schedule: Schedule, *, image_required: bool) -> str:
-    """Why the definition that would run the schedule does not allow its input; empty if it does."""
+    """Why the schedule can start no run with the present definitions; empty if it can."""
+    if (left_behind := refuse_left_behind(state, schedule)) is not None:
+        return left_behind.detail
     version = state.definition_for(schedule.job)
     if version is None:
         return ""

@@ -39,7 +39,6 @@ _FROM_THE_LOG: Final = frozenset(
         AttentionKind.RUN_FAILED,
         AttentionKind.SCHEDULE_SKIPPED,
         AttentionKind.JOB_OVERDUE,
-        AttentionKind.JOB_UNDECLARED,
         AttentionKind.WORK_LATE,
         AttentionKind.QUEUE_PAUSED,
         AttentionKind.QUEUE_LIMITED,

@@ -20,9 +20,8 @@ forgets them when it restarts. `node.attention` gets them from the leader, and p
 
 Begin with `listing`, which builds the response for one caller from two parts:
 
-- `state_entries` has the entries that follow from the state. It collects them from `failures`, `schedules`, `queues`,
-  `undeclared_jobs` and `late_work`, each as an `item`, whose text is written only if it is shown. `remedies` has their
-  commands.
+- `state_entries` has the entries that follow from the state. It collects them from `failures`, `schedules`, `queues`
+  and `late_work`, each as an `item`, whose text is written only if it is shown. `remedies` has their commands.
 - `service` has the problems and the `findings`, including those of `stuck_runs`, `hooks` and `unreachable_members`.
   `blocked_runs` has those of runs that cannot start, and `outdated_runs` their remedy.
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
-from itertools import chain
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
@@ -21,7 +20,6 @@ from slimjobs.core.machine.attention.outages import recent_outages
 from slimjobs.core.machine.attention.schedules import count_missed
 from slimjobs.core.machine.attention.service import service_entries
 from slimjobs.core.machine.attention.state_entries import StateEntries
-from slimjobs.core.machine.attention.undeclared_jobs import undeclared_items
 from slimjobs.core.machine.requests.queries import AttentionList, Holdups, ShowAttention
 from slimjobs.core.machine.requests.reads import ReadContext
 from slimjobs.core.machine.state_cache import state_key
@@ -55,14 +53,13 @@ def show_attention(query: ShowAttention, ctx: ReadContext, node: str, kept_since
 def count_faults(
     state: State, holdups: Holdups | None, findings: Collection[AttentionEntry], now_ms: int, budget: StepBudget
 ) -> Steps[int]:
-    """The schedules with a missed time, and `JobUndeclared`. With the leader's `holdups`, also the fault `WorkLate`."""
+    """The schedules with a missed time. With the leader's `holdups`, also the fault `WorkLate`."""
 
     def search() -> Steps[int]:
         count = yield from count_missed(state, budget)
-        items = undeclared_items(state, state.removed_jobs, budget)
-        if holdups is not None:
-            items = chain(items, StateEntries(state, ADMINISTRATOR, now_ms, 0, budget).late_work(holdups, findings))
-        for item in items:
+        if holdups is None:
+            return count
+        for item in StateEntries(state, ADMINISTRATOR, now_ms, 0, budget).late_work(holdups, findings):
             if item is None:
                 yield
             else:

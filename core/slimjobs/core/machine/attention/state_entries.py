@@ -12,7 +12,6 @@ from slimjobs.core.machine.attention.late_work import LateEntries
 from slimjobs.core.machine.attention.queues import job_entries, pool_entries
 from slimjobs.core.machine.attention.remedies import Remedies
 from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_items
-from slimjobs.core.machine.attention.undeclared_jobs import undeclared_items
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.requests.reads import visible_pools
 from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, still_in
@@ -70,7 +69,6 @@ class StateEntries:
         yield from self.failures.items(from_history)
         of_queues = yield from self.of_queues()
         yield from map(item_of, (*of_queues, *pool_entries(pools, viewer)))
-        yield from undeclared_items(state, with_schedules, self._budget)
         now_ms = max(self._now_ms, state.at)
         visible = (each for each in schedules if each.job in with_schedules)
         yield from schedule_items(state, visible, self._remedies, now_ms, self._budget)

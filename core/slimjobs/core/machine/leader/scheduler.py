@@ -20,6 +20,7 @@ from slimjobs.core.decide.runs.stopping import keeping_owed
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules import catch_up, firing, waiting
 from slimjobs.core.decide.schedules.management import correct_next_due, retiming
+from slimjobs.core.decide.schedules.validity import refuse_left_behind
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.waiting_times import TryResult, WaitingTimes
@@ -217,8 +218,8 @@ class Scheduler:
         def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
             trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
             state, settings = self._journal.state, self._settings
-            if (forbidden := firing.forbid_fallback(state, schedule)) is not None:
-                return forbidden
+            if (left_behind := refuse_left_behind(state, schedule)) is not None:
+                return left_behind
             if was_refused and waiting.is_half_full(state, schedule.job, limits):
                 return HALF_FULL
             # Schedules from the API may not use the reserved tenth of the limits. For those of external callers,

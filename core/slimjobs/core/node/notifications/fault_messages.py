@@ -50,7 +50,6 @@ _SUBJECTS: Final[Mapping[str, str]] = {
     AttentionKind.RUN_FAILED: "failed",
     AttentionKind.WORK_LATE: "is late",
     AttentionKind.JOB_OVERDUE: "is overdue",
-    AttentionKind.JOB_UNDECLARED: "is no longer declared",
     AttentionKind.SCHEDULE_SKIPPED: "missed a scheduled time",
     AttentionKind.SCHEDULE_PAUSED: "has a paused schedule",
     AttentionKind.QUEUE_PAUSED: "is paused",

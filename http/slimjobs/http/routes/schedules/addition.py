@@ -11,8 +11,11 @@ from slimjobs.core.configuration.advice.bound_warnings import bound_warnings
 from slimjobs.core.configuration.advice.combinations import catch_up_warnings
 from slimjobs.core.configuration.advice.job_warnings import expression_warnings
 from slimjobs.core.configuration.cron import parse_cron
+from slimjobs.core.configuration.fields.rendering import visible_overrides
 from slimjobs.core.decide import commands, errors
+from slimjobs.core.decide.schedules.addition import HIDDEN_VALUES
 from slimjobs.core.json.tree import printable
+from slimjobs.core.machine.requests.queries import ListSchedules
 from slimjobs.eventlog.events.aliases import ALIAS_RULE, is_alias, parse_schedule
 from slimjobs.eventlog.events.roles import Right
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId, schedule_id_text
@@ -39,6 +42,7 @@ from slimjobs.http.routes.schedules.schedule_body import (
     ParsedSchedule,
     read_schedule,
 )
+from slimjobs.projections.views import ScheduleList
 
 _LINKS: Final = ("showSchedule", "listFires", "pauseSchedule", "resumeSchedule", "runSchedule", "removeSchedule")
 
@@ -122,6 +126,9 @@ async def set_schedule(api: ApiContext, context: RequestContext, arguments: Rout
     parsed, problems = _parse(api, arguments)
     if parsed is None:
         return refusal_response(errors.Invalid(problems), context.path)
+    is_read_by_pod = parsed.has_id and context.caller.commands_as_admin
+    if is_read_by_pod and (refusal := await _refuse_hidden_values(api, context, job, schedule)) is not None:
+        return refusal
     command = commands.SetSchedule(
         schedule,
         job,
@@ -185,6 +192,21 @@ async def edit_schedule(api: ApiContext, context: RequestContext, arguments: Rou
     return HttpResponse(200, json_body(body), JSON, index=reply.index)
 
 
+async def _refuse_hidden_values(
+    api: ApiContext, context: RequestContext, job: str, schedule: ScheduleId
+) -> HttpResponse | None:
+    """For a pod, which reads as a role. The leader takes it for an administrator, from whom nothing is hidden."""
+    reply = await api.view(ListSchedules(job, schedule=schedule, **context.rights.as_fields()), stale=False)
+    if isinstance(reply.value, errors.UnknownSchedule):
+        return None
+    if not isinstance(reply.value, ScheduleList):
+        return api.refusal(reply, context)
+    [row] = reply.value.rows
+    if visible_overrides(row.plan.overrides, row.shown, context.rights) == row.plan.overrides:
+        return None
+    return refusal_response(errors.Invalid((HIDDEN_VALUES,)), context.path)
+
+
 def _parse(api: ApiContext, arguments: RouteArguments) -> tuple[ParsedSchedule | None, tuple[errors.FieldError, ...]]:
     """The body as far as it can be read, and its errors. The leader adds those that depend on the definition."""
     try:
@@ -195,7 +217,7 @@ def _parse(api: ApiContext, arguments: RouteArguments) -> tuple[ParsedSchedule |
 
 def _administrator(context: RequestContext) -> str:
     credential = context.caller.credential
-    return credential.owner if credential is not None and context.rights.is_admin else ""
+    return credential.owner if credential is not None and context.caller.command_rights.is_admin else ""
 
 
 def _plan_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:

@@ -86,10 +86,7 @@ OWNER: Final[Parameter[str]] = Parameter(
     "owner", "query", {"type": "string", "minLength": 1}, "ci", "The `Owner` of the schedules.", str, "", required=True
 )
 
-_WHO_MAY: Final = (
-    "External callers may not change a declared schedule. If the job has `AllowedOverrides`, they may change only "
-    "schedules that were added externally."
-)
+_WHO_MAY: Final = "External callers may do this only with a schedule that an external caller has added."
 
 group: Final = RouteGroup("schedules", right=Right.OPERATE)
 
@@ -272,6 +269,7 @@ async def _set_paused(
     ENQUEUED,
     refusals=(*ENQUEUE, UnknownSchedule),
     parameters=(JOB, SCHEDULE, FOR, INSTEAD_OF, FORMER_EXPRESSION, FORMER_ZONE, LEAVE_ROOM, KEY),
+    description=_WHO_MAY,
 )
 async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text, key = arguments[JOB], arguments[SCHEDULE], arguments[KEY]

@@ -42,7 +42,7 @@ class Release:
     @cached_property
     def expected(self):
         """`expected.json`. It is read once, since every worker needs it many times; tests must not change it."""
-        return self.load("expected.json")
+        return _without_former_faults(self.load("expected.json"))
 
     @property
     def python_names(self):
@@ -117,6 +117,17 @@ def gate_marks(release):
 
 def release_cases():
     return [pytest.param(release, id=str(release), marks=gate_marks(release)) for release in RELEASES]
+
+
+def _without_former_faults(expected):
+    """Leave out the requests for `JobUndeclared`. test_removed_job_of_last_release.py checks what has replaced it."""
+    if isinstance(expected, dict):
+        return {key: _without_former_faults(value) for key, value in expected.items()}
+    if isinstance(expected, list):
+        former = {"Kind": "JobUndeclared", "Job": "payroll"}
+        kept = (each for each in expected if not (isinstance(each, dict) and each.get("only") == former))
+        return [_without_former_faults(each) for each in kept]
+    return expected
 
 
 def expectations(section, *, always_in_gate=None):

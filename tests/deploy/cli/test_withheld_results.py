@@ -31,5 +31,5 @@ def test_result_of_the_operators_run_is_an_error_without_a_token(tmp_path, monke
         of_operator = operator.wait(operator.trigger(job))
         stranger = Client(url)
         of_stranger = stranger.wait(stranger.trigger(job))
-        assert error in command(f"result {of_operator.id}", code=1).stderr
-        assert "42" in command(f"result {of_stranger.id}").stdout
+        assert error in command(f"result {of_operator.id}", code=1).err
+        assert "42" in command(f"result {of_stranger.id}").out

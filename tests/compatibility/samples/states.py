@@ -580,6 +580,11 @@ SMALL_LOGS = {
         [RunEnqueued(run(n), "fib", 2, retry_of=run(0), scheduled_at=AT, scheduled_date="2023-11-14") for n in (1, 2)],
         [RunAdmitted(run(1)), RunFailed(run(1), "Error")],
     ],
+    "left-behind-schedule": [
+        *FOUNDING,
+        [LevelRaised(11), ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],
+        [DefinitionRemoved("fib")],
+    ],
     "external-runs": [
         *FOUNDING,
         [LevelRaised(11)],

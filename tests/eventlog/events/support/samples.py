@@ -271,6 +271,7 @@ EVENTS: tuple[Event, ...] = (
     runs.RunEnqueued(RUN, "fib", 1, scheduled_at=AT, scheduled_date="2023-11-14"),
     runs.RunEnqueued(RUN, "fib", 1, external=True),
     runs.RunEnqueued(RUN, "fib", 1, external=False),
+    schedules.ScheduleAdded(SCHEDULE, "fib", Source.API, schedules.Plan("@daily", "UTC"), AT, job_removed=True),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, WITH_EVENT_HEADER),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.CONFIGURATION, schedules.Plan("@daily", "UTC"), AT, missed_at=AT),
     runs.RunStopping(RUN, "Cancelled", stays_owed=True),

@@ -24,6 +24,17 @@ INTERFACE_LISTS = {"commands.json", "metrics.json", "openapi.json", "python.json
 """Only the last release has these files."""
 
 
+def _without_former_faults(expected):
+    """Leave out the requests for `JobUndeclared`. test_removed_job_of_last_release.py checks what has replaced it."""
+    if isinstance(expected, dict):
+        return {key: _without_former_faults(value) for key, value in expected.items()}
+    if isinstance(expected, list):
+        former = {"Kind": "JobUndeclared", "Job": "payroll"}
+        kept = (each for each in expected if not (isinstance(each, dict) and each.get("only") == former))
+        return [_without_former_faults(each) for each in kept]
+    return expected
+
+
 @dataclass(frozen=True)
 class Release:
     folder: Path
@@ -117,17 +128,6 @@ def gate_marks(release):
 
 def release_cases():
     return [pytest.param(release, id=str(release), marks=gate_marks(release)) for release in RELEASES]
-
-
-def _without_former_faults(expected):
-    """Leave out the requests for `JobUndeclared`. test_removed_job_of_last_release.py checks what has replaced it."""
-    if isinstance(expected, dict):
-        return {key: _without_former_faults(value) for key, value in expected.items()}
-    if isinstance(expected, list):
-        former = {"Kind": "JobUndeclared", "Job": "payroll"}
-        kept = (each for each in expected if not (isinstance(each, dict) and each.get("only") == former))
-        return [_without_former_faults(each) for each in kept]
-    return expected
 
 
 def expectations(section, *, always_in_gate=None):

@@ -655,7 +655,7 @@ def schedule_set(command, node):
     }
     assert differences(expected, node.get("/job-schedules/part/customer-17")) == []
 
-    command.run("--no-paused", "part/customer-17", "@yearly", "--url", node.url)
+    command.run("--replace", "--no-paused", "part/customer-17", "@yearly", "--url", node.url)
     expected = {"Id": created["Id"], "Schedule": "@yearly", "TimeZone": "UTC", "Paused": False}
     assert differences(expected, node.get("/job-schedules/part/customer-17")) == []
 

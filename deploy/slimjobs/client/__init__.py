@@ -52,7 +52,7 @@ from .results import (
     WaitCause,
     WorkStatus,
 )
-from .schedule_arguments import ScheduleOptions
+from .schedule_arguments import ScheduleChanges, ScheduleOptions
 from .schedule_results import JobSchedule, ScheduleOutcome
 from .transport import ClientResponse
 
@@ -86,6 +86,7 @@ __all__ = [
     "RunFilters",
     "RunLike",
     "RunRef",
+    "ScheduleChanges",
     "ScheduleOptions",
     "ScheduleOutcome",
     "ServerTooOld",

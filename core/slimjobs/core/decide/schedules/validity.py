@@ -20,7 +20,9 @@ def refuse_left_behind(state: State, schedule: Schedule) -> NotPossible | None:
     """Refuse the runs of a removed job's schedule. They would start the program of Default, and count as successes."""
     if not is_left_behind(state, schedule):
         return None
-    how = "replace it" if schedule.source is Source.API else "change its entry"
+    how = (
+        "replace it, as 'slimjobs schedule set --replace' does" if schedule.source is Source.API else "change its entry"
+    )
     return NotPossible(
         f"The job '{schedule.job}' was removed, so this schedule starts nothing. Declare the job again, or remove the "
         f"schedule. To let it start Default, {how}."

@@ -15,7 +15,7 @@ from typing import Final
 
 from slimjobs.core.addresses import is_local
 from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
-from slimjobs.core.node.host import in_container
+from slimjobs.core.node.host import POD_VARIABLE, in_container
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER
 
 FILE_NAME: Final = "local-token"
@@ -46,7 +46,7 @@ def local_token_headers(connection: socket.socket) -> dict[str, str]:
     """The header with the token, if this command runs in a node's container and the connection does not leave it."""
     directory = node_setting("SlimData__Directory")
     # The image sets the directory. A container without it may be somebody's whole workplace, with several users.
-    is_beside_node = "KUBERNETES_SERVICE_HOST" in os.environ or (bool(directory) and in_container())
+    is_beside_node = POD_VARIABLE in os.environ or (bool(directory) and in_container())
     if not (is_beside_node and stays_local(connection)):
         return {}
     if not directory and not os.path.exists("data/identity"):  # a node keeps ./data if that has a log

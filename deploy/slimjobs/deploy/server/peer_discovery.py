@@ -9,22 +9,20 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import structlog
 
 from slimjobs.core.configuration.settings.setting_types import Peer
 from slimjobs.core.configuration.settings.settings import Settings, conflicts
 from slimjobs.core.configuration.settings.stateful_set import StatefulSet, parse_pod_name, peers_of, why_no_peers
-from slimjobs.core.node.host import detect_environment
+from slimjobs.core.node.host import POD_VARIABLE, detect_environment
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peering import RAFT_PORT
 
 if TYPE_CHECKING:
     from slimjobs.core.orchestrators.kubernetes.discovery.stateful_sets import Timeouts
 
-# Every container has this variable, even without a service account's token.
-POD_VARIABLE: Final = "KUBERNETES_SERVICE_HOST"
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 

@@ -14,7 +14,7 @@ from slimjobs.core.configuration.settings.settings import OrchestratorKind, Sett
 from slimjobs.core.node.configuration.memory import reserve_at_start
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.held_level import LevelTooOldToHold
-from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment, in_container
+from slimjobs.core.node.host import POD_VARIABLE, SERVICE_ACCOUNT, detect_environment, in_container
 from slimjobs.core.node.program import LevelNotHeld, StateDiverged, VersionTooOld
 from slimjobs.core.orchestrators.errors import AddressTaken, CgroupUnusable, DamagedObject, EngineAddressInvalid
 from slimjobs.core.orchestrators.kubernetes.api_server.access import Access, AccessUnusable, PodAccess, find_access
@@ -24,7 +24,7 @@ from slimjobs.deploy.server.directory import DirectoryUnusable
 from slimjobs.deploy.server.heap import memory_budget, release_free_memory
 from slimjobs.deploy.server.installation import warn_without_volume, with_installation
 from slimjobs.deploy.server.log_messages import configure_logging
-from slimjobs.deploy.server.peer_discovery import POD_VARIABLE, find_peers
+from slimjobs.deploy.server.peer_discovery import find_peers
 from slimjobs.deploy.server.peering import PortUnavailable
 from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
 from slimjobs.deploy.server.threads import waiting_for_threads

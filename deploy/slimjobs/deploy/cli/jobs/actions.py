@@ -228,10 +228,13 @@ def _act_on_all(
     """Apply the client's bulk method `act` to the matching runs, and print their number. Asks first if needed."""
     RemoteHistory(client).check_search(where)
     if where.text is not None and ASSIGNMENT.match(where.text):
-        print_stderr(
-            f"slimjobs: warning: --search also selects longer values and names that contain {where.text!r}; "
+        risk = (
+            f"--search also selects longer values and names that contain {where.text!r}; "
             "--param NAME=VALUE selects exactly one value"
         )
+        if yes and not dry_run:
+            raise click.UsageError(f"{risk}. To take all that match, leave out --yes, and confirm their number.")
+        print_warning(f"warning: {risk}")
     filters = where.for_client()
     try:
         count = act(dry_run=dry_run, **filters) if yes or dry_run else _confirm_and_act(client, verb, act, where)

@@ -238,7 +238,9 @@ def test_matrix_covers_all_job_routes() -> None:
 @pytest.mark.parametrize("who", CALLERS)
 async def test_access_matrix(internal_client: Client, who: str, job: str) -> None:
     caller = CALLERS[who]
-    client, names = as_caller(internal_client, caller), await names_of(internal_client, job)
+    client = as_caller(internal_client, caller)
+    author = as_caller(internal_client, CALLERS["an external caller"]) if job == "open" else internal_client
+    names = await names_of(author, job)  # an external caller may touch only what external callers have made
     may = caller.internal or job == "open"
     shown = set[str]()
     for case in ROUTE_CASES:
@@ -271,13 +273,17 @@ async def test_external_caller_sees_no_private_data(internal_client: Client, who
     ]
     shown = [environments_in(response.json) for response in (status, run, schedules)]
     reference = {"name": "REFERENCE", "valueFrom": {"secretKeyRef": {"name": "a-secret", "key": "a-key"}}}
-    if caller.internal:
+    if who == "from a trusted network":
         own_variable = {"name": "OWN", "value": VALUE}
         variables = [{"name": "LITERAL", "value": VALUE}, reference]
         assert shown == [[variables, [own_variable], variables], [variables], [[own_variable]]]
         assert b"closed" in status.body
         return
     masked = [{"name": "LITERAL"}, {"name": "REFERENCE"}]
+    if caller.internal:  # a pod or a service account reads as the role `operate`
+        assert shown == [[masked, [{"name": "OWN"}], masked], [masked], [[{"name": "OWN"}]]]
+        assert b"closed" in status.body
+        return
     assert shown == [[[{"name": "OWN"}], masked], [masked], [[{"name": "OWN"}]]]
     for response in (status, run, schedules):
         assert VALUE.encode() not in response.body

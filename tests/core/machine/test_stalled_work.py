@@ -51,7 +51,7 @@ def test_schedule_of_renamed_job_is_listed():
     world = scheduled(ID)
     configure(world, "fibonacci")
     (problem,) = problems(world)
-    assert problem.startswith(f"Schedule {schedule_id_text(ID)} of job 'fib' cannot fire: 'fib' is not defined")
+    assert problem.startswith(f"Schedule {schedule_id_text(ID)} of job 'fib' cannot fire: The job 'fib' was removed")
     configure(world, "fib")
     assert problems(world) == ()
 

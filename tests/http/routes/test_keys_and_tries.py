@@ -7,6 +7,7 @@ import trio
 from msgspec.structs import replace
 
 from slimjobs.eventlog.events.definitions import Definition, Requeue, Visibility
+from slimjobs.eventlog.events.roles import Role
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.context import ApiSettings
 from tests.http.support.client import Client, running
@@ -21,14 +22,24 @@ DEFINITIONS = {
     "index": replace(OPEN, replace_queued=True, allowed_overrides=("ConcurrencyKey",)),
 }
 ACME = {"ConcurrencyKey": "acme"}
+SETTINGS = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
 
 
 @pytest.fixture
-async def client(tmp_path, orchestrator):
-    async with (
-        node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as node,
-        running(node, ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as connected,
-    ):
+async def node(tmp_path, orchestrator):
+    async with node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as started_node:
+        yield started_node
+
+
+@pytest.fixture
+async def client(node):
+    async with running(node, SETTINGS) as connected:
+        yield connected
+
+
+@pytest.fixture
+async def operator(node):
+    async with running(node, replace(SETTINGS, internal_role=Role.OPERATE)) as connected:
         yield connected
 
 
@@ -83,13 +94,13 @@ async def test_filter_matches_exactly_the_key(client):
     assert (await client.post("/runs/cancel?concurrencyKey=")).status == 400
 
 
-async def test_schedule_replaces_only_for_an_administrator_and_not_for_a_past_instant(client, external):
+async def test_schedule_replaces_only_for_an_administrator_and_not_for_a_past_instant(client, operator):
     await started(client, "index")
     old = await trigger(client, "index", ACME)
     schedule = (await client.post("/job-schedules/index", {"Schedule": "@yearly", **ACME})).json["Id"]
     target = f"/job-schedules/index/{schedule}/run"
     spared = [
-        (await external.post(target)).json["Id"],
+        (await operator.post(target)).json["Id"],
         (await client.post(f"{target}?for=2020-01-01T00:00:00Z")).json["Id"],
     ]
     new = (await client.post(target)).json["Id"]

@@ -166,7 +166,7 @@ class _Leader:
         """Why the schedule's next run would be refused; empty if it would be accepted. See the leader's `Scheduler`."""
         state = self._state
         stand_in = state.schedules.by_id[self._stand_ins[schedule.job, assumption.role]]
-        if (left_behind := refuse_left_behind(state, stand_in)) is not None:
+        if not schedule.is_new and (left_behind := refuse_left_behind(state, stand_in)) is not None:
             return left_behind.detail
         request = RunRequest(_RUN, schedule.job, schedule.overrides, scheduled_at=0, owner=stand_in.owner)
         trigger = Trigger((request,), internal=stand_in.author is not Author.EXTERNAL)

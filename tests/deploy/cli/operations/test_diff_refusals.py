@@ -82,17 +82,21 @@ def test_many_reasons_share_a_line(compare):
     assert lines[10:] == ["15 more schedules of report; --json has all reasons"]
 
 
-@pytest.mark.parametrize("remains_defined", [True, False])
-def test_external_callers_schedule_needs_a_public_job(remains_defined):
-    public = Definition(command=("true",), visibility=Visibility.PUBLIC)
-    private = Definition(command=("true",), visibility=Visibility.PRIVATE)
-    before = {"default": private, "report": public}
-    after = {"default": private, "report": private} if remains_defined else {"default": private}
-    schedules = [ScheduleInput("report", role.name, Overrides(), (role,)) for role in AuthorRole]
-    refused = {each.example: each.reason for each in find_refused(before, after, schedules)}
-    assert "is private" in refused["EXTERNAL"]
-    assert "ADMIN" not in refused
-    assert ("OTHER" in refused) != remains_defined
+PUBLIC = Definition(command=("true",), visibility=Visibility.PUBLIC)
+PRIVATE = Definition(command=("true",), visibility=Visibility.PRIVATE)
+OF_EACH_ROLE = [ScheduleInput("report", role.name, Overrides(), (role,)) for role in AuthorRole]
+
+
+def test_external_callers_schedule_needs_a_public_job():
+    [refused] = find_refused({"report": PUBLIC}, {"report": PRIVATE}, OF_EACH_ROLE)
+    assert (refused.example, refused.count) == ("EXTERNAL", 1)
+    assert "is private" in refused.reason
+
+
+def test_removal_stops_the_schedules_of_every_author():
+    [refused] = find_refused({"default": PUBLIC, "report": PUBLIC}, {"default": PUBLIC}, OF_EACH_ROLE)
+    assert refused.count == len(AuthorRole)
+    assert "was removed" in refused.reason
 
 
 BEFORE = {
@@ -162,7 +166,7 @@ def test_leader_refuses_the_schedules_that_were_announced():
     lines = refusals(output["admin"])
     assert "105 schedules of required (such as customer-0): the parameter 'FORMAT' is required" in lines
     assert "1 schedule of group (customer-110): item item: the parameter 'DAY' must be \"monday\"" in lines
-    assert {each["Job"] for each in announced if each["Condition"]} == {"overrides", "removed"}
+    assert {each["Job"] for each in announced if each["Condition"]} == {"overrides"}
     assert "whether" not in output["admin"]
 
     assert {line.split()[3] for line in refusals(output["read"])} == refused.keys() - {"retyped", "group"}

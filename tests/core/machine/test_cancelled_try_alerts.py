@@ -88,7 +88,7 @@ def test_cancellation_does_not_bring_back_a_dismissed_failure():
 @pytest.mark.parametrize("seed", range(40))
 def test_list_is_as_if_the_cancelled_runs_had_never_run(seed):
     scene, random = Scene(jobs=JOBS), Random(seed)
-    started = [scene.trigger(str(number)) for number in range(6)]
+    started = [scene.trigger(str(number), internal=False) for number in range(6)]
     running, ended, failed, waiting = random.sample(started, 6), [], set(), []
     while running or waiting:
         if running and (not waiting or random.random() < 0.6):

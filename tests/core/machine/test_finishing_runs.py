@@ -23,6 +23,7 @@ from tests.compatibility import frozen_logs
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.decide.support.log_builder import run_of
 from tests.core.decide.support.schedule_clock import ID
+from tests.core.machine.support.levels import OPEN_RUNS_LEVEL
 from tests.core.machine.support.requests import delete, trigger
 from tests.core.machine.support.world_steps import logged, pass_seconds, status_of
 from tests.simulation.engine.world import World, definition
@@ -350,7 +351,7 @@ def test_replace_keeps_the_outcome(seconds_before, is_deleted):
 
 
 def test_stop_by_an_external_caller_leaves_no_time_owed():
-    held = MachineSettings(event_level=10)  # from level 11 on, an external caller cannot stop the operator's run
+    held = MachineSettings(event_level=OPEN_RUNS_LEVEL)
     world, run = scheduled(replace(definition(cap=1), visibility=Visibility.PUBLIC), held)
     exit_with_0(world)
     pass_seconds(world, PROMISED_SECONDS)

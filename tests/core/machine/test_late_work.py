@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.queues import PoolPaused, PoolResumed, QueuePaused
 from slimjobs.eventlog.events.roles import EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, schedule_id_text
+from tests.core.machine.support.levels import OPEN_RUNS_LEVEL
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MIDNIGHT_MS, MINUTE, Scene, plan
 
 NIGHTLY, WEEKLY = plan("0 3 * * *"), plan("0 3 * * WED")
@@ -321,7 +322,7 @@ def test_long_queue_is_fine_while_it_makes_progress():
 def test_queue_is_not_late_behind_the_run_that_follows_a_cancelled_one():
     scene = Scene()
     for _ in range(5):
-        scene.trigger()
+        scene.trigger(internal=False)
     scene.wait(20 * HOUR)
     scene.send(commands.CancelRun(scene.active()[0], False))
     assert_fault_after(scene, DAY)
@@ -455,7 +456,7 @@ def test_worker_beside_a_busy_slot_stays_a_notice():
 
 
 def test_worker_that_an_external_caller_has_stopped_is_a_fault():
-    scene = Scene((replace(WEEKLY, concurrency=ConcurrencyPolicy.REPLACE),))
+    scene = Scene((replace(WEEKLY, concurrency=ConcurrencyPolicy.REPLACE),), event_level=OPEN_RUNS_LEVEL)
     scene.wait(4 * HOUR)
     scene.send(commands.CancelRun(scene.active()[0], False))
     assert_fault_after(scene, DAY)

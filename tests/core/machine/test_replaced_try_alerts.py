@@ -7,11 +7,13 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.eventlog.events.definitions import Overrides, Parameter, ParameterValue, Requeue
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 from slimjobs.projections.notifications import deferred_failures
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.core.machine.support.alert_scene import AlertScene, failures, summaries
+from tests.core.machine.support.levels import OPEN_RUNS_LEVEL
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB, MINUTE, plan
 
 FAILED = ("RunFailed", "dump")
@@ -95,7 +97,7 @@ def test_both_failures_are_counted_if_the_newer_run_fails_for_good(defer):
 @pytest.mark.parametrize("has_role", [False, True])
 @pytest.mark.parametrize("deletes", [False, True])
 def test_failure_is_sent_if_the_newer_run_is_stopped(defer, delay, has_role, deletes):
-    scene = AlertScene(jobs=JOBS)
+    scene = AlertScene(jobs=JOBS, event_level=EVENT_LEVEL if has_role else OPEN_RUNS_LEVEL)
     failed, newer = defer(scene, delay)
     assert scene.wait(10 * MINUTE) == []
     scene.send(commands.DeleteRun("dump", newer, has_role) if deletes else commands.CancelRun(newer, has_role))

@@ -92,7 +92,14 @@ def test_stored_output_is_for_internal_callers_until_it_is_deleted(served):
     assert (text, shown) == (CUT, ["stored", "1", "28894", "SlimFaas__MaxOutputBytes"])
     assert (client.logs(run), client.logs(run, tail=1), warnings) == (CUT, "10000\n", [f"{run}: {NOTICE}"])
     assert b"".join(client.follow_logs(run)).decode() == CUT
-    for target, caller in ((f"/job/{run}/logs", None), (path, EXTERNAL)):
+    with pytest.raises(AccessDenied):
+        get(client, path, EXTERNAL)
+    own = client.request("POST", "/job/count", {"Args": ["1"], "TtlSecondsAfterFinished": 1}, headers=EXTERNAL).body[
+        "Id"
+    ]
+    until(lambda: own not in [each.id for each in client.current_runs("count")], "the run has expired", pause=0.05)
+    assert get(client, f"/runs/{own}/logs")[0] == "1\n"
+    for target, caller in ((f"/job/{run}/logs", None), (f"/runs/{own}/logs", EXTERNAL)):
         with pytest.raises(NotFound):
             get(client, target, caller)
     with pytest.raises(RequestInvalid, match="position"):
@@ -210,12 +217,13 @@ def test_damaged_and_dropped_output_of_a_shared_runner_are_notices(tmp_path):
         entries = served.client.request("GET", "/attention", headers=headers).body
         return {(each["Kind"], each["Severity"], each["Job"]) for each in entries}
 
-    (tmp_path / "runner").mkdir()
+    with with_shared_runner(tmp_path):
+        pass  # a runner refuses a directory with this file unless the directory is its own
     (tmp_path / "runner" / "stored-output.db").write_text(WHOLE)
     with with_shared_runner(tmp_path, SlimFaas__MaxStoredOutputBytes="1") as (served, _):
         expired(served.client, "count", "1")
         until(lambda: listed() == {("OutputDamaged", "Notice", None), ("OutputDropped", "Notice", "count")}, "listed")
-        assert not listed(EXTERNAL)
+        assert listed(EXTERNAL) == {("FailuresUnknown", "Fault", None)}
 
 
 @pytest.mark.slow

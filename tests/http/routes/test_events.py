@@ -58,6 +58,7 @@ async def test_response_has_all_events_up_to_its_index(client: Client, tmp_path:
         "Id": run,
         "Definition": 2,
         "Overrides": {"Args": ["7"]},
+        "External": False,
         "Actor": {"Kind": "Internal", "Address": "127.0.0.1", "RequestId": enqueued["Actor"]["RequestId"]},
     }
 

@@ -122,9 +122,9 @@ async def test_run_now_checks_overrides_of_the_author():
         await service.configure(JOB | {"AllowedOverrides": []}, [plan | {"Environments": [PRELOAD]}])
         rows = (await service.internal.get("/job-schedules/report")).json
         assert [row["Source"] for row in rows] == ["Api", "Api", "Configuration"]
-        for client in (service.internal, service.external):
+        for client, expected in ((service.internal, [202, 403, 202]), (service.external, [403, 403, 403])):
             responses = [await client.post(f"/job-schedules/report/{row['Id']}/run") for row in rows]
-            assert [response.status for response in responses] == [202, 403, 202]
+            assert [response.status for response in responses] == expected
 
 
 async def everything_shown(client, run):

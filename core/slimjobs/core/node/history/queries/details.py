@@ -120,13 +120,12 @@ def run_waits(
 
 
 def visible_result(tables: Tables, scope: Scope, row: StoredRun) -> dict[str, Any]:
-    """The `result_fields`, or a mark if the caller may not read them. No result would mean that the job wrote none."""
-    fields = result_fields(tables, row)
+    """See `HistoryQueries.result`. A withheld result is marked, so that nobody thinks that the job wrote none."""
+    fields = _result_fields(tables, row)
     return {"result_withheld": True} if fields and not may_touch(scope.viewer, row.external) else fields
 
 
-def result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:
-    """See `HistoryQueries.result`."""
+def _result_fields(tables: Tables, row: StoredRun) -> dict[str, Any]:
     if row.status not in (HistoryStatus.SUCCEEDED, HistoryStatus.FAILED):
         return {}  # a result is recorded with its attempt's exit, but another attempt may still follow
     select = "SELECT body FROM outputs WHERE seq = ? AND attempt = ?"

@@ -4,7 +4,10 @@ It runs with Debian's nginx and a stand-in for oauth2-proxy. Before a release, i
 real oauth2-proxy.
 """
 
+import grp
 import json
+import os
+import pwd
 import re
 import shlex
 from types import SimpleNamespace
@@ -215,16 +218,22 @@ def test_bare_proxy_is_external_without_trusted_networks(tmp_path, nginx):
         assert role_through_bare_proxy(served, nginx) is None
 
 
-def test_bare_proxy_with_http_1_0_is_reported(tmp_path):
+def as_own_user(nginx):
+    """The command with workers of the node's own user. Under root, they would be another one, and so be external."""
+    user, group = pwd.getpwuid(os.geteuid()).pw_name, grp.getgrgid(os.getegid()).gr_name
+    return re.sub("daemon off;[^']*", f"daemon off; user {user} {group};", nginx)
+
+
+def test_bare_proxy_of_the_nodes_user_with_http_1_0_is_reported(tmp_path):
     older_defaults = "proxy_http_version 1.0; proxy_set_header Connection close;"  # before nginx 1.29.7
     with node(tmp_path) as served:
-        assert role_through_bare_proxy(served, NGINX, older_defaults) == "admin"
+        assert role_through_bare_proxy(served, as_own_user(NGINX), older_defaults) == "admin"
         served.expect_log("new problem", problem=HIDDEN_PROXY)
         assert HIDDEN_PROXY in served.client.request("GET", "/jobs/status").body["Problems"]
 
 
 @pytest.mark.release_check
-def test_recent_bare_nginx_passes_on_its_role_unnoticed(tmp_path):
+def test_recent_bare_nginx_of_the_nodes_user_passes_on_its_role_unnoticed(tmp_path):
     with node(tmp_path) as served:
-        assert role_through_bare_proxy(served, RECENT_NGINX) == "admin"
+        assert role_through_bare_proxy(served, as_own_user(RECENT_NGINX)) == "admin"
         assert HIDDEN_PROXY not in served.client.request("GET", "/jobs/status").body["Problems"]

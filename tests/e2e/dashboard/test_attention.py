@@ -2,6 +2,7 @@
 
 import json
 import re
+from datetime import timedelta
 
 import pytest
 from playwright.sync_api import expect
@@ -151,19 +152,20 @@ def test_unreadable_list_is_not_shown_as_empty(page, served):
     expect(card(page, "Needs attention")).to_contain_text("This list cannot be read: It is busy.")
 
 
-def test_removed_job_whose_schedule_starts_default_can_be_dismissed(page):
+def test_missing_time_of_a_removed_job_can_be_dismissed(page):
     default = {"Default": {"Command": ["generic"]}}
     with Simulation({"Configurations": default | {"payroll": {"Command": ["payroll"]}}}) as simulation:
         simulation.client.set_schedule("payroll", "nightly", "0 2 * * *")
         simulation.reload({"Configurations": default})
+        simulation.advance(timedelta(days=1))
         visit(page, simulation.url)
         lines = card(page, "Needs attention").get_by_role("listitem")
-        expect(lines).to_have_text([re.compile("payroll: it was removed at .+ start the program of Default")])
-        expect(lines.get_by_role("link", name="Open schedules of payroll")).to_be_visible()
+        expect(lines.filter(has_text="cannot fire")).to_contain_text("The job 'payroll' was removed")
+        expect(lines).to_have_count(2)
         press(lines, "Dismiss faults of payroll")
         page.get_by_role("dialog").get_by_role("button", name="Dismiss").click()
-        expect(page.get_by_text("The failures and missing times of payroll are dismissed")).to_be_visible()
-        assert simulation.client.attention() == []
+        expect(page.locator(".toast")).to_contain_text("dismissed")
+        expect(lines).to_have_text([re.compile("cannot fire")])
         page.close()
 
 

@@ -56,9 +56,9 @@ def test_external_caller_has_no_dead_buttons(page, served):
         expect(page.get_by_role("main")).not_to_contain_text("secret")
         expect(page.get_by_role("checkbox").or_(page.get_by_label("Caller"))).to_have_count(0)
     expect(page.locator("#nodes")).to_be_empty()
-    expect(page.get_by_role("main").get_by_role("button")).to_have_text(["Trigger"])
+    expect(page.get_by_role("main").get_by_role("button")).to_have_text(["Sign in", "Trigger"])
     card(page, "Jobs").get_by_role("link", name="open").click()
-    expect(page.get_by_role("main").get_by_role("button")).to_have_text(["Trigger", "Add schedule", "Run now"])
+    expect(page.get_by_role("main").get_by_role("button")).to_have_text(["Trigger", "Add schedule"])
     press(page, "Trigger")
     expect(page.get_by_role("dialog").locator("label")).to_have_text(["Arguments"])
     confirm(page, "Trigger")
@@ -111,7 +111,7 @@ def test_dialog_of_new_caller_stays_open(page, served):
     press(page, "Sign out")
     until(lambda: page.title() and held, "the wait is held")  # routes run only during a call to the browser
     press(page, "Switch to the dark theme")  # draws the page before that wait ends
-    press(page, "Sign in")
+    press(page.get_by_role("banner"), "Sign in")
     with page.expect_request("**/log/index*"):  # the next wait
         held[0].continue_()
     page.unroute_all(behavior="ignoreErrors")

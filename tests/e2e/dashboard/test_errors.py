@@ -43,8 +43,8 @@ def served(tmp_path_factory):
     (folder / "tokens").write_text("".join(f"{name}:{TOKENS[name]} {role}\n" for name, role in roles.items()))
     settings = {"SlimFaas__TrustedNetworks": "none", "SlimFaas__AccessTokenFile": str(folder / "tokens")}
     with node(folder / "data", JOBS, **settings) as running:
+        running.trigger("dump")  # as an external caller, so that such callers see its output
         running.headers = {"Authorization": f"Bearer {TOKENS['admin']}"}
-        running.trigger("dump")
         running.trigger("long", headers={"Authorization": f"Bearer {TOKENS['starter']}"})
         running.trigger("silent")
         post(running, "/job/album", {"Items": [{"Name": "item"}]})

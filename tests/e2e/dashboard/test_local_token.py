@@ -42,6 +42,7 @@ def test_external_viewer_gets_no_all_clear_and_signs_in(page, served):
         expect(page.get_by_role("main")).to_contain_text("as far as you may see. Sign in to see more.")
     expect(page.locator(".notice")).to_contain_text(NO_ALL_CLEAR)
     expect(page.locator(".page-header .details")).to_have_count(0)
+    expect(card(page, "Needs attention")).to_have_count(0)
     sign_in(page, served)
     expect(page.get_by_text(NO_ALL_CLEAR)).to_have_count(0)
 

@@ -36,7 +36,7 @@ def _cancel_selection(page):
 
 def _sign_in(page):
     press(page, "Sign out")
-    press(page, "Sign in")
+    press(page.get_by_role("banner"), "Sign in")
 
 
 DIALOGS = {

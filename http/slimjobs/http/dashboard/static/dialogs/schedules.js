@@ -4,7 +4,7 @@ import { create, send } from "../lib/api.js";
 import { describeSchedule } from "../lib/cron.js";
 import { h } from "../lib/dom.js";
 import { ZONE } from "../lib/format.js";
-import { may, mayUse } from "../lib/service.js";
+import { isExternal, may } from "../lib/service.js";
 import { currentUrl, jobUrl, navigate, scheduleUrl } from "../lib/urls.js";
 import { inputOf } from "../parts/parameters.js";
 import { perform, warn } from "../parts/toasts.js";
@@ -76,10 +76,10 @@ function openRunNow(schedule) {
   );
 }
 
-/** The buttons for one schedule. Only its source can remove a declared one, and only internal callers can pause it. */
+/** The buttons for one schedule. Only its source can remove a declared one. External callers act only on their own. */
 export function scheduleButtons(schedule, kind, offersDismissal = false) {
   const { Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source } = schedule;
-  if (!mayUse("operate")) return [];
+  if (!(isExternal() ? schedule.Owner === "(external)" : may("operate"))) return [];
   const path = `job-schedules/${job}/${id}`;
   const subject = subjectOf(schedule);
   const edit = () => openEditSchedule(schedule, (instant) => runSchedule(schedule, instant));
@@ -106,7 +106,7 @@ export function scheduleButtons(schedule, kind, offersDismissal = false) {
     named("Run now", () => openRunNow(schedule)),
     may("operate") && offersDismissal && named("Dismiss", () => openScheduleDismissal(schedule)),
     may("operate") && named("Edit", edit),
-    (source === "Api" || may("operate")) && named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
+    named(isPaused ? "Resume" : "Pause", toggle, "toggle"),
     source === "Api" && named("Remove", remove),
   ];
 }

@@ -33,6 +33,7 @@ import {
   jobLink,
   joined,
   link,
+  note,
   notice,
   pageHeader,
   quiet,
@@ -87,15 +88,23 @@ function successorButton(run) {
 const isDismissible = (run) =>
   statusOf(run) === "Failed" && !(run.Dismissal || run.RequeuedAs || run.SucceededRetry || run.MadeUpBy);
 
+/** Whether an external viewer may only look at the run. A run of an older release lacks `External`, and is open. */
+const isOffLimits = (run) => isExternal() && run.LogEvents[0]?.External === false;
+
+/** For a run without `External`, the cause tells. External callers see it only of what an external caller did. */
+const wasTriggeredExternally = ({ LogEvents: [enqueued] }) => enqueued?.External ?? enqueued?.Cause === "external";
+
+const hiddenOutputCard = () =>
+  card("Output", null, note("This run was not triggered externally, so only callers with a role see what it wrote."));
+
 function controls(run) {
-  // External callers see the cause only of what an external caller did, and may retry only that.
-  const canRetry = hasEnded(run) && (isExternal() ? run.LogEvents[0]?.Cause === "external" : may("operate"));
+  const canRetry = hasEnded(run) && (isExternal() ? wasTriggeredExternally(run) : may("operate"));
   const successor = successorButton(run);
   const needsRetry = run.Status !== "Succeeded" && !successor && !run.Dismissal;
   const retryText = run.Progress ? "Retry failed items" : run.Retries.length ? "Retry again" : "Retry";
   return [
-    mayUse("operate") && run.live && button("Delete", () => deleteRun(run)),
-    mayUse("trigger") && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
+    mayUse("operate") && !isOffLimits(run) && run.live && button("Delete", () => deleteRun(run)),
+    mayUse("trigger") && !isOffLimits(run) && !hasEnded(run) && button("Cancel", () => cancelRun(run)),
     may("operate") && isDismissible(run) && button("Dismiss", () => openRunDismissal(run)),
     mayUse("trigger") && button("Trigger with changes", () => openTriggerLike(run)),
     may("operate") && isDelayed(run) && button("Start now", () => startRun(run), { kind: "primary" }),
@@ -283,7 +292,7 @@ export function runView(query, job, id) {
           run.failedItems && failedItemsCard(run, run.failedItems),
           !run.isFromState && card("Timeline", null, phasesChart(run)),
           run.Result && resultCard(run),
-          !run.Progress && output.draw(run),
+          !run.Progress && (isOffLimits(run) ? hiddenOutputCard() : output.draw(run)),
           !run.isFromState && comparisonCard(comparison),
           card("Events", null, eventsTable(run)),
         ],

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from slimjobs.core.decide import commands, errors
 from slimjobs.eventlog.events import runs, schedules
-from slimjobs.eventlog.events.cluster import ClockReset
+from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.faults import FaultMessageQueued
 from tests.simulation.checkers.client_checker import NOT_APPLIED
 from tests.simulation.checkers.customer_catch_up import CatchUpChecker
@@ -60,6 +60,8 @@ class CustomerChecker:
         self.faults = FaultChecker(customers, self.catch_up, self._customer_of, checked)
         self._owners = {}
         self._runs = {}
+        self._left_behind = {}
+        """For each removed job, the ids of its schedules that have not been set since."""
         self._checked, self._count_case = checked, count_case
 
     def _customer_of(self, schedule_text):
@@ -97,6 +99,11 @@ class CustomerChecker:
                     self.catch_up.of(dismissed).dismiss()
             elif isinstance(event, FaultMessageQueued):
                 self.faults.read_message(event)
+            elif isinstance(event, DefinitionRemoved):
+                of_job = (schedule for schedule, each in self.by_schedule.items() if each.job == event.name)
+                self._left_behind[event.name] = set(of_job)
+            elif isinstance(event, DefinitionDeclared):
+                self._left_behind.pop(event.name, None)
 
     def _read_request(self, request, index, record):
         customer = request.customer
@@ -106,7 +113,11 @@ class CustomerChecker:
             assert hasattr(event, "schedule"), f"{request} causes {event}"
             assert self.by_schedule.setdefault(event.schedule, customer) is customer, f"{request} causes {event}"
         self._checked.count(Invariant.CUSTOMER_REQUESTS)
-        assert after != before, f"{request} changes nothing, but writes {record.events}"
+        left_behind = self._left_behind.get(customer.job, set())
+        is_set_again = request.action == "set" and record.events[0].schedule in left_behind
+        if is_set_again:
+            left_behind.remove(record.events[0].schedule)
+        assert after != before or is_set_again, f"{request} changes nothing, but writes {record.events}"
         assert not request.is_refused, f"{request} was refused, and takes effect"
         assert request.index is None, f"{request} takes effect again, and undoes a later request"
         request.index = index
@@ -116,7 +127,8 @@ class CustomerChecker:
                 self._read_outcome(customer, event, record, request)
         self._checked.count(Invariant.CUSTOMER_TIMES)
         assert not customer.due, f"{request} passes over the times {list(customer.due)}"
-        self._count_change(request, before, after, record.at)
+        if after != before:
+            self._count_change(request, before, after, record.at)
         customer.change(index, after, record.at)
         self.catch_up.of(customer).follow_edit()
 
@@ -138,6 +150,8 @@ class CustomerChecker:
     def _read_outcome(self, customer, event, record, request=None):
         self._checked.count(Invariant.CUSTOMER_TIMES)
         customer.advance(record.at)
+        if isinstance(event, schedules.ScheduleFired | schedules.ScheduleMadeUp):
+            assert event.schedule not in self._left_behind.get(customer.job, ()), f"the job of {event} was removed"
         if isinstance(event, schedules.ScheduleFired):
             self._fired(customer, event, record)
         elif isinstance(event, schedules.ScheduleMadeUp):

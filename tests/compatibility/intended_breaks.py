@@ -9,7 +9,12 @@ part. The value of an entry quotes the break's step under "Upgrade from" in CHAN
 INTENDED_BREAKS: dict[str, dict[str, str]] = {
     "commands": {},
     "metrics": {},
-    "openapi": {},
+    "openapi": {
+        "POST /runs/{id}/retry query skipRetried: default changed from False to True": "add `--include-retried`",
+        "Schedule.EditObstacle: enum changed from ['AddedExternally', 'Declared', 'HiddenValues'] to ['Declared']": (
+            "Edit the others with `PATCH`"
+        ),
+    },
     "output": {
         "configurations: check unquoted.yaml": "Put them in quotes.",
         "configurations: check unquoted.yaml --json": "Put them in quotes.",

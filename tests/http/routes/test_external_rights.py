@@ -159,11 +159,11 @@ async def test_external_caller_never_changes_declared_schedule(node, client, ext
             await external.request(method, path + action),
             await client.request(method, path + action, headers={"sec-fetch-site": "cross-site"}),
         ):
-            assert (response.status, "declared" in response.json["detail"]) == (403, True)
+            assert (response.status, "the operator's" in response.json["detail"]) == (403, True)
     assert (await external.get(path)).json["Paused"] is paused
 
 
-@pytest.mark.parametrize(("allowed", "statuses"), [(None, [200, 200, 204]), ((), [403] * 3), (("Args",), [403] * 3)])
+@pytest.mark.parametrize(("allowed", "statuses"), [(None, [403] * 3), ((), [403] * 3), (("Args",), [403] * 3)])
 async def test_allowed_overrides_protect_schedules_of_internal_authors(node, client, external, allowed, statuses):
     await declare(node, pay=msgspec.structs.replace(PUBLIC, allowed_overrides=allowed))
     for author, expected in ((client, statuses), (external, [200, 200, 204])):

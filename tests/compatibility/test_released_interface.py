@@ -603,7 +603,9 @@ def test_openapi_document_only_grows(tmp_path):
 
 
 def test_every_route_works_with_every_parameter_and_field(tmp_path):
-    with single_node(tmp_path / "node", SlimFaas__JobsConfiguration=json.dumps(JOBS)) as node:
+    # The triggers override `Image`, so the upgrade step for such jobs applies.
+    settings = {"SlimFaas__JobsConfiguration": json.dumps(JOBS), "SlimFaas__Orchestrator": "Process"}
+    with single_node(tmp_path / "node", **settings) as node:
         client = ReleasedClient(node.ready())
         for use in USES:
             use(client)

@@ -2,16 +2,23 @@
 
 import json
 
+import pytest
+
+from slimjobs.core.orchestrators.kubernetes.callers.tokens import AUDIENCE
+from tests.e2e.support.callers import ALLOWED, EXTERNAL_ADDRESS, FORBIDDEN, VALUE, callers_namespace
 from tests.e2e.support.chart import release
 from tests.e2e.support.manifests import one
-from tests.e2e.test_callers import ALLOWED, AUDIENCE, EXTERNAL_ADDRESS, FORBIDDEN, VALUE, cluster  # noqa: F401
 from tests.support.jobs import ENDLESS
 from tests.support.nodes import configuration
 
-# ruff: noqa: F811 - `cluster` is a fixture
-
 BACKUP = {"annotations": {"SlimFaas/Role": "backup"}}
 PASSWORD = [{"name": "PASSWORD", "value": VALUE}]
+
+
+@pytest.fixture
+def cluster(plane, tmp_path):
+    with callers_namespace(plane, tmp_path) as namespace:
+        yield namespace
 
 
 def request(cluster, method, path, body=None, *, address=EXTERNAL_ADDRESS, token=""):

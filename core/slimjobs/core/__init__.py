@@ -20,6 +20,7 @@ The second layer does that I/O, under trio:
 - `orchestrators/`: carry out the effects, on Kubernetes or as processes
 - `node/`: connects the machine to disk, network and orchestrator; also history, event feed, notifications and backups
 - `text_files`: reads the small files that people save, such as configurations and secrets
+- `surroundings`: tells whether the process runs in a pod or container
 - `placeholder_modules`: keeps libraries from loading modules that a node never uses
 
 The third is `audit/`: offline tools that read a log, such as the signed archive. A node never imports it.

@@ -15,7 +15,7 @@ from typing import Final
 
 from slimjobs.core.addresses import is_local
 from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
-from slimjobs.core.node.host import POD_VARIABLE, in_container
+from slimjobs.core.surroundings import POD_VARIABLE, in_container
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER
 
 FILE_NAME: Final = "local-token"

@@ -46,7 +46,7 @@ def test_totals_are_for_callers_that_see_all_jobs(caller, has_totals):
     assert ["0" in each.detail.partition("; the limit is 0")[0] for each in refusals] == [has_totals] * 5
 
 
-@pytest.mark.parametrize(("is_removed", "cause"), [(False, "MaxQueuedJobs"), (True, "'payrolls' is not defined")])
+@pytest.mark.parametrize(("is_removed", "cause"), [(False, "MaxQueuedJobs"), (True, "'payrolls' was removed")])
 def test_skipped_instant_names_no_other_job(is_removed, cause):
     other = Definition(command=("true",), max_queued_jobs=1, depends_on=("absent",))
     world = World({"payroll": other, "payrolls": Definition(group_of=("payroll",))})

@@ -11,20 +11,13 @@ from typing import Final
 
 from slimjobs.core.configuration.settings.earlier_variables import EARLIER_DIRECTORY
 from slimjobs.core.configuration.settings.host import Environment
+from slimjobs.core.surroundings import POD_VARIABLE, in_container
 
 # Where the kubelet mounts a pod's service account (Kubernetes, "Accessing the Kubernetes API from a Pod").
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
-POD_VARIABLE: Final = "KUBERNETES_SERVICE_HOST"
-"""The kubelet sets it in every container."""
-
 _DEFAULT_DIRECTORY_MARKS: Final = ("data/identity", "data/objects")
 """Paths that show that the default directory is in use: a file of every log, and the folder of a shared runner."""
-
-
-def in_container() -> bool:
-    """Whether this process runs in a container of Docker or Podman."""
-    return os.path.exists("/.dockerenv") or os.path.exists("/run/.containerenv")
 
 
 def detect_environment(environment: Mapping[str, str], service_account: Path = SERVICE_ACCOUNT) -> Environment:

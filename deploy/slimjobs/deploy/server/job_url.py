@@ -7,7 +7,7 @@ import socket
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.settings.stateful_set import StatefulSet
 from slimjobs.core.job_context import CERTIFICATE_VARIABLE, URL_VARIABLE, Variables
-from slimjobs.core.node.host import in_container
+from slimjobs.core.surroundings import in_container
 
 
 def service_variables(settings: Settings, port: int, stateful_set: StatefulSet | None) -> Variables:

@@ -16,7 +16,8 @@ import structlog
 from slimjobs.core.configuration.settings.setting_types import Peer
 from slimjobs.core.configuration.settings.settings import Settings, conflicts
 from slimjobs.core.configuration.settings.stateful_set import StatefulSet, parse_pod_name, peers_of, why_no_peers
-from slimjobs.core.node.host import POD_VARIABLE, detect_environment
+from slimjobs.core.node.host import detect_environment
+from slimjobs.core.surroundings import POD_VARIABLE
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peering import RAFT_PORT
 

@@ -14,10 +14,11 @@ from slimjobs.core.configuration.settings.settings import OrchestratorKind, Sett
 from slimjobs.core.node.configuration.memory import reserve_at_start
 from slimjobs.core.node.configuration.source import ConfigurationSource
 from slimjobs.core.node.held_level import LevelTooOldToHold
-from slimjobs.core.node.host import POD_VARIABLE, SERVICE_ACCOUNT, detect_environment, in_container
+from slimjobs.core.node.host import SERVICE_ACCOUNT, detect_environment
 from slimjobs.core.node.program import LevelNotHeld, StateDiverged, VersionTooOld
 from slimjobs.core.orchestrators.errors import AddressTaken, CgroupUnusable, DamagedObject, EngineAddressInvalid
 from slimjobs.core.orchestrators.kubernetes.api_server.access import Access, AccessUnusable, PodAccess, find_access
+from slimjobs.core.surroundings import POD_VARIABLE, in_container
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.assembly import RunningNode, run_node
 from slimjobs.deploy.server.directory import DirectoryUnusable

@@ -116,7 +116,7 @@ def test_debounced_due_time_is_given_once(served, command):
 
 def test_parameters_of_runs_and_schedules(command):
     assert command("run --param SIZE=+07 --logs resize a").out == "a 7\n"
-    assert command("run --logs resize --param SIZE=7").out == "--param 640\n"
+    assert command("run --logs resize -- --param SIZE=7").out == "--param 640\n"
     command("schedule add resize @yearly --param SIZE=8")
     assert "SIZE=8" in command("schedule list resize").out
 

@@ -60,6 +60,14 @@ def test_units_agree_with_those_for_manual_installation(name):
 
 
 @as_root
+def test_job_for_a_container_gets_a_warning_without_an_orchestrator(machine, listener):
+    listener.close()
+    jobs = machine.write("home/jobs.yaml", "Configurations:\n  boxed: {Image: alpine, Command: [sh]}\n")
+    done = dry_run(jobs, "--user", "root")
+    assert "warning: boxed: Image makes its runs fail, since no orchestrator was chosen" in done.stderr
+
+
+@as_root
 def test_program_outside_the_services_path_gets_a_warning(machine, listener):
     listener.close()
     jobs = machine.write("home/jobs.yaml", "Configurations:\n  found: {Command: [sh]}\n  lost: {Command: [no-such]}\n")

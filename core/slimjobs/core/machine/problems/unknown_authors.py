@@ -10,28 +10,16 @@ from collections.abc import Iterator
 from typing import Final
 
 from slimjobs.core.decide.overrides.external import external_violations
+from slimjobs.core.machine.problems.kinds import ProblemKind
+from slimjobs.core.machine.problems.problem import Problem
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.projections.state import State
 
 MAX_LISTED: Final = 20
 
 
-class UnknownAuthors:
-    """Caches the problems, since finding them reads every variable of every such schedule."""
-
-    def __init__(self) -> None:
-        self._cache_key: object = None
-        self._problems: tuple[str, ...] = ()
-
-    def problems(self, state: State) -> tuple[str, ...]:
-        """The problems of the current definitions and schedules."""
-        schedules = state.schedules.by_id
-        newest = next(reversed(schedules), None)
-        of_schedules = len(schedules), newest, state.schedules.replacements
-        cache_key = state.restored_from, state.next_version, len(state.current), of_schedules
-        if cache_key != self._cache_key:
-            self._cache_key, self._problems = cache_key, tuple(_find_problems(state))
-        return self._problems
+def unknown_author_problems(state: State) -> Iterator[Problem]:
+    return (Problem(text, ProblemKind.UNKNOWN_AUTHOR) for text in _find_problems(state))
 
 
 def _find_problems(state: State) -> Iterator[str]:

@@ -12,7 +12,8 @@ from slimjobs.core.orchestrators.kubernetes.discovery.cron_job_annotations impor
 from slimjobs.core.orchestrators.kubernetes.runs.manifest import manifest
 from slimjobs.core.ports import Job
 from slimjobs.eventlog.events.definitions import Definition
-from tests.core.orchestrators.kubernetes.callers.test_authenticator import (
+from tests.core.orchestrators.kubernetes.support.objects import CLUSTER, NAME, RUN
+from tests.core.orchestrators.kubernetes.support.watched_pods import (
     ADDRESS,
     ApiServer,
     authenticator_for,
@@ -20,7 +21,6 @@ from tests.core.orchestrators.kubernetes.callers.test_authenticator import (
     until,
     until_watching,
 )
-from tests.core.orchestrators.kubernetes.support.objects import CLUSTER, NAME, RUN
 
 BACKUP = {"SlimFaas/Role": "backup"}
 

@@ -24,7 +24,7 @@ _JSON_LINE: Final = re.compile(
     r"""^[^\S\n]*(?:[{\[][^\S\n]*(?:["'\u201c\u201e{}\]]|$)|\{[^\S\n]*\w+ *:)""", re.MULTILINE
 )
 # So does a row that begins with numbers, such as `[7,"small"]`.
-_JSON_ROW: Final = re.compile(r"""^[^\S\n]*+\[(?:[^\S\n]*+[-+.\w]++,)++[^\S\n]*+["'{\[]""", re.MULTILINE)
+_JSON_ROW: Final = re.compile(r"""^[^\S\n]*+\[(?>(?:[^\S\n]*+[-+.\w]++,)+)[^\S\n]*+["'{\[]""", re.MULTILINE)
 # So does an array of numbers or of arrays, if it is the whole file and is valid. The range `[0,100)` is text.
 _JSON_ARRAY: Final = re.compile(
     r"""\s*+\[\s*+(?:(?:-?[0-9][0-9.eE+]*+|null)\s*+(?:,[^\]]*+)?\]?|\[\s*+["0-9].*+)\s*+"""

@@ -124,3 +124,27 @@ async def test_pod_that_stores_what_it_has_read_loses_no_hidden_value(clients, h
     edited = json.dumps(read | {"Schedule": "0 0 2 1 *"}).encode()
     assert (await clients.pod.request("PUT", path, edited)).status == 400
     assert (await clients.network.get(path)).json == before
+
+
+async def test_pod_cannot_give_other_input_to_hidden_values(clients):
+    path, variables = "/job-schedules/dump/yearly", OVERRIDES["Environments"]
+    await clients.network.request("PUT", path, json.dumps({"Schedule": "@yearly", "Environments": variables}).encode())
+    for patch, status in [
+        ({"Args": ["env"]}, 403),
+        ({"Schedule": "@monthly"}, 200),
+        ({"Args": ["env"], "Environments": [{"name": "MODE", "value": "own"}]}, 200),
+    ]:
+        assert (await clients.pod.request("PATCH", path, json.dumps(patch).encode())).status == status, patch
+
+
+async def test_pod_is_not_told_that_its_schedule_equals_an_administrators(clients):
+    body = {"Schedule": "@yearly", "Environments": OVERRIDES["Environments"]}
+    await clients.network.post("/job-schedules/dump", body)
+    assert "Warnings" not in (await clients.pod.post("/job-schedules/dump", body)).json
+
+
+async def test_refusal_that_an_administrator_gets_too_has_no_advice_on_roles(clients):
+    reference = {"name": "A", "valueFrom": {"secretKeyRef": {"name": "other", "key": "a"}}}
+    refusals = [await each.post("/job/dump", {"Environments": [reference]}) for each in (clients.pod, clients.network)]
+    assert refusals[0].status == 403
+    assert refusals[0].json["detail"] == refusals[1].json["detail"]

@@ -137,7 +137,7 @@ def with_reason(response: HttpResponse | StreamingResponse, reason: str) -> Http
         return response
     document = msgspec.json.decode(response.body)
     if reason not in document["detail"]:
-        document["detail"] += f" {reason}"
+        document["detail"] = f"{document['detail'].removesuffix('.')}. {reason}"
     return msgspec.structs.replace(response, body=json_body(document))
 
 

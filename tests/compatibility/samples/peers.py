@@ -758,6 +758,7 @@ REQUESTS |= {
         SCHEDULE, "fib", PlanPatch(PLAN, (("Schedule",), ("Parameters", "A"))), True, False, True, None, "alice"
     ),
     "EditSchedule/grant": EditSchedule(SCHEDULE, "fib", PlanPatch(DAILY, ()), internal=False, grant=GRANT),
+    "EditSchedule/reads_as": EditSchedule(SCHEDULE, "fib", PlanPatch(DAILY, ()), internal=True, reads_as=GRANT),
     "SetSchedule/grant": SetSchedule(SCHEDULE, "fib", DAILY, internal=False, grant=GRANT),
     "SearchSchedules": SearchSchedules(False, GRANT, "fib", "customer-17", owing=True, offset=50, limit=50),
     "ListSchedules/filtered": ListSchedules("fib", True, schedule=SCHEDULE, parameters=(("CUSTOMER", "17"),)),

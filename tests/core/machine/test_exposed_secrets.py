@@ -5,12 +5,14 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import Forbidden
-from slimjobs.core.machine.requests.queries import ShowStatus
+from slimjobs.core.machine.requests.queries import ListSchedules, ShowStatus
 from slimjobs.deploy.simulation.timeline import SECOND
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source, Visibility
 from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Grant, Rights, Role
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
+from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from tests.core.machine.support.requests import records_of
 from tests.simulation.engine.world import World
 
@@ -98,3 +100,27 @@ def test_stored_schedule_is_a_problem_until_its_variable_is_listed(author):
 
 def test_schedule_of_an_administrator_is_no_problem():
     assert problems(with_stored_schedule(ADMINISTRATOR)) == ()
+
+
+def test_restored_schedule_of_an_administrator_is_no_problem():
+    restored = BackupSchedule(SCHEDULE, "sync", EVERY_MINUTE, 0)  # a backup records no author for it
+    world = World({"sync": WITH_SECRET})
+    world.settle()
+    world.request(commands.RestoreBackup(Backup("other", 9, 0, (restored,))))
+    assert world.request(ListSchedules("sync", internal=True)).rows
+    assert problems(world) == ()
+
+
+@pytest.mark.parametrize("caller", [ADMINISTRATOR, OPERATOR])
+def test_role_retries_the_failed_time_of_a_stored_schedule(caller):
+    world = with_stored_schedule(EXTERNAL)
+    retry = commands.RunRequest(RUN, "sync", REDIRECT, retry_of=EARLIER, untrusted=True, scheduled_at=0)
+    assert isinstance(world.request(commands.Trigger((retry,), **caller.as_fields())), commands.RunsAccepted)
+
+
+@pytest.mark.parametrize("caller", [ADMINISTRATOR, EXTERNAL])
+def test_variable_of_the_leader_does_not_prevent_the_retry_of_a_follow_up(caller):
+    world = with_stored_schedule(EXTERNAL)
+    inherited = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, "abcdefghijklmnop"),))
+    retry = commands.RunRequest(RUN, "sync", inherited, retry_of=EARLIER, untrusted=True)
+    assert isinstance(world.request(commands.Trigger((retry,), **caller.as_fields())), commands.RunsAccepted)

@@ -113,3 +113,10 @@ async def test_user_of_a_proxy_keeps_the_role_with_the_proxys_own_token(tokens, 
     options = {"access_tokens": tokens, "user_header": "X-User", "groups_header": groups_header}
     caller = await classify(OTHER, proxy_user("admin") | bearer("opaque"), peer=PROXY, networks=LOOPBACK, **options)
     assert caller.rights.is_admin
+
+
+@pytest.mark.parametrize("name", ["x-forwarded-for", "forwarded", "x-real-ip"])
+async def test_visitor_of_a_local_proxy_cannot_sign_in_with_the_local_token(name):
+    caller = await classify(OTHER, WITH_LOCAL_TOKEN[0] | {name: "203.0.113.9"}, peer=PROXY)
+    assert not caller.rights.has_role
+    assert not caller.may_use_local_token

@@ -7,7 +7,7 @@ The first rule that applies decides:
     proxies give roles, the peer is a trusted one, and it sends its token and a user
     who has a role                                                                        ->  internal
     there is a token file, and the request has a refused token that can only be ours      ->  external
-    the connection is local, and the request has this node's local token                  ->  internal
+    the caller is local, and the request has this node's local token                      ->  internal
     proxies give roles, and the peer is a trusted one                                     ->  external
     the connection may be a sidecar's                                                     ->  only a token counts
     forwarded by something other than a trusted proxy                                     ->  external
@@ -76,7 +76,7 @@ UNKNOWN_PROXY: Final = "The request came through a proxy that is not in SlimFaas
 UNKNOWN_ADDRESS: Final = "The caller's address is neither a trusted pod's nor in SlimFaas__TrustedNetworks."
 _SIGN_IN_LOCALLY: Final = (
     "As a token, you can use the content of the file local-token in the node's data directory. To trust every user of "
-    "the node's machine, set SlimFaas__TrustedNetworks=127.0.0.0/8,::1/128."
+    "the node's machine, and every visitor of a proxy there, set SlimFaas__TrustedNetworks=127.0.0.0/8,::1/128."
 )
 OTHER_USER: Final = f"The caller is not the Unix user who runs the node, so it needs a token. {_SIGN_IN_LOCALLY}"
 UNKNOWN_OWNER: Final = f"The node cannot tell which Unix user has made this connection. {_SIGN_IN_LOCALLY}"
@@ -97,11 +97,6 @@ _WITH_REFUSED_TOKEN: Final = {
     **dict.fromkeys((OTHER_USER, UNKNOWN_OWNER), f"{UNKNOWN_TOKEN} A local-token ends when its node restarts."),
     UNKNOWN_PROXY: UNKNOWN_TOKEN_BEHIND_PROXY,
 }
-
-POD_IS_NO_ADMINISTRATOR: Final = (
-    "Pods and service accounts are no administrators unless SlimFaas__InternalRole is admin. Send a named token, or "
-    "for backups and archives give the pod the annotation 'SlimFaas/Role: backup'."
-)
 
 _LOCAL_TOKEN: Final = LOCAL_TOKEN_HEADER.lower().encode()
 
@@ -172,6 +167,8 @@ class TrustPolicy:
         bearer = _BEARER.fullmatch(authorization) if authorization else None
         cross_origin = is_cross_origin(headers, scheme)
         takes_local_token = bool(self._local_token) and not cross_origin and self._is_local(peer, local)
+        if takes_local_token and not self._in_pod:  # a pod's sidecar may add such a header to a command's request
+            takes_local_token = headers.keys().isdisjoint(proxies.FORWARDING_HEADERS)
         if takes_local_token and bearer is not None and hmac.compare_digest(bearer[1], self._local_token):
             return Caller(self._by_network(peer).address, ADMINISTRATOR, may_use_local_token=True)
         named = None
@@ -275,7 +272,7 @@ class TrustPolicy:
         if role is not None:
             return msgspec.structs.replace(caller, rights=Rights(False, Grant(role, owner)))
         rights = Rights(False, Grant(Role.OPERATE, owner))
-        return msgspec.structs.replace(caller, rights=rights, commands_as_admin=True, advice=POD_IS_NO_ADMINISTRATOR)
+        return msgspec.structs.replace(caller, rights=rights, commands_as_admin=True)
 
     def _by_address(
         self, client: str, headers: Headers, is_forwarded: bool, connection: LocalConnection | None

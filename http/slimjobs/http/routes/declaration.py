@@ -32,6 +32,10 @@ TEXT: Final = "text/plain"
 WITH_BODY: Final = frozenset({"POST", "PUT", "PATCH"})
 """The methods whose bodies are read."""
 
+_POD_IS_NO_ADMINISTRATOR: Final = (
+    "Pods and service accounts are no administrators unless SlimFaas__InternalRole is admin. Send a named token, or "
+    "for backups and archives give the pod the annotation 'SlimFaas/Role: backup'."
+)
 _PRIVATE: Final = (b"cache-control", b"private, no-cache")
 """A response depends on its caller, so a proxy must not keep it. A browser must ask before it uses its copy."""
 
@@ -146,6 +150,8 @@ class Route(msgspec.Struct, frozen=True):
         if grant.has(self.right) and (job is None or grant.covers(job)):
             return await self._respond(api, msgspec.structs.replace(context, right=self.right), request)
         refusal = missing_right(grant, self.right, job or "")
+        if context.caller.commands_as_admin:
+            return with_reason(refusal_response(refusal, context.path), _POD_IS_NO_ADMINISTRATOR)
         if context.caller.credential is not None or self.external_error:
             return refusal_response(refusal, context.path)
         # A caller could leave out its token, but it cannot leave out its address. So a role that comes with the

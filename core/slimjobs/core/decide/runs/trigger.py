@@ -91,7 +91,14 @@ def decide_trigger(
         all_runs = [*resolved, *items]
     is_stored = author is not None and command.rights.has_role  # an external caller's run by hand is a new request
     refused = validate_runs(
-        all_runs, problems, image_required, names, is_trusted=is_trusted, is_stored=is_stored, wall_ms=wall_ms
+        all_runs,
+        problems,
+        image_required,
+        names,
+        is_trusted=is_trusted,
+        is_stored=is_stored,
+        has_role=command.rights.has_role,
+        wall_ms=wall_ms,
     )
     if refused is not None:
         return refused
@@ -160,12 +167,14 @@ def validate_runs(
     *,
     is_trusted: bool,
     is_stored: bool = False,
+    has_role: bool = False,
     wall_ms: int = 0,
 ) -> errors.Refusal | None:
     """Why the runs are not allowed, including the `problems` already found; None if they are.
 
     `names`: the jobs that a message to this caller may mention. `is_trusted`, `wall_ms`: see `check`.
     `is_stored`: the input is that of a stored schedule, as it always is for a scheduled run.
+    `has_role`: the caller has one, so it may retry a scheduled run whose input would be refused today.
     """
     invalid, forbidden = ErrorList(problems), ErrorList()
     for requested, version in resolved:
@@ -175,7 +184,7 @@ def validate_runs(
             invalid.extend([undefined_name(requested.job, requested.pointer, names if len(resolved) == 1 else ())])
             continue
         is_retry = requested.retry_of is not None
-        is_scheduled = not is_retry and (is_stored or requested.scheduled_at is not None)
+        is_scheduled = (is_stored or requested.scheduled_at is not None) and (has_role or not is_retry)
         found = check(
             _definition_to_check(requested, version.definition),
             _chosen_overrides(requested),
@@ -196,8 +205,8 @@ def validate_runs(
         return errors.Invalid(invalid.listed())
     if not forbidden:
         return None
-    has_role = resolved[0][0].owner not in ("", EXTERNAL_OWNER)
-    rule = ". Without the right 'admin', the rules for external callers apply." if has_role else ""
+    is_of_role = resolved[0][0].owner not in ("", EXTERNAL_OWNER)
+    rule = ". Without the right 'admin', the rules for external callers apply." if is_of_role else ""
     listed = forbidden.listed()
     return errors.Forbidden(listed[0].detail + rule, listed)
 
@@ -227,7 +236,7 @@ def _definition_to_check(requested: RunRequest, definition: Definition) -> Defin
 
 def _chosen_overrides(requested: RunRequest) -> Overrides:
     """The overrides to check. A retry repeats the variables that the leader had set, and these are left out."""
-    if not requested.owner or requested.retry_of is None or not requested.overrides.environments:
+    if requested.retry_of is None or not requested.overrides.environments:
         return requested.overrides
     chosen = tuple(
         each for each in requested.overrides.environments if each.name not in LEADER_VARIABLES or each.value_from

@@ -23,7 +23,7 @@ from slimjobs.core.decide.schedules import addition
 from slimjobs.core.decide.schedules.management import Calendar
 from slimjobs.core.decide.schedules.validity import refuse_left_behind
 from slimjobs.eventlog.events.definitions import Overrides, ParameterValue, Resources, Source
-from slimjobs.eventlog.events.roles import Right
+from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.listing import shown_parameters
@@ -117,7 +117,7 @@ def _chooses_input(state: State, command: EditSchedule, known: Schedule, plan: P
 # With new arguments, the caller could make the job print a password that somebody else has given it.
 def _forbid_hidden_values(state: State, command: EditSchedule, known: Schedule, plan: Plan) -> errors.Forbidden | None:
     """Refuse to make a role the owner of hidden values that it has not given."""
-    grant = command.rights.grant
+    grant = _viewer(command).grant
     if grant is None or grant.owner == known.owner or not _chooses_input(state, command, known, plan):
         return None
     given = command.patch.values.overrides
@@ -136,7 +136,11 @@ def _forbid_hidden_values(state: State, command: EditSchedule, known: Schedule, 
 
 
 def _has_hidden(state: State, command: EditSchedule, overrides: Overrides) -> bool:
-    return visible_overrides(overrides, shown_parameters(state, command.job), command.rights) != overrides
+    return visible_overrides(overrides, shown_parameters(state, command.job), _viewer(command)) != overrides
+
+
+def _viewer(command: EditSchedule) -> Rights:
+    return command.rights if command.reads_as is None else Rights(False, command.reads_as)
 
 
 def patched(plan: Plan, patch: PlanPatch) -> Plan:

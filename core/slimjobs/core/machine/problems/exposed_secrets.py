@@ -22,7 +22,8 @@ def exposed_secret_problems(state: State) -> Iterator[Problem]:
 
 def _find_problems(state: State) -> Iterator[Problem]:
     for schedule in state.schedules.by_id.values():
-        is_administrators = schedule.overrides_author is Author.INTERNAL and not schedule.owner
+        # A restored schedule of an administrator has no author.
+        is_administrators = schedule.overrides_author is not Author.EXTERNAL and not schedule.owner
         if is_administrators or not schedule.plan.overrides.environments:
             continue
         version = state.definition_for(schedule.job)

@@ -85,19 +85,22 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     warnings = (
         *query_warnings(arguments.request.query, SCHEDULE_KEYS),
         *_plan_warnings(api, context, job, parsed.plan),
-        *_double_warnings(job, parsed, reply.value),
+        *_double_warnings(context, job, parsed, reply.value),
         *await lost_key_warnings(api, context, job, parsed, reply.value.schedule),
     )
     return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index, warnings)
 
 
-def _double_warnings(job: str, parsed: ParsedSchedule, result: commands.ScheduleCreated) -> Iterator[str]:
+def _double_warnings(
+    context: RequestContext, job: str, parsed: ParsedSchedule, result: commands.ScheduleCreated
+) -> Iterator[str]:
     if parsed.has_id:
         yield (
             "'Id' was ignored, and this is a further schedule. To change a schedule, use "
             f"PUT /job-schedules/{job}/ID or 'slimjobs schedule set'"
         )
-    if result.double_of is not None:
+    # The leader takes a pod for an administrator, so the warning would confirm a guess of that one's hidden values.
+    if result.double_of is not None and not context.caller.commands_as_admin:
         yield (
             f"you have already added the schedule {schedule_id_text(result.double_of)} with the same times and input, "
             f"and both will run. To send a schedule repeatedly, use PUT /job-schedules/{job}/ALIAS or "
@@ -176,7 +179,13 @@ async def edit_schedule(api: ApiContext, context: RequestContext, arguments: Rou
         return await invalid_reference(api, context, job, text)
     patch, paused = read_patch(arguments.request.body, api.settings.default_time_zone)
     command = commands.EditSchedule(
-        schedule, job, patch, paused=paused, administrator=_administrator(context), **context.rights.as_fields()
+        schedule,
+        job,
+        patch,
+        paused=paused,
+        administrator=_administrator(context),
+        reads_as=context.rights.grant if context.caller.commands_as_admin else None,
+        **context.rights.as_fields(),
     )
     reply = await api.command(command, context)
     if isinstance(reply.value, errors.UnknownSchedule):

@@ -5,7 +5,7 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.decide import commands, errors
+from slimjobs.core.decide import commands, dismissal, errors
 from slimjobs.core.machine.requests.queries import ShowBackup
 from slimjobs.core.node.backups.document import document, head_of, read, read_head
 from slimjobs.eventlog.events.aliases import id_of_alias
@@ -187,9 +187,36 @@ def test_removal_before_the_upgrade_counts(former, rights, is_held):
     assert scene.world.request(ShowBackup()).backup.schedules[0].job_removed is not is_held
 
 
-def test_removal_that_was_dismissed_as_intended_before_the_upgrade_does_not_count():
+def test_removal_that_was_dismissed_as_intended_before_the_upgrade_does_not_count(monkeypatch):
+    monkeypatch.setattr(dismissal, "_refuse_for_removed_job", lambda *_: None)  # the last release accepts it
     scene = after_removal(event_level=10)
     scene.send(commands.DismissJob("payroll", internal=True))
     upgrade(scene, is_held=False)
     scene.wait(3 * HOUR)
     assert programs(scene) == ["./generic"]
+
+
+def test_dismissal_of_the_job_is_refused_while_it_would_let_default_start():
+    scene = after_removal(event_level=10)
+    scene.wait(3 * HOUR)
+    refusal = scene.world.request(commands.DismissJob("payroll", internal=True))
+    assert isinstance(refusal, errors.NotPossible)
+    assert "slimjobs dismiss payroll/" in refusal.detail
+    scene.send(commands.DismissSchedule("payroll", ID, internal=True))
+    assert MISSING not in scene.faults()
+    scene.wait(DAY)
+    assert programs(scene) == []
+
+
+def test_replacement_is_advised_only_where_it_helps():
+    by_hand = commands.RunSchedule("payroll", ID, b"by-hand-01", internal=True)
+    assert "--replace" in after_removal().world.request(by_hand).detail
+    assert "--replace" not in after_removal(event_level=10).world.request(by_hand).detail
+
+
+def test_trigger_that_starts_default_does_not_do_the_missing_work():
+    scene = after_removal()
+    scene.wait(3 * HOUR)
+    scene.succeed(scene.trigger(job="payroll"), job="payroll")
+    assert programs(scene) == ["./generic"]
+    assert MISSING in scene.faults()

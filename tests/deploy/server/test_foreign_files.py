@@ -42,6 +42,7 @@ def greet(service):
     "name",
     [
         *("lock", "marker", "hard-state", "identity", "identity.tmp", "local-token", "history.sqlite-wal", "runner"),
+        "log-start-2024",
         *("runner/lock", *(f"runner/{each}" for each in RUNNER_FOLDERS)),
     ],
 )
@@ -61,6 +62,12 @@ def test_empty_marker_folder_and_link_are_refused(tmp_path):
     (tmp_path / "lock").symlink_to("marker")
     (tmp_path / "hard-state").mkdir()
     with pytest.raises(DirectoryUnusable, match=r"\(hard-state, lock\)"):
+        prepare_directory(tmp_path)
+
+
+def test_folder_that_would_keep_the_node_from_founding_is_refused(tmp_path):
+    (tmp_path / "damaged-1").mkdir()
+    with pytest.raises(DirectoryUnusable, match=r"\(damaged-1\)"):
         prepare_directory(tmp_path)
 
 

@@ -8,7 +8,6 @@ with a new incarnation. A node whose directory ever had any data, even damaged, 
 from __future__ import annotations
 
 import contextlib
-import re
 from collections.abc import Iterator
 from typing import Final
 
@@ -17,7 +16,7 @@ from slimjobs.eventlog.storage.errors import Damage, UnfinishedRecovery
 from slimjobs.eventlog.storage.files import LOCK, Files
 from slimjobs.eventlog.storage.identity import IDENTITY, TEMPORARY, Identity, write_identity
 from slimjobs.eventlog.storage.log_start import log_start_names
-from slimjobs.eventlog.storage.own_files import is_own_name
+from slimjobs.eventlog.storage.own_files import DAMAGED_FOLDER, is_own_name
 from slimjobs.eventlog.storage.recovery import truncate_torn_tail
 from slimjobs.eventlog.storage.recovery_point import RecoveryPoint
 from slimjobs.eventlog.storage.segments import segment_names
@@ -26,8 +25,6 @@ from slimjobs.eventlog.storage.snapshots import mark_damaged, snapshot_indices, 
 
 UNFINISHED_RECOVERY: Final = "unfinished-recovery"
 """The folder in which a directory is built from a backup. While it exists, the directory may be incomplete."""
-
-_DAMAGED_FOLDER: Final = re.compile(r"damaged-(\d+)")
 
 
 @contextlib.contextmanager
@@ -98,7 +95,7 @@ def remove_redundant_snapshots(files: Files, start: RecoveryPoint, segment_bytes
 
 def set_aside_folders(files: Files) -> list[str]:
     """The folders with files of damaged directories."""
-    return [name for name in files.folders() if _DAMAGED_FOLDER.fullmatch(name)]
+    return [name for name in files.folders() if DAMAGED_FOLDER.fullmatch(name)]
 
 
 # If a crash interrupts this, there is an identity without a hard state, which is damage, so the next start sets the

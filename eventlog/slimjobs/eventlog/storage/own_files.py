@@ -23,6 +23,9 @@ _LOG_START: Final = re.compile(r"log-start-\d+(-\w+)?")
 _BESIDE_THE_LOG: Final = re.compile(r"history\.sqlite(-wal|-shm|-journal|-ballast)?|local-token")
 """The files that a node creates once its log is open."""
 
+DAMAGED_FOLDER: Final = re.compile(r"damaged-(\d+)")
+"""Holds the files of a damaged directory. A node that finds one waits for its peers instead of founding a cluster."""
+
 _FOUNDING_FILES: Final = (LOCK, HARD_STATE, MARKER, IDENTITY + TEMPORARY, IDENTITY)
 _IDENTITY_START: Final = b"slimjobs-log "
 
@@ -44,9 +47,12 @@ def is_founded(directory: Path) -> bool:
 
 def foreign_files(directory: Path) -> list[str]:
     """What a node would overwrite or move in a directory that is not founded yet. Raises OSError."""
-    names = [name for name in os.listdir(directory) if name in _FOUNDING_FILES or _BESIDE_THE_LOG.fullmatch(name)]
-    may_have_begun = LOCK in names  # the lock is the first file; without it, even an empty `marker` is not a node's
-    return sorted(name for name in names if not may_have_begun or is_foreign(directory / name))
+    names = os.listdir(directory)
+    taken = list(filter(is_own_name, names))
+    if LOCK in names:
+        return sorted(name for name in taken if is_foreign(directory / name))
+    # The lock is the first file. Without it, even an empty `marker` is not a node's.
+    return sorted([*taken, *filter(DAMAGED_FOLDER.fullmatch, names)])
 
 
 def is_foreign(path: Path) -> bool:

@@ -24,10 +24,11 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.faults import FailedRun
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.definitions.removal_folds import is_left_behind
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_matcher, is_by_hand, is_written_alike
 from slimjobs.projections.schedules.ledger import LedgerOutcome
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules.tables import JOB_REMOVED_LEVEL, Schedule
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
 from slimjobs.projections.work import catch_up, intended, last_outcomes
@@ -66,14 +67,16 @@ def note_enqueued(state: State, event: runs.RunEnqueued, definition: Definition)
 def _remember_triggered_run(state: State, event: runs.RunEnqueued, definition: Definition) -> None:
     """Stores the run with each schedule whose unmet times its success would settle."""
     has_same_input = input_matcher(event, definition, state.level)
-    for schedule, owed in _settled_by_any_run(state, event.job):
+    for schedule, owed in _settled_by_any_run(state, event.job, event.definition):
         if owed.packed_unmet and has_same_input(schedule.plan.overrides):
             owed.by_hand = event.run
 
 
-def _settled_by_any_run(state: State, job: str) -> Iterator[tuple[Schedule, Owed]]:
-    """The owing schedules of a job for which a run without a scheduled time can do the work."""
+def _settled_by_any_run(state: State, job: str, version: int) -> Iterator[tuple[Schedule, Owed]]:
+    """The owing schedules of a job for which a run without a scheduled time, and of this version, can do the work."""
     owing = owing_schedules(state, job)
+    if state.level >= JOB_REMOVED_LEVEL and state.versions[version].name != job:  # the run has Default's program
+        owing = ((schedule, owed) for schedule, owed in owing if not is_left_behind(state, schedule))
     if not catch_up.has_key(state, job):
         return owing
     return ((schedule, owed) for schedule, owed in owing if not catch_up.window_ms(state, schedule))
@@ -172,7 +175,7 @@ def _settle_pending_time(state: State, run: Run) -> None:
 
 def _settle_schedules_with_same_input(state: State, run: Run) -> None:
     """A triggered run does the work of the times up to its trigger, for each schedule that has the same input."""
-    schedules = [schedule for schedule, _ in _settled_by_any_run(state, run.job)]
+    schedules = [schedule for schedule, _ in _settled_by_any_run(state, run.job, run.definition)]
     if not schedules:
         return  # most runs need not decode their input
     definition = state.versions[run.definition].definition

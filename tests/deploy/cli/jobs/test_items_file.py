@@ -85,6 +85,12 @@ def test_array_on_each_line_is_refused_with_a_remedy(tmp_path, content):
         read(tmp_path, content)
 
 
+def test_single_row_of_jq_is_refused_unless_the_file_is_named_as_json(tmp_path):
+    with pytest.raises(CommandError, match=r"one item or 2.* end the filter with `\| \{Args: \.\}`"):
+        read(tmp_path, '[7,"small"]\n')
+    assert len(read(tmp_path, '[7,"small"]\n', "items.json").items) == 2
+
+
 @pytest.mark.parametrize("content", ["[7, 'small']\n[8, 'large']", 'Photos\n[7,"small"]'])
 def test_rows_that_are_not_quite_json_are_refused(tmp_path, content):
     with pytest.raises(CommandError, match="line 1"):

@@ -12,7 +12,7 @@ from slimjobs.eventlog.events.roles import ADMINISTRATOR, EXTERNAL, Right
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.definitions.removal_folds import is_left_behind
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules.tables import JOB_REMOVED_LEVEL, Schedule
 from slimjobs.projections.state import State
 
 
@@ -20,13 +20,16 @@ def refuse_left_behind(state: State, schedule: Schedule) -> NotPossible | None:
     """Refuse the runs of a removed job's schedule. They would start the program of Default, and count as successes."""
     if not is_left_behind(state, schedule):
         return None
+    detail = (
+        f"The job '{schedule.job}' was removed, so this schedule starts nothing. Declare the job again, or remove the "
+        "schedule."
+    )
+    if state.level < JOB_REMOVED_LEVEL:
+        return NotPossible(detail)
     how = (
         "replace it, as 'slimjobs schedule set --replace' does" if schedule.source is Source.API else "change its entry"
     )
-    return NotPossible(
-        f"The job '{schedule.job}' was removed, so this schedule starts nothing. Declare the job again, or remove the "
-        f"schedule. To let it start Default, {how}."
-    )
+    return NotPossible(f"{detail} To let it start Default, {how}.")
 
 
 def why_invalid(state: State, schedule: Schedule, *, image_required: bool) -> str:

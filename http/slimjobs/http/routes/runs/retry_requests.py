@@ -38,7 +38,20 @@ async def send_retry(
         return await replay_or_refuse(api, context, key, trigger)
     selected_at = found.index if (skips.retried and sources) or (skips.done_items and groups) else None
     trigger = msgspec.structs.replace(trigger, key=key, selected_at=selected_at, leaves_room=leaves_room)
-    return await api.command(trigger, context)
+    refusal = _refuse_removed_job(api, sources)
+    return await (api.command(trigger, context) if refusal is None else _send_refused(api, context, trigger, refusal))
+
+
+def _refuse_removed_job(api: ApiContext, sources: Sequence[views.RetrySource]) -> errors.NotPossible | None:
+    """A retry under the name of a removed job would start the program of Default, and count as the work."""
+    for job in dict.fromkeys(each.job for each in sources if each.was_declared):
+        version = api.service.definition_for(job)
+        if version is not None and version.name != job:
+            return errors.NotPossible(
+                f"The job '{job}' is no longer declared, so a retry would start Default instead; nothing was done. "
+                "Declare the job again, or trigger the work under its new name and dismiss the failure."
+            )
+    return None
 
 
 async def replay_or_refuse(
@@ -50,8 +63,13 @@ async def replay_or_refuse(
     """
     if key is None:
         return Reply(Index(api.newest_index), refusal)
-    problems = (errors.FieldError("", refusal.detail),)
-    reply = await api.command(Trigger((), key=key, problems=problems, **context.rights.as_fields()), context)
+    return await _send_refused(api, context, Trigger((), key=key, **context.rights.as_fields()), refusal)
+
+
+async def _send_refused(api: ApiContext, context: RequestContext, trigger: Trigger, refusal: errors.Refusal) -> Reply:
+    """Send a trigger that starts nothing. The leader may know an earlier result, or a refusal that comes first."""
+    invalid = msgspec.structs.replace(trigger, problems=(errors.FieldError("", refusal.detail),))
+    reply = await api.command(invalid, context)
     return Reply(reply.index, refusal) if isinstance(reply.value, errors.Invalid) else reply
 
 

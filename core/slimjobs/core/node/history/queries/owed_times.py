@@ -279,5 +279,6 @@ class _TriggerMatcher:
             return
         if self._inputs.digest_at(forms, end, success.definition) == digest:
             for time in times:
-                if success.enqueued_at >= time.row.instant:
+                is_other_program = bool(success.queue) and not time.row.queue  # Default, after the job's removal
+                if success.enqueued_at >= time.row.instant and not is_other_program:
                     time.settle(success)

@@ -111,6 +111,11 @@ def _parse(
     if suffix in _TABLE_DELIMITERS:
         rows = items_table.table_rows(text, _TABLE_DELIMITERS[suffix], parameters(), warn)
         return ((line, {"Parameters": row}) for line, row in rows)
+    if suffix != ".json" and (count := _values_of_single_row(text)):
+        raise ValueError(
+            f"this line could be one item or {count}; for one, with jq, end the filter with `| {{Args: .}}`, and for "
+            f"{count}, put each on its own line"
+        )
     if suffix in (".json", ".jsonl", ".ndjson") or _JSON_LINE.search(text) or _JSON_ROW.search(text):
         return _json_items(text)
     lines = list(islice(_filled_lines(text), MAX_ITEMS + 1))
@@ -133,6 +138,16 @@ def _parse(
     if len(lines) > 1 and items_table.is_total_line(lines[-1][1]):
         warn(items_table.totals_warning(lines[-1][0]))
     return ((number, {"Args": [line]}) for number, line in lines)
+
+
+def _values_of_single_row(text: str) -> int:
+    """The length of a row such as `[7,"small"]`, as `jq -c` prints it, if that is the whole file. Otherwise 0."""
+    line = text.strip()
+    if "\n" in line or ", " in line or not _is_json(line, list):
+        return 0
+    values = json.loads(line)
+    is_mixed = any(isinstance(each, str) for each in values) and any(isinstance(each, int | float) for each in values)
+    return len(values) if is_mixed else 0
 
 
 def _is_json(line: str, kind: type) -> bool:

@@ -233,6 +233,7 @@ def held_level(form):
     build, _ = build_above(LAST_CODE.event_level, form.root / "next-level")
     archive = Archive(LAST_RELEASE, "stopped.tar.gz")
     jobs = {"SlimFaas__JobsConfigurationFile": archive.unpack(form.root) / "jobs.json", **LAST_RELEASE.token_settings}
+    jobs["SlimFaas__Orchestrator"] = "Process"  # the upgrade step for its job with an `Image`
     with form.serve(archive.nodes[0], jobs, build, SlimData__HoldEventLevel="true") as node:
         run_to_success(node.ready(), archive.expected["new_run_of"])
         assert node.get("/cluster")["EventLevel"] == LAST_CODE.event_level

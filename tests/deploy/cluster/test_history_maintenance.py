@@ -47,7 +47,8 @@ def until_conditions(nodes, condition):
 def test_replacing_all_volumes_in_turn_loses_no_row(tmp_path):
     with cluster(tmp_path, JOBS, SHORT_LOG) as nodes:
         queued = nodes.trigger("asleep", "small")
-        runs = add_past_runs(nodes, 20) | {queued}
+        [oldest] = add_past_runs(nodes, 1)  # the newest are still in the log, so the new volume gets them at once
+        runs = add_past_runs(nodes, 19) | {oldest, queued}
         copying = nodes.leader_first()[1]
         copying.kill()
         shutil.rmtree(copying.directory)
@@ -62,7 +63,7 @@ def test_replacing_all_volumes_in_turn_loses_no_row(tmp_path):
         for path in (
             "/runs/retry?status=Deleted",
             "/runs/cancel?caller=Internal",
-            f"/runs/{min(runs - {queued})}/retry",
+            f"/runs/{oldest}/retry",
         ):
             response = copying.request("POST", path)
             assert (response.status, "still copying history" in response.body["detail"]) == (503, True), path

@@ -11,6 +11,7 @@ from tests.support.clusters import Cluster, cluster
 pytestmark = [pytest.mark.slow, pytest.mark.real_start, as_root]
 
 JOBS = {"echo": {"Command": ["echo"]}}
+HOLD = "SlimData__HoldEventLevel"
 SECRET = "the-password-of-the-database"
 REFUSAL = f"different users, uid 0 and uid {OTHER_UID}: run all nodes of this machine as one user, or use TLS"
 
@@ -22,10 +23,11 @@ def holds_secret(node):
 @pytest.mark.parametrize("release", [None, LAST_CODE], ids=["current", "previous"])
 def test_node_of_another_user_cannot_take_a_stopped_nodes_name(tmp_path, release):
     build = CURRENT if release is None else extract_release(tmp_path / "release", release=release)
-    with cluster(tmp_path, JOBS) as nodes:
+    with cluster(tmp_path, JOBS, {HOLD: "true"}) as nodes:  # so that the previous release can read the log
         nodes.trigger("echo", SECRET)
         leader, follower, replaced = nodes.leader_first()
         replaced.stop()
+        replaced.settings[HOLD] = None
         shutil.rmtree(replaced.directory)
 
         replaced.start(build.under(*AS_OTHER_USER))

@@ -248,7 +248,7 @@ def test_demo_stops_during_startup(tmp_path: Path, number: signal.Signals) -> No
 def test_demo_reports_a_childs_failure(tmp_path: Path) -> None:
     objects = tmp_path / "data" / "runner" / "objects"
     objects.mkdir(parents=True)
-    (objects / "torn.json").write_bytes(b"{")
+    (objects / "greet-slimfaas-job-torn.json").write_bytes(b"{")
     with Demo(tmp_path) as demo:
         assert demo.exit_code() == 4
         assert re.fullmatch(r"slimjobs: runner: .*torn\.json.*\n", demo.stderr)

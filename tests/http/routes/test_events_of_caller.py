@@ -62,7 +62,7 @@ async def test_every_route_that_writes_is_found_under_its_caller(clients, orches
         if route.name in ("dismissJob", "retryRuns"):
             await requests.run(INSIDE, "Failed")
         method, target, body = await requests.of(route, INSIDE)
-        if route.name == "setSchedule":
+        if route.name in ("setSchedule", "editSchedule"):
             body = b'{"Schedule": "1 0 29 2 *"}'
         if route.name == "resumeSchedule":
             await clients.address.post(target.replace("/resume", "/pause"))

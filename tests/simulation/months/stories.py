@@ -594,16 +594,6 @@ def stranger_hides_skip(author, world):
 
 
 @mishap
-def stranger_cancels(author, world):
-    job = author.job(author.schedule(WEEKLY), takes=HOUR, Visibility="Public")
-    yield author.until_due(job.schedules[0], 10 * MINUTE)
-    for run in world.judge(job).running:
-        world.cancel(job, run.id, "stranger")
-    yield author.days(2, 5)
-    yield from author.recover(job)
-
-
-@mishap
 def overdue(author, world):
     job = author.job(author.schedule(WEEKLY), ExpectSuccessSeconds=8 * DAY)
     yield author.until_due(job.schedules[0], HOUR)

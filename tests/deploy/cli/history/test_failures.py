@@ -73,7 +73,7 @@ def test_only_runs_whose_kept_output_is_incomplete_are_read_alone(served, comman
     monkeypatch.setattr(HttpTransport, "request", counted)
     monkeypatch.setattr(remote_history.RemoteHistory, "output", counted_output)
     printed = command("history --failed").out
-    assert sorted(paths) == ["/runs", "/runs", "cancelled", "partly", "unkept"]
+    assert sorted(paths) == ["/runs", "/runs", "/whoami", "cancelled", "partly", "unkept"]
     for text in ("| the password is ***", "| only live", f"| {'x' * 9000}", "follow-up of", "1 of 1 item failed"):
         assert text in printed
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 from typing import Final
 
@@ -26,6 +27,7 @@ def is_local(peer: str, own: str) -> bool:
     return address is not None and (address.is_loopback or address == parse_address(own))
 
 
+@lru_cache(maxsize=256)  # for each new connection, and most come from few addresses
 def host_of(text: str) -> str:
     """The key for limits per host. For a public IPv6 address it is the /64, since one host has all of it (RFC 6177)."""
     address = parse_address(text)

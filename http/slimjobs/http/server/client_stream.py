@@ -13,7 +13,6 @@ import socket
 import ssl
 import struct
 from contextlib import suppress
-from functools import cached_property
 from typing import Final, Protocol
 
 import trio
@@ -62,15 +61,21 @@ class ClientStream:
         """After an eviction, what HTTP/1 sends to a GET that still waits for its response."""
         self._began_closing: trio.Event | None = None  # few connections ever wait for it
         self._has_left = False
+        self._has_asked_for_uid = False
+        self._uid: int | None = None
         self._stream: trio.SocketStream | trio.SSLStream[trio.SocketStream] = stream
         self._keep_alive_seconds = keep_alive_seconds
         self.is_secure = False
         """Whether it uses TLS."""
 
-    @cached_property
+    # In Python 3.11, a `cached_property` would slow down the access to all other attributes.
+    @property
     def uid(self) -> int | None:
-        """The user of this machine who has made the connection; None if that is unknown."""
-        return peer_uid(self.socket)
+        """The user of this machine who has made the connection; None if that is unknown. The kernel is asked once."""
+        if not self._has_asked_for_uid:
+            self._has_asked_for_uid = True
+            self._uid = peer_uid(self.socket)
+        return self._uid
 
     @property
     def is_idle(self) -> bool:

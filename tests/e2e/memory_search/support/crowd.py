@@ -12,7 +12,7 @@ from collections import Counter
 from contextlib import ExitStack, suppress
 from urllib.parse import urlsplit
 
-from tests.e2e.memory_search.support.episode import ADMINISTRATOR
+from tests.e2e.memory_search.support.episode import ADMINISTRATOR, STRANGER
 from tests.e2e.memory_search.support.requests import RequestGenerator
 from tests.e2e.support.limit_filling import TIMEOUT_SECONDS
 from tests.e2e.support.limited_pods import take_peaks_mib
@@ -48,14 +48,14 @@ def run_crowd(seed, directory, open_cluster):
         fcntl.flock(gate, fcntl.LOCK_EX)
         node = chance.choice(cluster.nodes)
 
-        def insist(method, target, is_final=lambda body: True):
+        def insist(method, target, is_final=lambda body: True, source=ADMINISTRATOR):
             def send():
-                response = node.try_request(method, target, source=ADMINISTRATOR)
+                response = node.try_request(method, target, source=source)
                 return response.status in (200, 202) and is_final(response.body) and response.body
 
             return cluster.until(send, f"{method} {target}", TIMEOUT_SECONDS)
 
-        run = insist("POST", "/job/chatty")["Id"]
+        run = insist("POST", "/job/chatty", source=STRANGER)["Id"]  # so that the crowd may read its output
         insist("GET", f"/job/chatty/{run}?wait=1", lambda row: row["Status"] == "Running")
         requests = RequestGenerator(insist("GET", "/openapi.json"), chance, ["chatty"])
         requests.subjects = [("chatty", run)]

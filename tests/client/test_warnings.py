@@ -36,4 +36,4 @@ def test_client_warns_once_that_its_token_is_ignored(connect, token, count):
         client = connect(server.url, token=token, on_warning=warnings.append)
         client.trigger("greet")
         client.trigger("greet")
-    assert sum("ignored the token" in each for each in warnings) == count
+    assert sum("did not accept the token" in each for each in warnings) == count

@@ -146,15 +146,15 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "external-overrides-are-trusted",
         "core/decide/runs/trigger.py",
-        "is_trusted=is_trusted, is_stored=is_stored",
-        "is_trusted=True, is_stored=is_stored",
+        "is_trusted=is_trusted,\n        is_stored=is_stored",
+        "is_trusted=True,\n        is_stored=is_stored",
         ("http/test_external_overrides.py::test_unsafe_variable_is_refused_if_external",),
     ),
     Mutant(
         "retry-of-a-scheduled-run-redirects-a-secret",
         "core/decide/runs/trigger.py",
-        "is_scheduled = not is_retry and (",
-        "is_scheduled = (",
+        " and (has_role or not is_retry)",
+        "",
         ("core/machine/test_exposed_secrets.py::test_new_request_needs_an_entry_for_its_variable",),
     ),
     Mutant(

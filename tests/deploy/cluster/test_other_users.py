@@ -11,7 +11,6 @@ from tests.support.clusters import Cluster, cluster
 pytestmark = [pytest.mark.slow, pytest.mark.real_start, as_root]
 
 JOBS = {"echo": {"Command": ["echo"]}}
-HOLD = "SlimData__HoldEventLevel"
 SECRET = "the-password-of-the-database"
 REFUSAL = f"different users, uid 0 and uid {OTHER_UID}: run all nodes of this machine as one user, or use TLS"
 
@@ -23,24 +22,27 @@ def holds_secret(node):
 @pytest.mark.parametrize("release", [None, LAST_CODE], ids=["current", "previous"])
 def test_node_of_another_user_cannot_take_a_stopped_nodes_name(tmp_path, release):
     build = CURRENT if release is None else extract_release(tmp_path / "release", release=release)
-    with cluster(tmp_path, JOBS, {HOLD: "true"}) as nodes:  # so that the previous release can read the log
+    with cluster(tmp_path, JOBS, build=build) as nodes:
+        *upgraded, replaced = nodes  # the last keeps the cluster at its event level
+        for node in upgraded:
+            node.stop()
+            node.start(CURRENT).ready()
         nodes.trigger("echo", SECRET)
-        leader, follower, replaced = nodes.leader_first()
         replaced.stop()
-        replaced.settings[HOLD] = None
         shutil.rmtree(replaced.directory)
 
         replaced.start(build.under(*AS_OTHER_USER))
-        for node in (leader, follower):
+        for node in upgraded:
             node.expect_log(f"no connection to {replaced.name}", REFUSAL)
         replaced.expect_log("different users", "as one user")
-        nodes.trigger("echo", SECRET, via=leader)
+        nodes.trigger("echo", SECRET, via=upgraded[0])
         assert not holds_secret(replaced)
         replaced.stop()
         shutil.rmtree(replaced.directory)
 
         replaced.start(build)
         nodes.until(lambda: holds_secret(replaced), "the node of the same user has the log")
+        replaced.ready()
 
 
 def test_users_may_differ_if_the_check_of_peers_is_off(tmp_path):

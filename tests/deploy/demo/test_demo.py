@@ -158,8 +158,11 @@ def test_demo_survives_the_leaders_death(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_demo_leaves_a_failure_a_queue_and_schedules(tmp_path: Path) -> None:
     with Demo(tmp_path) as demo:
-        demo.wait_for_output(r"in the dashboard: \S+\n")
+        demo.wait_for_output(r"the token is \S+\n")
         client = connect(*in_order(demo.stdout, r"in the dashboard: (\S+)/#/\?period=15m\n"))
+        [token] = in_order(demo.stdout, r"the token is (\S+)\n")
+        caller = client.request("GET", "/whoami", None, {"Authorization": f"Bearer {token}"}).body
+        assert (caller["Role"], caller["TokenKinds"]) == ("admin", ["Local"])
         [failed] = demo.until(lambda: client.request("GET", "/runs?status=Failed").body, "an import fails")
         assert b"expected a price" in b"".join(client.stream(f"/runs/{failed['Id']}/logs"))
         jobs = {each["Name"]: each for each in client.request("GET", "/jobs/status").body["Definitions"]}

@@ -594,6 +594,21 @@ def stranger_hides_skip(author, world):
 
 
 @mishap
+def replacement_is_cancelled(author, world):
+    """The operator gives up only the newer time. The one whose run it has replaced stays missing."""
+    job = author.job(author.schedule(WEEKLY, "Replace"))
+    yield author.until_due(job.schedules[0], 2 * HOUR)
+    world.behave(job, FOR_EVER)
+    for _ in range(2):
+        yield author.until_due(job.schedules[0], 10 * MINUTE)
+        yield HOUR
+    for run in world.judge(job).running:
+        world.cancel(job, run.id)
+    yield author.days(2, 5)
+    yield from author.recover(job)
+
+
+@mishap
 def overdue(author, world):
     job = author.job(author.schedule(WEEKLY), ExpectSuccessSeconds=8 * DAY)
     yield author.until_due(job.schedules[0], HOUR)

@@ -371,7 +371,7 @@ class AsyncHttpTransport:
         was_refused = self._is_token_refused
         self._is_token_refused = 'error="invalid_token"' in headers.get("WWW-Authenticate", "")
         if self._is_token_refused and not was_refused:
-            self._on_warning("the service ignored the token; it may be mistyped or revoked")
+            self._on_warning("the service did not accept the token; it may be mistyped or revoked")
 
 
 def is_cut_by_gateway(error: errors.ClientError, began: float) -> bool:

@@ -231,7 +231,7 @@ def trigger_error(refused: client.RequestRefused, parameters: Mapping[str, str])
     return CommandError(error.code, str(error), *advice)
 
 
-# The service ignores a wrong token, so its refusal cannot name these mistakes.
+# The service never quotes a token, so its refusal cannot name these mistakes.
 def _token_advice() -> str:
     if not (token := os.environ.get(TOKEN_VARIABLE)):
         return f"\n  to send a token, {sign_in_advice()}"

@@ -87,5 +87,5 @@ def test_ignored_token_is_reported_although_nothing_changes(tmp_path, expression
         settings = {"SLIMJOBS_URL": served.url, "SLIMJOBS_TOKEN": "unknown"}
         done = slimjobs_in_process("schedule", "set", "report/acme", expression, **settings)
     assert done.returncode == exit_code
-    assert done.stderr.count("ignored the token") == 1
+    assert done.stderr.count("did not accept the token") == 1
     assert ADVICE not in done.stderr

@@ -124,6 +124,7 @@ async def test_withheld_result_is_not_mistaken_for_none(service, caller):
         assert shown.get("ResultWithheld", False) == (caller == "operator")
 
 
+@pytest.mark.slow
 @for_each_caller
 async def test_expiry_changes_nothing(service, caller):
     run = await started(getattr(service, caller), "brief")

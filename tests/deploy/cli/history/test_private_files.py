@@ -7,6 +7,8 @@ import pytest
 
 from tests.support.nodes import node, slimjobs
 
+pytestmark = [pytest.mark.slow, pytest.mark.real_start]  # a forked command would have the umask of the fork server
+
 
 @pytest.fixture(autouse=True)
 def _open_umask():

@@ -36,6 +36,8 @@ def test_other_origin_neither_reads_nor_acts(tmp_path, other_port):
             assert page.evaluate(SEND, [f"{served.url}/job/open/{run}", {"method": "DELETE"}]) == "blocked"
             served.expect_log("request", status="403", times=visits * len(actions))
         assert [(each["Id"], each["Status"]) for each in served.get("/runs")] == [(run, "Running")]
+        # An empty page of the node's origin. The dashboard has requests of its own, which closing it would cut off.
+        page.route(f"{served.url}/", lambda route: route.fulfill(content_type="text/html", body=""))
         page.goto(served.url)
         page.evaluate(SEND, [served.url + actions[0], {"method": "POST"}])
         served.until_status("open", run, "Failed")

@@ -80,6 +80,28 @@ def test_replacing_all_volumes_in_turn_loses_no_row(tmp_path):
         assert copying.request("POST", "/runs/cancel?caller=Internal").body["Count"] == 1
 
 
+def test_node_that_loses_its_peers_before_the_copy_does_not_deny_old_runs(tmp_path):
+    with cluster(tmp_path, JOBS, SHORT_LOG) as nodes:
+        [oldest] = add_past_runs(nodes, 1)
+        add_past_runs(nodes, 19)
+        copying = nodes.leader_first()[1]
+        copying.kill()
+        shutil.rmtree(copying.directory)
+        copying.start(NEVER_COPYING)
+        nodes.ready()
+        nodes.until(lambda: "it is copying the time before" in problems(copying), "the copy is listed")
+        others = [member for member in nodes if member is not copying]
+        for member in others:
+            member.kill()
+        unreachable = f"not reachable: {', '.join(sorted(member.name for member in others))}"
+        nodes.until(lambda: unreachable in str(copying.request("GET", "/ready").body), "it has no peer")
+
+        for path in (f"/runs/{oldest}/status?consistency=stale", f"/runs/status?id={oldest}&consistency=stale"):
+            response = copying.request("GET", path)
+            assert response.status == 503, response.body
+            assert "does not have the latest state of this work yet" in response.body["detail"]
+
+
 def test_node_that_gets_a_snapshot_keeps_its_rows_and_shares_them(tmp_path):
     with cluster(tmp_path, JOBS, SHORT_LOG) as nodes:
         holder = nodes.leader_first()[1]

@@ -52,9 +52,10 @@ def listening(host="127.0.0.1"):
 
 @pytest.fixture
 def ends():
+    # `bind` gives the client a port of its own. `connect` alone can share one with connections to other destinations.
     with (
         listening() as listener,
-        socket.create_connection(listener.getsockname()) as client,
+        socket.create_connection(listener.getsockname(), source_address=("127.0.0.1", 0)) as client,
         listener.accept()[0] as server,
     ):
         yield client, server

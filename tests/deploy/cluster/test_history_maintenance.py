@@ -44,17 +44,22 @@ def until_conditions(nodes, condition):
     )
 
 
+def wipe_follower_and_stall_copy(nodes):
+    copying = nodes.leader_first()[1]
+    copying.kill()
+    shutil.rmtree(copying.directory)
+    copying.start(NEVER_COPYING)
+    nodes.ready()
+    nodes.until(lambda: "it is copying the time before" in problems(copying), "the copy is listed")
+    return copying
+
+
 def test_replacing_all_volumes_in_turn_loses_no_row(tmp_path):
     with cluster(tmp_path, JOBS, SHORT_LOG) as nodes:
         queued = nodes.trigger("asleep", "small")
         [oldest] = add_past_runs(nodes, 1)  # the newest are still in the log, so the new volume gets them at once
         runs = add_past_runs(nodes, 19) | {oldest, queued}
-        copying = nodes.leader_first()[1]
-        copying.kill()
-        shutil.rmtree(copying.directory)
-        copying.start(NEVER_COPYING)
-        nodes.ready()
-        nodes.until(lambda: "it is copying the time before" in problems(copying), "the copy is listed")
+        copying = wipe_follower_and_stall_copy(nodes)
         nodes.until(lambda: nodes.members()[copying.name]["History"] == "Copying", "the leader knows of the copy")
 
         status = cluster_status(nodes.leader())
@@ -84,12 +89,7 @@ def test_node_that_loses_its_peers_before_the_copy_does_not_deny_old_runs(tmp_pa
     with cluster(tmp_path, JOBS, SHORT_LOG) as nodes:
         [oldest] = add_past_runs(nodes, 1)
         add_past_runs(nodes, 19)
-        copying = nodes.leader_first()[1]
-        copying.kill()
-        shutil.rmtree(copying.directory)
-        copying.start(NEVER_COPYING)
-        nodes.ready()
-        nodes.until(lambda: "it is copying the time before" in problems(copying), "the copy is listed")
+        copying = wipe_follower_and_stall_copy(nodes)
         others = [member for member in nodes if member is not copying]
         for member in others:
             member.kill()

@@ -134,6 +134,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     priority: int | msgspec.UnsetType = msgspec.UNSET
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     scheduled_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    scheduled_date: str | msgspec.UnsetType = msgspec.UNSET
     parameters: Mapping[str, str | None] | msgspec.UnsetType = msgspec.UNSET
     requeues: int | msgspec.UnsetType = msgspec.UNSET
     requeued_as: str | msgspec.UnsetType = msgspec.UNSET
@@ -150,7 +151,8 @@ class ListedRunJson(HistoryRunJson, frozen=True):
     """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown.
 
     `RetryOf` is the run that this one repeats, or empty. `Retried`: another run repeats this one.
-    `ScheduledTimestamp` is the instant that it is for, if any. A group has `Progress`, and its items have `Group`.
+    `ScheduledTimestamp` is the instant that it is for, if any, and `ScheduledDate` the day of that instant in the
+    schedule's zone, as it was recorded. A group has `Progress`, and its items have `Group`.
     `Requeues`, `RequeuedAs` and `ReplacedBy` are as in `RunRow`. Only administrators get `ConcurrencyKey`.
     `ImageDigest` is that of the last attempt that has one. `CpuSeconds` is the sum over its attempts, and
     `PeakMemoryBytes` their maximum. With `results`, it has `Retries`, any `Result`, and what followed a failure, as in
@@ -411,6 +413,7 @@ def run_json(
         replaced_by=id_or_unset(failure.replaced_by if failure else None),
         concurrency_key=overrides.concurrency_key if viewer.is_admin and overrides.concurrency_key else msgspec.UNSET,
         scheduled_timestamp=row.instant if row.instant >= 0 else msgspec.UNSET,
+        scheduled_date=row.scheduled_date or msgspec.UNSET,
     )
 
 

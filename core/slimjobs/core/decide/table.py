@@ -14,7 +14,8 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import HALF_FULL, SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, early_runs, restrictions, trigger
 from slimjobs.core.decide.runs.finishing import IsSpared
-from slimjobs.core.decide.schedules import addition, make_up, management, patches, restore, waiting
+from slimjobs.core.decide.schedules import addition, make_up, management, patches, restore
+from slimjobs.core.decide.schedules.room import is_half_full
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import State
@@ -83,7 +84,7 @@ def _decide_trigger(command: commands.Trigger, ctx: DecisionContext) -> Decision
 def _unless_half_full(decision: Decision | Refusal, run: commands.Trigger, ctx: DecisionContext) -> Decision | Refusal:
     if not (isinstance(decision, Decision) and decision.events):
         return decision
-    return HALF_FULL if any(waiting.is_half_full(ctx.state, job, ctx.limits) for job in run.job_names()) else decision
+    return HALF_FULL if any(is_half_full(ctx.state, job, ctx.limits) for job in run.job_names()) else decision
 
 
 def _decide_add_schedule(command: commands.AddSchedule, ctx: DecisionContext) -> Decision | Refusal:

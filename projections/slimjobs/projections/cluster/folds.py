@@ -15,7 +15,7 @@ from slimjobs.projections.queues.slots import set_predecessors
 from slimjobs.projections.runs.tables import keep_finished
 from slimjobs.projections.state import EFFECTS, ClockState, Condition, State, unpack_finished
 from slimjobs.projections.topic import SnapshotTable, Topic, UnexpectedEvent, mapping_table, no_change
-from slimjobs.projections.work.catch_up import end_waits
+from slimjobs.projections.work.catch_up import note_lost_events
 
 FORMER_MEMBERS_KEPT: Final = 1_000
 
@@ -33,7 +33,7 @@ def _founded(state: State, event: cluster.ClusterFounded) -> None:
         keep_finished(state, run)
     if state.cluster and state.level >= FORMER_CLUSTERS_LEVEL:
         state.former_clusters.append(state.cluster)
-    end_waits(state)
+    note_lost_events(state)
     state.cluster, state.checks_peer_addresses = event.cluster, event.checks_peer_addresses
 
 

@@ -49,7 +49,9 @@ def notify_of_listed_times(state: State, schedule: ScheduleId, given_up: Sequenc
     """Sends one notification for these times of a schedule with `CatchUpSeconds`, which have stopped waiting."""
     if given_up:
         instants = SkippedInstants(schedule, given_up[0].instant, given_up[-1].instant, len(given_up))
-        _notify(state, state.schedules.by_id[schedule].job, SkipReason[given_up[-1].cause.name], instants)
+        reason = given_up[-1].skip_reason
+        assert reason is not None, "only skipped times wait"
+        _notify(state, state.schedules.by_id[schedule].job, reason, instants)
 
 
 def notify_of_given_up_time(state: State, event: MakeUpGivenUp) -> None:

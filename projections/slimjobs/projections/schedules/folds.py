@@ -11,6 +11,7 @@ from slimjobs.projections.notifications.skip_folds import notify_of_skip
 from slimjobs.projections.notifications.undone_folds import note_requested
 from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import (
+    EVERY_TIME_LEVEL,
     LATE_MS,
     NEVER,
     Schedule,
@@ -95,6 +96,8 @@ def _fired(state: State, event: schedules.ScheduleFired) -> None:
     state.schedules.record_run(schedule, event.instant, event.run, LedgerOutcome.FIRED, late_ms=late_ms)
     work.mark_pending(state, event.schedule, Pending(event.instant, Claim.DUE, event.run))
     work.take_over(state, event.schedule, event.instead_of, event.instant)
+    if not event.instead_of:
+        schedule.move = None
     if schedule.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW:
         state.schedules.add_unfinished(schedule, event.run)
     _set_due(state, schedule)
@@ -154,6 +157,8 @@ def _restored(state: State, event: schedules.BackupRestored) -> None:
     state.schedules.expected, state.schedules.restored = None, event
     if event.is_full:
         _end_waits(state)
+    if event.is_full and state.level >= EVERY_TIME_LEVEL:
+        catch_up.note_lost_events(state)
 
 
 def _end_waits(state: State) -> None:

@@ -41,6 +41,8 @@ _MISSED: Final = frozenset(
 _NO_OVERRIDES: Final = Overrides()
 FORMER_PLANS_LEVEL: Final = 10
 JOB_REMOVED_LEVEL: Final = 11
+EVERY_TIME_LEVEL: Final = 11
+"""From this event level on, `CatchUpSeconds` also holds for `Forbid`, moves, removed schedules and restores."""
 _NO_DEFAULTS: Final = Definition()
 
 FormerPlan = tuple[int, str, str]
@@ -56,6 +58,7 @@ FormerPlan = tuple[int, str, str]
 @added(8, "alias")
 @added(FORMER_PLANS_LEVEL, "former_plans")
 @added(JOB_REMOVED_LEVEL, "job_removed")
+@added(EVERY_TIME_LEVEL, "move")
 class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
@@ -99,6 +102,8 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     """Oldest first. Without `CatchUpSeconds`, only a change of zone adds one."""
     job_removed: bool = False
     """Its job was removed after it was last set. The job may have returned, so read this through `is_left_behind`."""
+    move: schedules.Move | None = None
+    """Kept until the schedule fires for a later day."""
 
     def plan_of(self, owed_instant: int) -> schedules.Plan:
         """The plan with the expression and the zone that an owed time was due in. That zone gives it its date."""
@@ -210,6 +215,7 @@ def added_schedule(event: schedules.ScheduleAdded, at: int) -> Schedule:
         missed_at=NEVER if event.missed_at is None else event.missed_at,
         alias=event.alias,
         job_removed=event.job_removed,
+        move=event.move,
     )
 
 
@@ -229,6 +235,7 @@ def replaced(schedule: Schedule, event: schedules.ScheduleAdded) -> Schedule:
         administrator=event.administrator,
         alias=event.alias,
         job_removed=False,
+        move=event.move,
         unfinished=schedule.unfinished if tracks_runs else (),
         # A skip that is not owed could not be made up for any more, since it is no instant of the new plan.
         missed_at=schedule.missed_at if has_same_times else NEVER,
@@ -485,6 +492,8 @@ class Schedules:
         for schedule in self.by_id.values():
             schedule.added_at, schedule.paused_since = min(schedule.added_at, at), min(schedule.paused_since, at)
             schedule.former_plans = tuple((min(last, at), cron, zone) for last, cron, zone in schedule.former_plans)
+            if schedule.move is not None and schedule.move.at > at:
+                schedule.move = None
             if schedule.missed_at > at:
                 with self._changing(schedule):
                     schedule.missed_at = NEVER
@@ -518,8 +527,9 @@ class Schedules:
 
     def add_unfinished(self, schedule: Schedule, run: RunId) -> None:
         """Tracks an unfinished run of a schedule whose concurrency policy needs that."""
-        schedule.unfinished += (run,)
-        self._unfinished[run] = schedule.schedule
+        if run not in self._unfinished:
+            schedule.unfinished += (run,)
+            self._unfinished[run] = schedule.schedule
 
     def waiting_for(self, run: RunId) -> Schedule | None:
         """The schedule that has this run among its `unfinished` ones."""
@@ -533,7 +543,7 @@ class Schedules:
             owner.unfinished = owner.unfinished[:at] + owner.unfinished[at + 1 :]
             if next_try is not None:
                 self.add_unfinished(owner, next_try)
-            self._note_change(owner)
+            self.changed.append(schedule)
 
 
 def _ledger_growth(schedule: Schedule) -> int:

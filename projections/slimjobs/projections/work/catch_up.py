@@ -8,7 +8,8 @@ Take a daily report with a window of a week, and a service that is down on Monda
     Wed 08:06  Monday's run fails        Monday stays unmet, also when later days succeed
     Fri 10:00  someone dismisses it      Monday is *given up*, so its fault is closed instead of resolved
 
-The key applies unless a schedule asks to drop times, with `Forbid` or `Replace`, or comes from an external caller.
+The key applies unless a schedule asks to drop times, with `Replace`, or comes from an external caller. Under `Forbid`,
+a time waits while the schedule has an unfinished run.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunSucceeded
 from slimjobs.eventlog.events.schedules import Author, ConcurrencyPolicy, ScheduleId
 from slimjobs.projections.notifications.undone import GivenUp
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.work.owed import SURE_ENTRIES, Owed, SkipNotification
 from slimjobs.projections.work.unmet import Unlisted, Unmet
@@ -39,13 +40,15 @@ def window_ms(state: State, schedule: Schedule) -> int:
     version = state.definition_for(schedule.job)
     if version is None or schedule.author is Author.EXTERNAL:
         return 0
-    if not applies(version.definition, schedule.plan.concurrency):
+    if not applies(version.definition, schedule.plan.concurrency, state.level):
         return 0
     return 1000 * max(version.definition.catch_up_seconds or 0, schedule.plan.starting_deadline_seconds)
 
 
-def applies(definition: Definition, policy: ConcurrencyPolicy) -> bool:
-    return definition.catch_up_seconds is not None and policy is ConcurrencyPolicy.ALLOW
+def applies(definition: Definition, policy: ConcurrencyPolicy, level: int) -> bool:
+    if definition.catch_up_seconds is None or policy is ConcurrencyPolicy.REPLACE:
+        return False
+    return policy is ConcurrencyPolicy.ALLOW or level >= EVERY_TIME_LEVEL
 
 
 def counts_every_time(state: State, schedule_id: ScheduleId | None) -> bool:
@@ -120,12 +123,14 @@ def note_change(state: State, schedule: ScheduleId) -> None:
         state.schedules.changed.append(schedule)
 
 
-def end_waits(state: State) -> None:
-    """After a recovery, no listed time starts, since the former cluster may have made it up. Each stays unmet."""
-    for owed in state.owed.by_id.values():
+def note_lost_events(state: State) -> None:
+    """After a restore or a recovery, each listed time may have run. It stays unmet, and the leader never starts it."""
+    for schedule, owed in state.owed.by_id.items():
         if owed.waits_from is not None:
             owed.waits_from = None
             owed.skip_notification = SkipNotification.RELEASED
+        if state.level >= EVERY_TIME_LEVEL and keeps_list(state, schedule):
+            state.owed.mark_unknown(schedule)
 
 
 @contextmanager

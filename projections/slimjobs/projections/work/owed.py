@@ -65,7 +65,7 @@ _PENDING: Final = struct.Struct(">QB10s")
 _ANY_CAUSE: Final = frozenset(Cause)
 _FAILED: Final = frozenset({Cause.FAILED})
 _UNLISTED: Final = frozenset({Cause.UNLISTED})
-_MAY_WAIT: Final = MISSED - _UNLISTED
+_MAY_WAIT: Final = MISSED - {Cause.UNLISTED, Cause.UNKNOWN}
 
 
 class Claim(enum.IntEnum):
@@ -502,6 +502,12 @@ class OwedTable:
         """Marks the unmet times as outdated, after an edit has changed the schedule's input."""
         owed = self.by_id[schedule]
         owed.packed_unmet = entries.pack(each._replace(is_outdated=True) for each in owed.unmet())
+
+    def mark_unknown(self, schedule: ScheduleId) -> None:
+        """Notes that each listed missing time may have run."""
+        unmet = self.by_id[schedule].unmet()
+        marked = (each._replace(cause=Cause.UNKNOWN) if each.cause in MISSING - _UNLISTED else each for each in unmet)
+        self._store(schedule, entries.pack(marked))
 
     def rebase(self, at: int) -> None:
         """Follows a clock reset to `at`. The times after `at` will be due again, so they are not owed yet."""

@@ -18,7 +18,7 @@ from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.skip_folds import notify_of_listed_times
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_of
-from slimjobs.projections.schedules.tables import FORMER_PLANS_LEVEL, FormerPlan, Schedule
+from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, FORMER_PLANS_LEVEL, FormerPlan, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, skipped_times
 from slimjobs.projections.work.incidents import note_incident
@@ -41,6 +41,8 @@ def mark_pending(state: State, schedule_id: ScheduleId, pending: Pending) -> Non
         last_outcomes.note_firing(state, schedule, pending.instant, pending.run)
     else:
         last_outcomes.note_repeat(state, schedule, pending.instant, pending.run)
+    if schedule.plan.concurrency is schedules.ConcurrencyPolicy.FORBID and catch_up.window_ms(state, schedule):
+        state.schedules.add_unfinished(schedule, pending.run)  # the next time also waits for a retry
 
 
 def mark_unmet(state: State, schedule_id: ScheduleId, unmet: Unmet) -> None:
@@ -100,13 +102,19 @@ def _list_skipped_times(state: State, event: schedules.ScheduleSkipped) -> list[
         given_up = state.owed.stop_waiting(event.schedule, through=event.first)
     not_named = event.count - len(event.instants)
     listed = event.instants[1:] if not_named else event.instants
-    cause = Cause[event.reason.name]
+    cause = _cause_of_listed_times(state, event)
     if not_named:
         given_up += catch_up.count_unmet(state, event.schedule, Unlisted(event.first, event.instants[0], not_named + 1))
     given_up += catch_up.list_unmet(state, event.schedule, [Unmet(each, cause) for each in listed])
     if event.waiting:
         state.owed.start_waiting(event.schedule, event.instants[-event.waiting])
     return given_up
+
+
+def _cause_of_listed_times(state: State, event: schedules.ScheduleSkipped) -> Cause:
+    if event.detail == schedules.RESTORE_DETAIL and state.level >= EVERY_TIME_LEVEL:
+        return Cause.UNKNOWN
+    return Cause.BLOCKED if event.reason is schedules.SkipReason.OVERLAP else Cause[event.reason.name]
 
 
 def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:

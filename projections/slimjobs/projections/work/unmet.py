@@ -14,6 +14,7 @@ from itertools import starmap
 from typing import Final, NamedTuple
 
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+from slimjobs.eventlog.events.schedules import SkipReason
 
 # An entry begins with the time, in big-endian order, so that sorting entries as bytes sorts them by time.
 _ENTRY: Final = struct.Struct(">QB10sq?")
@@ -38,10 +39,14 @@ class Cause(enum.IntEnum):
     STOPPED = 5  # its run was replaced, or ended by an external caller, before the program started
     INTERRUPTED = 6  # like `STOPPED`, but the program was running
     UNLISTED = 7  # the entry stands for several times (see `Unlisted`)
+    BLOCKED = 8  # like `OVERLAP`, but with `CatchUpSeconds`, so the time needs a run of its own
+    UNKNOWN = 9  # it *may have run* in a cluster whose later events were lost by a restore or a recovery
 
 
-MISSED: Final = frozenset({Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED, Cause.UNLISTED})
-"""The causes for which the service could not start a run. `OVERLAP` is not one, since `Forbid` asks for that skip."""
+MISSED: Final = frozenset(
+    {Cause.NO_LEADER, Cause.DEADLINE, Cause.REFUSED, Cause.UNLISTED, Cause.BLOCKED, Cause.UNKNOWN}
+)
+"""The causes for which the service knows of no run. `OVERLAP` is not one, since `Forbid` asks for that skip."""
 
 MISSING: Final = frozenset(Cause) - {Cause.OVERLAP}
 """The causes for which somebody wants a run. Healthy schedules with `Forbid` have times with `OVERLAP`."""
@@ -71,6 +76,11 @@ class Unmet(NamedTuple):
     def last_time(self) -> int:
         return self.ended_at if self.cause is Cause.UNLISTED else self.instant
 
+    @property
+    def skip_reason(self) -> SkipReason | None:
+        """None unless the cause is a skip."""
+        return SkipReason.OVERLAP if self.cause is Cause.BLOCKED else SkipReason.__members__.get(self.cause.name)
+
     def run_to_retry(self, kept_since: int) -> RunId | None:
         """The run to retry for this time, or None if the time needs a new run.
 
@@ -80,7 +90,7 @@ class Unmet(NamedTuple):
 
 
 class Unlisted(NamedTuple):
-    """Unmet times that are only counted, because the list was full or a restore has skipped them."""
+    """Unmet times that are only counted, because the list was full."""
 
     first: int
     last: int

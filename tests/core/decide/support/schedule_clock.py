@@ -87,7 +87,7 @@ class Clock:
             replaced = runs_to_replace(schedule, timetable, now, self.decide_run)
             for run in replaced:
                 assert isinstance(self.log.delete(schedule.job, run), Decision)
-            events = decide_due(schedule, timetable, now, self.decide_run, replaced)
+            events = decide_due(self.log.state, schedule, self.calendar, now, self.decide_run, replaced)
             self.log.append(events)
             detail += (event for event in events if isinstance(event, ScheduleFired | ScheduleSkipped))
         return detail

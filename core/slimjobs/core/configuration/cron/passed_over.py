@@ -41,26 +41,43 @@ class _Period(enum.Enum):
 def passed_over_time(
     old: Timetable, new: Timetable, at: int, *, last_run_for: int | None, passed_before: int | None
 ) -> int | None:
-    """The instant of the new plan that an edit at the time `at` passes over, if there is one.
+    """The latest of the `passed_over_times`, if there is one."""
+    return next(passed_over_times(old, new, at, last_run_for=last_run_for, passed_before=passed_before), None)
 
-    `last_run_for` is the latest instant that has a run. `passed_before` was passed over by an earlier edit, and still
-    has no run.
+
+def passed_over_times(
+    old: Timetable, new: Timetable, at: int, *, last_run_for: int | None, passed_before: int | None
+) -> Iterator[int]:
+    """The instants of the new plan that an edit at the time `at` passes over, the latest first.
+
+    Only a change of zone can pass over more than one. `last_run_for` is the latest instant that has a run.
+    `passed_before` was passed over by an earlier edit, and still has no run.
     """
     if (old.expression.text, old.zone) == (new.expression.text, new.zone):  # only the bounds differ
-        return passed_before if passed_before is not None and new.first_ms <= passed_before <= new.last_ms else None
+        if passed_before is not None and new.first_ms <= passed_before <= new.last_ms:
+            yield passed_before
+        return
     period = _period_of(old.expression)
     if period is None or period is not _period_of(new.expression):
-        return None
+        return
     # After a change of zone, the two plans may be in different periods. The latest one is asked first.
     days = [_day_of(old, at), _day_of(new, at), _day_of(old, passed_before or at)]
+    days.append(days[0] + (days[1] - days[0]) // 2)  # zones can be two days apart
     for present in sorted(set(map(period.first_day, days)), reverse=True):
         if last_run_for is not None and period.first_day(_day_of(old, last_run_for)) >= present:
-            return None
+            return
         instant = _instant_in(new, period, present)
         awaited = _instant_in(old, period, present)
         if instant is not None and instant <= at and awaited is not None and (awaited > at or awaited == passed_before):
-            return instant
-    return None
+            yield instant
+
+
+def is_in_later_period(instant: int, own: Timetable, other_instant: int, other: Timetable) -> bool:
+    """Whether this instant's day, week or month comes after the other's. True also if the plans' periods differ."""
+    period = _period_of(own.expression)
+    if period is None or period is not _period_of(other.expression):
+        return True
+    return period.first_day(_day_of(own, instant)) > period.first_day(_day_of(other, other_instant))
 
 
 def counterpart(instant: int, own: Timetable, other: Timetable) -> int | None:

@@ -4,9 +4,6 @@ Take a daily report with a window of three days, whose service is back after fiv
 
     the skip names all five times    each gets an unmet entry
     the last three of them wait      the leader makes them up (`waiting`). The first two need a person
-
-A day needs only one success. So if the report then moves from 08:00 to 09:00 while 08:00 is owed, that day's 09:00 is
-fired *instead of* it. Weeks and months work like days. The make-up command has the same rule (`core.work.due_times`).
 """
 
 from __future__ import annotations
@@ -18,18 +15,25 @@ from typing import Final, TypeVar
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.cron import Timetable
-from slimjobs.core.configuration.cron.passed_over import counterpart, period_days
-from slimjobs.eventlog.events.schedules import Plan, ScheduleFired, ScheduleMadeUp, ScheduleSkipped, SkipReason
+from slimjobs.core.decide.schedules.moves import taken_over
+from slimjobs.eventlog.events.schedules import (
+    RESTORE_DETAIL,
+    Plan,
+    ScheduleFired,
+    ScheduleMadeUp,
+    ScheduleSkipped,
+    SkipReason,
+)
 from slimjobs.eventlog.utc import DAY_MS
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work.catch_up import room_for, window_ms
+from slimjobs.projections.work.catch_up import count_schedules, room_for, window_ms
+from slimjobs.projections.work.owed import MAX_ENTRIES, SURE_ENTRIES
 
 MAX_GAP_MS: Final = 31 * DAY_MS
 """After a gap that is longer than both this and the window, no time waits: the clock may be wrong."""
 
 _MINUTE_MS: Final = 60_000
-_MAX_ZONE_DIFFERENCE_DAYS: Final = 2
 
 _Calendar = Callable[[Plan], Timetable]
 _Event = TypeVar("_Event")
@@ -46,9 +50,12 @@ def completed(state: State, schedule: Schedule, event: _Event, calendar: _Calend
     if not isinstance(event, ScheduleFired | ScheduleMadeUp | ScheduleSkipped) or not window_ms(state, schedule):
         return event
     if not isinstance(event, ScheduleSkipped):
-        return replace(event, instead_of=_taken_over(state, schedule, calendar, event.instant, event.instant))
+        moved = taken_over(state, schedule, schedule.plan, calendar, event.instant, event.instant)
+        return replace(event, instead_of=moved)
     if event.reason is SkipReason.PAUSED:
         return event
+    if event.detail == RESTORE_DETAIL:
+        return _with_unknown_times(state, schedule, event, calendar)
     instants = _last_instants(calendar(schedule.plan), event, room_for(state, schedule.schedule))
     listed = instants if len(instants) == event.count else instants[1:]
     oldest_in_window = at - window_ms(state, schedule)
@@ -57,8 +64,18 @@ def completed(state: State, schedule: Schedule, event: _Event, calendar: _Calend
         event,
         instants=instants,
         waiting=waiting if is_gap_caught_up(state, schedule, event.first, at) else 0,
-        instead_of=_taken_over(state, schedule, calendar, event.first, event.last),
+        instead_of=taken_over(state, schedule, schedule.plan, calendar, event.first, event.last),
     )
+
+
+def _with_unknown_times(
+    state: State, schedule: Schedule, event: ScheduleSkipped, calendar: _Calendar
+) -> ScheduleSkipped:
+    """No time waits. A restore decides about all schedules at once, so each gets only its share of the room."""
+    share = max(MAX_ENTRIES // max(count_schedules(state), 1), SURE_ENTRIES)
+    instants = _last_instants(calendar(schedule.plan), event, min(share, room_for(state, schedule.schedule)))
+    moved = taken_over(state, schedule, schedule.plan, calendar, event.first, event.last)
+    return replace(event, instants=instants, instead_of=moved)
 
 
 def _last_instants(timetable: Timetable, event: ScheduleSkipped, limit: int) -> tuple[int, ...]:
@@ -70,23 +87,3 @@ def _last_instants(timetable: Timetable, event: ScheduleSkipped, limit: int) -> 
         span_ms *= 2
     bursts = timetable.bursts(max(event.first, event.last - span_ms), event.last, span_ms=1)
     return tuple(deque((instant for instant, _, _ in bursts), maxlen=limit))
-
-
-def moved_to(schedule: Schedule, calendar: _Calendar, owed_instant: int) -> int | None:
-    """The other instant that the present plan has for the day, week or month of a time from before a move."""
-    former = schedule.plan_of(owed_instant)
-    if former.recurrence == schedule.plan.recurrence:
-        return None
-    instant = counterpart(owed_instant, calendar(former), calendar(schedule.plan))
-    return None if instant == owed_instant else instant
-
-
-def _taken_over(state: State, schedule: Schedule, calendar: _Calendar, first: int, last: int) -> tuple[int, ...]:
-    """The owed times that have moved to one of the instants from `first` to `last`."""
-    owed = state.owed.by_id.get(schedule.schedule)
-    days = period_days(calendar(schedule.plan).expression) if schedule.former_plans else None
-    if owed is None or days is None:
-        return ()
-    reach_ms = (days + _MAX_ZONE_DIFFERENCE_DAYS) * DAY_MS
-    nearby = owed.instants_between(first - reach_ms, last + reach_ms)
-    return tuple(each for each in nearby if first <= (moved_to(schedule, calendar, each) or 0) <= last)

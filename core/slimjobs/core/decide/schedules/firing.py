@@ -6,6 +6,7 @@
     a trigger of this run would be refused  skipped, with the reason
 
 The leader may make up the latest instant afterwards, if it was refused or Forbid has skipped it. See `waiting`.
+With `CatchUpSeconds`, it makes up all skipped instants, so the latest is skipped too if it must stay behind the others.
 
 Every instant is recorded as fired or skipped. Deciding twice does no harm: the run's id is derived from the instant,
 and a decided instant is no longer due.
@@ -19,14 +20,18 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.configuration.cron.shifted import with_present_rules
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.decide.schedules.management import next_instant, run_id_for_instant, skip
+from slimjobs.core.decide.schedules.catch_up import completed, is_gap_caught_up
+from slimjobs.core.decide.schedules.management import Calendar, next_instant, run_id_for_instant, skip
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import State
+from slimjobs.projections.work.catch_up import window_ms
 
 MAX_DETAIL_LENGTH: Final = 500
 
@@ -58,23 +63,32 @@ def runs_to_replace(
 
 
 def decide_due(
+    state: State,
+    schedule: Schedule,
+    calendar: Calendar,
+    context: FiringContext,
+    decide_run: RunFactory,
+    replaced: tuple[RunId, ...],
+) -> tuple[Event, ...]:
+    """The events for all due instants of a schedule; always at least one."""
+    events = _decide_due(state, schedule, calendar(schedule.plan), context, decide_run, replaced)
+    return tuple(completed(state, schedule, each, calendar, context.at) for each in events)
+
+
+def _decide_due(
+    state: State,
     schedule: Schedule,
     timetable: Timetable,
     context: FiringContext,
     decide_run: RunFactory,
     replaced: tuple[RunId, ...],
-    *,
-    is_caught_up: bool = False,
 ) -> tuple[Event, ...]:
-    """The events for all due instants of a schedule; always at least one.
-
-    `is_caught_up`: the leader will make up the skipped instants. The latest one then stays behind the earlier ones.
-    """
     first, latest = schedule.next_due, timetable.latest(context.at, schedule.next_due)
     if is_too_late(schedule, latest, context.at):
         detail = f"seen {(context.at - latest) / 1000:.0f} s after the last of them"
         return (skip(schedule, timetable, context.at, _late_reason(latest, context), detail),)
-    if first < latest and is_caught_up:
+    is_behind_others = first < latest or (_was_passed_over(schedule, first) and _has_waiting_time(state, schedule))
+    if is_behind_others and is_gap_caught_up(state, schedule, first, context.at):
         detail = "they are made up in order"
         return (skip(schedule, timetable, context.at, _late_reason(first, context), detail),)
     missed: tuple[Event, ...] = ()
@@ -95,10 +109,20 @@ def decide_due(
             ),
         )
     requested = run_request(schedule, timetable, latest, context)
-    return missed + _fire(schedule, latest, next_instant(timetable, context.at), requested, decide_run, replaced)
+    return missed + _fire(state, schedule, latest, next_instant(timetable, context.at), requested, decide_run, replaced)
+
+
+def _was_passed_over(schedule: Schedule, instant: int) -> bool:
+    return schedule.move is not None and instant <= schedule.move.at
+
+
+def _has_waiting_time(state: State, schedule: Schedule) -> bool:
+    owed = state.owed.by_id.get(schedule.schedule)
+    return owed is not None and owed.waits_from is not None and window_ms(state, schedule) > 0
 
 
 def _fire(
+    state: State,
     schedule: Schedule,
     instant: int,
     next_due: int,
@@ -121,8 +145,11 @@ def _fire(
             ),
         )
 
-    if schedule.plan.concurrency is schedules.ConcurrencyPolicy.FORBID and schedule.unfinished:
+    forbids = schedule.plan.concurrency is schedules.ConcurrencyPolicy.FORBID
+    if forbids and schedule.unfinished:
         return skipped(schedules.SkipReason.OVERLAP, f"the run {run_id_text(schedule.unfinished[0])} is still active")
+    if forbids and _has_waiting_time(state, schedule):
+        return skipped(schedules.SkipReason.OVERLAP, "earlier times are made up first")
     decided = decide_run(requested)
     if not isinstance(decided, Decision):
         return skipped(schedules.SkipReason.REFUSED, decided.detail)
@@ -136,14 +163,15 @@ def run_request(schedule: Schedule, timetable: Timetable, instant: int, context:
         schedule.job,
         schedule.plan.overrides,
         scheduled_at=instant,
-        scheduled_date=timetable.date_of(instant),
+        scheduled_date=timetable.date_of(with_present_rules(timetable, instant) or instant),
         declared=schedule.declares_overrides,
         owner=schedule.owner,
     )
 
 
 def is_too_late(schedule: Schedule, instant: int, at: int) -> bool:
-    return at - instant > 1000 * schedule.plan.starting_deadline_seconds
+    due_since = instant if schedule.move is None else max(instant, schedule.move.at)
+    return at - due_since > 1000 * schedule.plan.starting_deadline_seconds
 
 
 def _late_reason(instant: int, context: FiringContext) -> schedules.SkipReason:

@@ -23,16 +23,18 @@ def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> 
     Schedules are matched by the same times and input, then by the same input, then by the same times. If one removed
     and one added schedule remain, they are paired too. Schedules with the same times are paired even if there are
     several, so that the run which is due next is not lost. Times that differ only in their bounds come next
-    after equal ones.
+    after equal ones, and then those that differ in their zone.
     """
     pairs: dict[_New, _Old] = {}
     old, new = dict(removed), dict(added)
     likenesses: tuple[tuple[Callable[[Plan], Hashable], bool], ...] = (
         (lambda plan: (plan.timing, encoded_input(plan.overrides)), False),
         (lambda plan: (plan.recurrence, encoded_input(plan.overrides)), False),
+        (lambda plan: (plan.expression, encoded_input(plan.overrides)), False),
         (lambda plan: encoded_input(plan.overrides), True),
         (lambda plan: plan.timing, False),
         (lambda plan: plan.recurrence, False),
+        (lambda plan: plan.expression, False),
         (lambda _: None, True),
     )
     for key, must_be_unique in likenesses:

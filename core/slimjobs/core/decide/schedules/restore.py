@@ -15,12 +15,12 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.decide import validation
 from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.restrictions import validate_restriction
-from slimjobs.core.decide.schedules.management import Calendar, next_instant
+from slimjobs.core.decide.schedules.catch_up import completed
+from slimjobs.core.decide.schedules.management import Calendar, next_instant, skip
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import PoolPaused, QueuePaused
 from slimjobs.eventlog.events.record import Event
@@ -28,12 +28,11 @@ from slimjobs.eventlog.events.schedules import (
     RESTORE_DETAIL,
     BackupRestored,
     ScheduleAdded,
-    ScheduleId,
     ScheduleSkipped,
     SkipReason,
 )
 from slimjobs.projections.schedules.backups import BackupSchedule, QueueRestriction
-from slimjobs.projections.schedules.tables import NEVER
+from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, NEVER, Schedule, added_schedule
 from slimjobs.projections.state import State
 
 LOG_AHEAD_MS: Final = 60_000
@@ -69,7 +68,7 @@ def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wal
         rebased = partial(msgspec.structs.replace, next_due=at + 1, last_fired=NEVER)
         new = [rebased(each, paused_since=min(each.paused_since, at)) for each in new]
     for each in new:
-        events += _restored(each, calendar, at)
+        events += _restored(state, each, calendar, at)
     if not command.has_more:
         events.append(BackupRestored(backup.cluster, backup.index, command.restored_before + len(new)))
     return Decision(Restored(len(new), known), tuple(events))
@@ -84,7 +83,7 @@ def _is_missing(state: State, restriction: QueueRestriction, at: int) -> bool:
     return restriction.job not in table
 
 
-def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:
+def _restored(state: State, saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:
     timetable = calendar(saved.plan)
     due = NEVER
     if saved.next_due != NEVER:
@@ -92,7 +91,7 @@ def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Ev
     elif saved.plan.not_after is not None:  # it had ended, but an edit of the backup may have extended it
         due = next_instant(timetable, max(at, saved.last_fired))
     progress = saved.last_fired, saved.paused_since
-    yield ScheduleAdded(
+    added = ScheduleAdded(
         saved.schedule,
         saved.job,
         Source.API,
@@ -105,21 +104,13 @@ def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Ev
         alias=saved.alias,
         job_removed=saved.job_removed,
     )
+    yield added
     if due != NEVER and due <= at and saved.paused_since == NEVER:
-        yield skip_until_restore(saved.schedule, saved.job, timetable, due, at)
+        yield skip_until_restore(state, added_schedule(added, at), calendar, due, at)
 
 
-def skip_until_restore(schedule: ScheduleId, job: str, timetable: Timetable, due: int, at: int) -> ScheduleSkipped:
+def skip_until_restore(state: State, schedule: Schedule, calendar: Calendar, due: int, at: int) -> ScheduleSkipped:
     """The event that skips the instants from `due` up to a restore at the time `at`."""
-    last = timetable.latest(at, due)
-    count, next_due = timetable.count(due, last), next_instant(timetable, at)
-    return ScheduleSkipped(
-        schedule=schedule,
-        first=due,
-        last=last,
-        count=count,
-        reason=SkipReason.NO_LEADER,
-        next_due=next_due,
-        detail=RESTORE_DETAIL,
-        job=job,
-    )
+    overdue = msgspec.structs.replace(schedule, next_due=due)
+    skipped = skip(overdue, calendar(schedule.plan), at, SkipReason.NO_LEADER, RESTORE_DETAIL)
+    return completed(state, schedule, skipped, calendar, at) if state.level >= EVERY_TIME_LEVEL else skipped

@@ -9,7 +9,8 @@ A time waits for one of three reasons:
 
 - Its trigger was refused, or `Forbid` skipped it in a schedule that `catches_up`. Only a schedule's latest time can
   wait for that, and only until its starting deadline.
-- It was skipped in a job with `CatchUpSeconds`. Such times are *listed*, and wait until the window is over.
+- It was skipped in a job with `CatchUpSeconds`, also by `Forbid`. Such times are *listed*, and wait until the window
+  is over.
 """
 
 from __future__ import annotations
@@ -17,16 +18,16 @@ from __future__ import annotations
 from itertools import takewhile
 from typing import NamedTuple
 
-from slimjobs.core.decide.decision import Limits
-from slimjobs.core.decide.schedules.catch_up import moved_to
 from slimjobs.core.decide.schedules.firing import is_too_late
 from slimjobs.core.decide.schedules.management import Calendar
+from slimjobs.core.decide.schedules.moves import moved_to
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import window_ms
-from slimjobs.projections.work.owed import SkipNotification
+from slimjobs.projections.work.owed import Owed, SkipNotification
 from slimjobs.projections.work.refusals import awaits_make_up, is_notification_deferred
+from slimjobs.projections.work.unmet import Cause
 
 
 class WaitingTime(NamedTuple):
@@ -57,13 +58,22 @@ def waiting_time(state: State, schedule: Schedule, calendar: Calendar, at: int) 
     if listed is not None:
         window = window_ms(state, schedule)
         is_in_window = window > 0 and at - listed <= window
-        will_be_taken_over = (moved_to(schedule, calendar, listed) or 0) > at
+        will_be_taken_over = (moved_to(schedule, schedule.plan, calendar, listed) or 0) >= schedule.next_due > at
         return WaitingTime(listed, True, is_listed=True) if is_in_window and not will_be_taken_over else None
     was_refused = awaits_make_up(state, schedule)
-    instant = schedule.missed_at if was_refused else schedule.blocked_instant
+    instant = schedule.missed_at if was_refused else blocked_instant(state, schedule)
     if instant is None or instant > at or is_too_late(schedule, instant, at):
         return None
     return WaitingTime(instant, was_refused)
+
+
+def blocked_instant(state: State, schedule: Schedule) -> int | None:
+    """The schedule's `blocked_instant`, unless `CatchUpSeconds` has listed that time and so decides about it."""
+    instant = schedule.blocked_instant
+    if instant is None or not window_ms(state, schedule):
+        return instant
+    unmet = state.owed.by_id.get(schedule.schedule, Owed()).unmet_at(instant)
+    return instant if unmet is not None and unmet.cause is Cause.OVERLAP else None
 
 
 def expiry(state: State, schedule: Schedule) -> int | None:
@@ -94,18 +104,3 @@ def give_up(state: State, schedule: Schedule) -> tuple[MakeUpGivenUp, ...]:
     if not is_notification_deferred(state, schedule):
         return ()
     return (MakeUpGivenUp(schedule.schedule, schedule.missed_at, schedule.job),)
-
-
-# Thousands of waiting times would keep the queue full, and every trigger and every schedule on time would be refused.
-def is_half_full(state: State, job: str, limits: Limits) -> bool:
-    """Whether a queue limit that applies to this job's runs is at least half used. Refused times then keep waiting."""
-    usages = [(len(state.queued), limits.queued_jobs), (state.queued_bytes, limits.queued_bytes)]
-    version = state.definition_for(job)
-    item_jobs = () if version is None else version.definition.group_of
-    if item_jobs:
-        usages.append((len(state.groups), limits.groups))
-    for each in filter(None, map(state.definition_for, (job, *item_jobs))):
-        queue = state.queues[each.name]
-        if queue.max_queued is not None:
-            usages.append((queue.order.length, queue.max_queued))
-    return any(2 * used >= limit for used, limit in usages)

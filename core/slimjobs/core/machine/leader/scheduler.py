@@ -18,8 +18,9 @@ from slimjobs.core.decide.errors import HALF_FULL, QueueFull, Refusal
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.stopping import keeping_owed
 from slimjobs.core.decide.runs.trigger import decide_trigger
-from slimjobs.core.decide.schedules import catch_up, firing, waiting
-from slimjobs.core.decide.schedules.management import correct_next_due, retiming
+from slimjobs.core.decide.schedules import firing, waiting
+from slimjobs.core.decide.schedules.retiming import retiming, retiming_by_new_leader
+from slimjobs.core.decide.schedules.room import is_half_full
 from slimjobs.core.decide.schedules.validity import refuse_left_behind
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
@@ -159,7 +160,7 @@ class Scheduler:
         schedule, context = self._journal.state.schedules.by_id.get(schedule_id), self._context(now)
         if schedule is None or schedule.is_paused or not is_time_zone(schedule.plan.time_zone):
             return
-        while NEVER != schedule.next_due <= context.at:  # after a clock reset, the first turn only retimes it
+        while NEVER != schedule.next_due <= context.at:  # the first turn may only retime it
             if not self._fire(schedule, context, now):
                 return
 
@@ -174,7 +175,7 @@ class Scheduler:
         for _ in range(min(MAX_FIRES_PER_BATCH, len(self._to_recheck))):
             schedule = self._journal.state.schedules.by_id.get(self._to_recheck.pop())
             if schedule is not None:
-                events = correct_next_due(schedule, self._timetables(schedule.plan), at)
+                events = retiming_by_new_leader(self._journal.state, schedule, self._timetables, at)
                 self._journal.record(events, causes.TIME_ZONES, now.wall_ms)
 
     def _make_up(self, schedule: Schedule, context: firing.FiringContext, now: Now) -> TryResult:
@@ -220,7 +221,7 @@ class Scheduler:
             state, settings = self._journal.state, self._settings
             if (left_behind := refuse_left_behind(state, schedule)) is not None:
                 return left_behind
-            if was_refused and waiting.is_half_full(state, schedule.job, limits):
+            if was_refused and is_half_full(state, schedule.job, limits):
                 return HALF_FULL
             # Schedules from the API may not use the reserved tenth of the limits. For those of external callers,
             # `decide_trigger` deducts it.
@@ -241,21 +242,20 @@ class Scheduler:
         """Record the outcome of a schedule that is due. Returns whether that was possible."""
         decide_run = self._run_factory(schedule, now)
         timetable = self._timetables(schedule.plan)
-        if schedule.needs_retiming:
-            return self._journal.record((retiming(schedule, timetable),), causes.CLOCK_RESET, now.wall_ms)
+        cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
+        retimed = retiming(self._journal.state, schedule, self._timetables, context.at)
+        if retimed:
+            return self._journal.record(retimed, causes.CLOCK_RESET if schedule.needs_retiming else cause, now.wall_ms)
         replaced = firing.runs_to_replace(schedule, timetable, context, decide_run)
         replaced = tuple(run for run in replaced if not self._finishing.is_spared(run, now))
-        cause = causes.SCHEDULE_PREFIX + schedule_id_text(schedule.schedule)
         instant = timetable.latest(context.at, schedule.next_due)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
         if not all(self._delete(schedule.job, run, cause, actors, now) for run in replaced):
             return False
         state = self._journal.state
-        is_caught_up = catch_up.is_gap_caught_up(state, schedule, schedule.next_due, context.at)
-        decided = firing.decide_due(schedule, timetable, context, decide_run, replaced, is_caught_up=is_caught_up)
-        completed = [catch_up.completed(state, schedule, each, self._timetables, context.at) for each in decided]
-        self._listed_in_batch += sum(len(each.instants) for each in completed if isinstance(each, ScheduleSkipped))
-        events = (*waiting.give_up(state, schedule), *completed)
+        decided = firing.decide_due(state, schedule, self._timetables, context, decide_run, replaced)
+        self._listed_in_batch += sum(len(each.instants) for each in decided if isinstance(each, ScheduleSkipped))
+        events = (*waiting.give_up(state, schedule), *decided)
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 
     def _delete(self, job: str, run: RunId, cause: str, actors: RecordActors, now: Now) -> bool:

@@ -123,7 +123,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "RunFailure": "run parameters schedule scheduled_at",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "
     "needs_retiming owner administrator missed_at was_run_by_hand successes alias:secret_or_empty former_plans "
-    "job_removed",
+    "job_removed move",
     "SentAlias": "schedule alias:secret",
     "SentValue": "name value:secret",
     "SkippedInstants": "schedule first last count",

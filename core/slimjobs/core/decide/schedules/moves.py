@@ -1,0 +1,113 @@
+"""Gives a day one run, also if a schedule with `CatchUpSeconds` moves to another time. Weeks and months work like days.
+
+Take a daily report that moves at 08:30:
+
+    from   to     the day's old time                       then
+    09:00  08:00  was not due yet                          08:00 fires at once
+    08:00  09:00  is done, given up, under way or unknown  09:00 does not fire
+    08:00  09:00  is missing                               09:00 fires *instead of* it
+
+The make-up command has the same rule (`core.work.due_times`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.configuration.cron.passed_over import (
+    counterpart,
+    is_in_later_period,
+    passed_over_times,
+    period_days,
+)
+from slimjobs.core.configuration.cron.shifted import with_present_rules
+from slimjobs.eventlog.events.schedules import Move, Plan
+from slimjobs.eventlog.utc import DAY_MS
+from slimjobs.projections.schedules.ledger import LedgerOutcome
+from slimjobs.projections.schedules.tables import NEVER, Schedule
+from slimjobs.projections.state import State
+from slimjobs.projections.work.unmet import Cause
+
+_MAX_ZONE_DIFFERENCE_DAYS: Final = 2
+
+_Calendar = Callable[[Plan], Timetable]
+
+
+def move_of(former: Schedule, calendar: _Calendar, at: int) -> Move:
+    """What the schedule has decided when it is edited at the time `at`. The edit skips its overdue instants."""
+    timetable = calendar(former.plan)
+    undecided = LedgerOutcome.PAUSED, LedgerOutcome.PASSED_OVER
+    last = max([former.last_fired, *(row.last for row in former.rows() if row.outcome not in undecided)])
+    if not former.is_paused and NEVER != former.next_due <= at:
+        last = timetable.latest(at, former.next_due)
+    earlier = former.move
+    if earlier is not None and earlier.last_decided is not None:
+        has_decided_since = last > earlier.last_decided and not was_decided(earlier, former.plan, calendar, last)
+        if not has_decided_since:
+            return Move(at, earlier.last_decided, earlier.expression, earlier.time_zone)
+    return Move(at, None if last == NEVER else last, *former.plan.recurrence)
+
+
+def was_decided(move: Move | None, plan: Plan, calendar: _Calendar, instant: int) -> bool:
+    """Whether an earlier plan has decided the day of this instant of the present plan."""
+    if move is None or move.last_decided is None:
+        return False
+    earlier = calendar(Plan(move.expression, move.time_zone))
+    return not is_in_later_period(instant, calendar(plan), move.last_decided, earlier)
+
+
+def first_passed_over(former: Schedule, plan: Plan, move: Move, calendar: _Calendar) -> int | None:
+    """The earliest instant of the new plan that has passed, although its day has not been decided."""
+    old, new = calendar(former.plan), calendar(plan)
+    passed = passed_over_times(old, new, move.at, last_run_for=None, passed_before=former.passed_over)
+    return min((each for each in passed if not was_decided(move, plan, calendar, each)), default=None)
+
+
+def first_to_fire(state: State, schedule: Schedule, owing: Schedule, calendar: _Calendar, at: int) -> int:
+    """The schedule's next instant, without those whose days need no further run.
+
+    `owing` is the schedule as the state has it, which differs during an edit.
+    """
+    timetable = calendar(schedule.plan)
+    first = instant = schedule.next_due
+    while instant != NEVER and was_decided(schedule.move, schedule.plan, calendar, instant):
+        following = timetable.next_after(instant) or NEVER
+        if not _is_day_missing(state, owing, schedule.plan, calendar, instant):
+            first = following  # a skip cannot leave this one out, so a missing day before it keeps its old time
+        elif following > at:
+            break
+        instant = following
+    return first
+
+
+def _is_day_missing(state: State, owing: Schedule, plan: Plan, calendar: _Calendar, instant: int) -> bool:
+    moved = taken_over(state, owing, plan, calendar, instant, instant)
+    if not moved:
+        return False
+    owed = state.owed.by_id[owing.schedule]
+    unmet = filter(None, map(owed.unmet_at, moved))
+    return not any(map(owed.runs_for, moved)) and all(each.cause is not Cause.UNKNOWN for each in unmet)
+
+
+def moved_to(owing: Schedule, plan: Plan, calendar: _Calendar, owed_instant: int) -> int | None:
+    """The other instant that a plan has for the day of an owed time, after a move or with new time zone data."""
+    former = owing.plan_of(owed_instant)
+    instant = with_present_rules(calendar(former), owed_instant)
+    if former.recurrence != plan.recurrence:
+        instant = counterpart(instant or owed_instant, calendar(former), calendar(plan))
+    return None if instant == owed_instant else instant
+
+
+def taken_over(
+    state: State, owing: Schedule, plan: Plan, calendar: _Calendar, first: int, last: int
+) -> tuple[int, ...]:
+    """The owed times that have moved to one of the plan's instants from `first` to `last`."""
+    owed = state.owed.by_id.get(owing.schedule)
+    days = None if owed is None else period_days(calendar(plan).expression)
+    if owed is None or days is None:
+        return ()
+    reach_ms = (days + _MAX_ZONE_DIFFERENCE_DAYS) * DAY_MS
+    nearby = owed.instants_between(first - reach_ms, last + reach_ms)
+    return tuple(each for each in nearby if first <= (moved_to(owing, plan, calendar, each) or 0) <= last)

@@ -32,6 +32,8 @@ def server(*responses):
         (START, {"since": at(4)}, [(0, 5)]),
         (START, {"active_at": at(4)}, [(0, 5)]),
         (START, {"since": at(5)}, []),
+        (START, {"day": "1970-01-01"}, [(0, 5)]),
+        (START, {"day": "1970-01-02"}, []),
         (HOLE, {}, [(3, 5)]),
         (HOLE, {"since": at(0)}, [(0, 1), (3, 5)]),
         (HOLE, {"since": at(1), "until": at(3)}, []),

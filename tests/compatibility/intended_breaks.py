@@ -16,6 +16,7 @@ INTENDED_BREAKS: dict[str, dict[str, str]] = {
         ),
     },
     "output": {
+        "history: history --csv --all-columns": "add the column `ScheduledDate` at its end",
         "configurations: check unquoted.yaml": "Put them in quotes.",
         "configurations: check unquoted.yaml --json": "Put them in quotes.",
         "configurations: check --strict unquoted.yaml": "Put them in quotes.",

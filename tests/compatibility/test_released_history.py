@@ -12,7 +12,7 @@ from tests.compatibility.next_level import build_above
 from tests.compatibility.public_surface import assert_history, assert_prints, open_archive, single_node
 from tests.compatibility.releases import ARCHIVES, LAST_RELEASE, Archive, expectations
 from tests.support.builds import CURRENT, FIFTH_CODE, NINTH_CODE, extract_release
-from tests.support.nodes import Node, configuration
+from tests.support.nodes import Node, configuration, slimjobs
 
 pytestmark = pytest.mark.slow
 
@@ -46,6 +46,20 @@ def test_history_is_whole_before_and_after_the_level_rises(release, name, expect
     # The list of changes has grown: the level rose, and pauses and limits ended.
     commands = [command for command in expected["commands"] if command["argv"][0] != "changes"]
     assert_prints(commands, "--directory", directory)
+
+
+def test_day_selects_rows_that_the_last_release_has_stored(tmp_path):
+    archive = Archive(LAST_RELEASE, "killed.tar.gz")
+    directory = archive.unpack(tmp_path) / archive.nodes[0]
+
+    def listed(*filters):
+        return json.loads(slimjobs("history", "--json", "--directory", str(directory), *filters).stdout)
+
+    runs = listed()
+    days = {run["ScheduledDate"] for run in runs if "ScheduledTimestamp" in run}
+    assert len(days) > 1
+    for day in days:
+        assert listed("--day", day) == [run for run in runs if run.get("ScheduledDate") == day]
 
 
 def test_history_survives_a_rollback_and_a_refused_one(tmp_path):

@@ -50,7 +50,10 @@ class TriggerOptions(TypedDict, total=False):
 
 
 class RunFilters(TypedDict, total=False):
-    """The filters of `GET /runs`. All apply together. A `timedelta` counts back from now."""
+    """The filters of `GET /runs`. All apply together. A `timedelta` counts back from now.
+
+    `day` is the day that a scheduled run is for, in its schedule's zone.
+    """
 
     job: str | None
     status: str | Iterable[str] | None
@@ -58,6 +61,7 @@ class RunFilters(TypedDict, total=False):
     since: Instant | None
     until: Instant | None
     active_at: Instant | None
+    day: date | str | None
     schedule: str | None
     caller: str | None
     search: Text | None
@@ -128,6 +132,7 @@ def run_query(filters: RunFilters, clock: WallClock = system_clock) -> dict[str,
         "from": past_time("since", filters.get("since"), clock),
         "to": past_time("until", filters.get("until"), clock),
         "activeAt": past_time("active_at", filters.get("active_at"), clock),
+        "day": day_text(filters.get("day")),
         "schedule": one_value("schedule", filters.get("schedule")),
         "caller": one_value("caller", filters.get("caller")),
         "concurrencyKey": one_value("concurrency_key", filters.get("concurrency_key")),
@@ -136,6 +141,15 @@ def run_query(filters: RunFilters, clock: WallClock = system_clock) -> dict[str,
         "group": None if group is None else split_run(group)[1],
         "id": None if ids is None else _run_ids(ids),
     }
+
+
+def day_text(day: object) -> str | None:
+    """The filter `day`. A `datetime` is refused, since its day depends on the zone."""
+    if day is None or isinstance(day, str):
+        return day
+    if isinstance(day, datetime) or not isinstance(day, date):
+        raise values.wrong_type("day", "a date", day)
+    return day.isoformat()
 
 
 def parameter_pairs(parameters: object) -> list[str] | None:

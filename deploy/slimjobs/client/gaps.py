@@ -21,12 +21,18 @@ def gaps_in_period(
     Every history begins at some time. The period before that counts only if the query has a start.
     """
     fields = {name.lower(): value for name, value in headers}
-    since = max((each for each in (query["from"], query["activeAt"]) if isinstance(each, int)), default=None)
+    starts = (query["from"], query["activeAt"], start_of_day(query.get("day")))
+    since = max((each for each in starts if isinstance(each, int)), default=None)
     until = to if isinstance(to := query["to"], int) else math.inf
     for period in fields.get(HISTORY_GAPS, f"0-{fields.get(HISTORY_FROM, 0)}").split(","):
         start, end = map(int, period.split("-"))
         if start < until and (start > 0 if since is None else max(since, start) < end):
             yield EPOCH + timedelta(milliseconds=start), EPOCH + timedelta(milliseconds=end)
+
+
+def start_of_day(day: object) -> int | None:
+    """The time in Unix ms at which this day begins in the earliest zone. No run for the day is older."""
+    return None if day is None else max(0, int(datetime.fromisoformat(f"{day}T00:00+14:00").timestamp()) * 1000)
 
 
 def describe_gap(start: datetime, end: datetime) -> str:

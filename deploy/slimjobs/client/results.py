@@ -7,7 +7,7 @@ server does not send have their defaults. Statuses and kinds are plain strings, 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar, overload
 
 from .transport import JsonObject
@@ -167,6 +167,7 @@ class JobRun(JsonView):
     attempts = _number("Attempts")
     priority = _number("Priority")
     position: _Field[int | None] = _Field("PositionInQueue", lambda value: value if value and value > 0 else None)
+    scheduled_date: _Field[date | None] = _Field("ScheduledDate", lambda day: day and date.fromisoformat(day))
     queued_at = _time("InQueueTimestamp")
     not_before = _time("NotBeforeTimestamp")
     estimated_start = _time("EstimatedStartTimestamp")

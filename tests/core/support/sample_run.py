@@ -93,6 +93,7 @@ SHOWN = {
     "path": ("Path", "/a/path"),
     "retry_of": ("RetryOf", FIRST_TRY_TEXT),
     "scheduled_at": ("ScheduledTimestamp", START - 60_000),
+    "scheduled_date": ("ScheduledDate", ENQUEUED.scheduled_date),
     "requeues": ("Requeues", 1),
     "group": ("Group", GROUP_TEXT),
     "overrides.args": ("Definition.Args", ["--all"]),
@@ -115,6 +116,5 @@ NOT_SHOWN = {
     "debounce_until": "it only bounds the delay of a replacement",
     "owner": "it only decides who may use the run",
     "external": "it only decides who may use the run",
-    "scheduled_date": "it is the day of `ScheduledTimestamp`, for the job's variable",
     "overrides.showable": "it only decides who sees the values in `Parameters`",
 }

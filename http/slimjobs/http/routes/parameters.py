@@ -13,7 +13,7 @@ import msgspec
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.json.tree import printable
-from slimjobs.core.node.history.filters import TIME_FORMS, parse_time
+from slimjobs.core.node.history.filters import DAY_FORM, TIME_FORMS, parse_day, parse_time
 from slimjobs.eventlog.events.names import BASIC_NAME_RULE, MAX_JOB_NAME, job_name
 from slimjobs.http.context import BadRequest, parse_job_name
 from slimjobs.http.middleware.read_log import LoggedRead
@@ -346,4 +346,15 @@ CONTINUE: Final[Parameter[str]] = Parameter(
     "An opaque cursor from the `Link` of the previous page.",
     lambda text: text[:MAX_CURSOR_CHARACTERS],
     "",
+)
+DAY: Final[Parameter[str | None]] = Parameter(
+    name="day",
+    location="query",
+    schema={"type": "string", "format": "date"},
+    example="2026-03-01",
+    description="Only runs with this `ScheduledDate`: the day that a scheduled run is for, in its schedule's zone. "
+    "Its tries, retries, follow-ups and items have the same day.",
+    parse=parse_day,
+    default=None,
+    expected=DAY_FORM,
 )

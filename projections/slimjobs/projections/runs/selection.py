@@ -83,6 +83,7 @@ def matches(state: State, run_id: RunId, where: RunFilter, caller: Rights) -> bo
         and (not where.statuses or HistoryStatus(run.status) in where.statuses)
         and (not where.reason or where.reason == run.reason)
         and where.concurrency_key in (None, run.overrides.concurrency_key)
+        and where.day in (None, run.scheduled_date)
         and where.started in (None, run.admitted_at >= 0)
         and (where.group is None or (where.group == run.group and run.requeued_as is None))
         and _matches_times(run, where)

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.node.history.filters import MAX_TIME_MS, parse_duration, parse_statuses, parse_time
+from slimjobs.core.node.history.filters import MAX_TIME_MS, parse_day, parse_duration, parse_statuses, parse_time
 from slimjobs.eventlog.utc import utc_millis
 from slimjobs.projections.history.views import HistoryStatus
 
@@ -74,3 +74,12 @@ def test_invalid_duration(text):
 def test_statuses():
     assert parse_statuses("failed, DELETED,Failed") == (HistoryStatus.FAILED, HistoryStatus.DELETED)
     assert [parse_statuses(text) for text in ("", "Failed,", "Broken")] == [None] * 3
+
+
+def test_day_of_a_leap_year():
+    assert parse_day("2028-02-29") == "2028-02-29"
+
+
+@pytest.mark.parametrize("text", ["", "2026-02-29", "2026-3-1", "20260301", "2026-W10-1", "2026-03-01T00", "2026-03"])
+def test_day_has_only_the_recorded_form(text):
+    assert parse_day(text) is None

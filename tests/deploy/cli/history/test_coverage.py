@@ -67,6 +67,14 @@ def test_period_past_the_end_fails_only_if_a_schedule_was_due_in_it(sim, listing
     assert "ends at" not in command(f"{listing} --until 2024-07-02 --archive archive").stderr
 
 
+def test_archive_lists_a_day_and_fails_for_one_after_its_end(sim):
+    archive(sim)
+    for day in ("2024-07-01", "2024-07-02"):
+        listed = json.loads(command(f"history --day {day} --json --archive archive").stdout)
+        assert [run["ScheduledDate"] for run in listed] == [day]
+    assert "a schedule was due" in command("history --day 2024-07-03 --archive archive", 1).stderr
+
+
 def test_moment_after_a_missing_run_fails(sim):
     archive(sim)
     command("history --active-at 2024-07-03T01:59 --archive archive")
@@ -110,8 +118,8 @@ def test_limit_that_is_reached_is_named(sim, listing):
 def test_summary_names_every_filter_in_one_line(sim):
     of_runs = (
         "billing --status Failed --since 2024-07-01T00:00:00Z --until 2024-07-02T00:00:00.500Z "
-        "--active-at 2024-07-01T02:00:00Z --caller bob --reason Cancelled --schedule nightly --group mfrggzdfmztwq2lk "
-        "--search 'a; b' --concurrency-key acme --param WHO=acme"
+        "--active-at 2024-07-01T02:00:00Z --day 2024-07-01 --caller bob --reason Cancelled --schedule nightly "
+        "--group mfrggzdfmztwq2lk --search 'a; b' --concurrency-key acme --param WHO=acme"
     )
     assert of_runs.count(" --") + len(["job", "kind"]) == len(HistoryFilter._fields)
     for listing, filters in ("history", of_runs), ("changes", "--kind Queue"):

@@ -267,6 +267,7 @@ def test_period_before_the_history_exits_with_1(tmp_path):
             for arguments in (
                 ["history", "--since", "1h", "--csv"],
                 ["history", "--active-at", "1h"],
+                ["history", "--day", "2020-01-01"],
                 ["changes", "--until", "1h"],
             ):
                 result = slimjobs(*arguments, *source)

@@ -200,9 +200,8 @@ class ArchiveQueries:
             group = [run_id_text(where.group)]  # the event that enqueues an item has a line that names the group
             mentioning = self.seeded.parts_that_mention(group, self.seeded.parts_that_enqueue(group))
             return reversed([each for each in mentioning if each <= last])
-        from_ms = max(where.from_ms or 0, where.active_at or 0)
         to_ms = min(each for each in (where.to_ms, where.active_at, sys.maxsize) if each is not None)
-        return self.seeded.enqueuing_parts_during(from_ms, to_ms, last)
+        return self.seeded.enqueuing_parts_during(where.earliest_end, to_ms, last)
 
     def _selected_history(self, selection: RunSelection) -> AbstractContextManager[HistoryReader]:
         return self._history(selection.records(), selection.seeds())

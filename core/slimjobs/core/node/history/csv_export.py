@@ -29,7 +29,10 @@ RUN_COLUMNS: Final = (
     *("Id", "Name", "Job", "Status", "Reason", "ExitCode", "Attempts", "InQueueTimestamp", "StartTimestamp"),
     *("FinishTimestamp", "Image", "Args", "Schedule", *_CALLER_COLUMNS, "Partial", "RetryOf", "Retried"),
 )
-ALL_RUN_COLUMNS: Final = (*RUN_COLUMNS, "ScheduledTimestamp", "Group", "ImageDigest", "Parameters", "ConcurrencyKey")
+ALL_RUN_COLUMNS: Final = (
+    *RUN_COLUMNS,
+    *("ScheduledTimestamp", "Group", "ImageDigest", "Parameters", "ConcurrencyKey", "ScheduledDate"),
+)
 CHANGE_COLUMNS: Final = (
     "Index",
     "At",
@@ -73,6 +76,7 @@ def _run_cells(run: HistoryRunJson) -> Sequence[Cell]:
         _value(run.retried),
         None if run.scheduled_timestamp is msgspec.UNSET else utc_millis(run.scheduled_timestamp),
         *(_value(each or None) for each in (run.group, run.image_digest, parameters, run.concurrency_key)),
+        run.scheduled_date or None,
     )
 
 

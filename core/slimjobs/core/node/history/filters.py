@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from typing import Final
 
 from slimjobs.eventlog.utc import EPOCH
@@ -14,6 +14,7 @@ TIME_FORMS: Final = (
     "milliseconds (1772330400000)"
 )
 DURATION_FORMS: Final = "a duration such as 90s, 5m, 12h, 30d or 1h30m, or a number of seconds"
+DAY_FORM: Final = "a day such as 2026-03-01"
 STATUS_FORMS: Final = f"one of {', '.join(HistoryStatus)}, or several with commas"
 
 MAX_TIME_MS: Final = 253_402_300_799_999  # the end of the year 9999
@@ -34,12 +35,20 @@ def parse_time(text: str) -> int | None:
     if (found := _ISO.fullmatch(text.upper())) is None:
         return None
     # In a query string, a '+' that was not escaped arrives as a space.
-    date, time, zone = found[1], found[2] or "00", (found[3] or "Z").replace(" ", "+")
+    day, time, zone = found[1], found[2] or "00", (found[3] or "Z").replace(" ", "+")
     try:
-        ms = (datetime.fromisoformat(f"{date}T{time}{zone}") - EPOCH) // timedelta(milliseconds=1)
+        ms = (datetime.fromisoformat(f"{day}T{time}{zone}") - EPOCH) // timedelta(milliseconds=1)
     except ValueError:
         return None
     return min(max(ms, 0), MAX_TIME_MS)
+
+
+def parse_day(text: str) -> str | None:
+    """A day of the calendar, written exactly as runs record it."""
+    try:
+        return text if date.fromisoformat(text).isoformat() == text else None
+    except ValueError:
+        return None
 
 
 def parse_duration(text: str) -> int | None:

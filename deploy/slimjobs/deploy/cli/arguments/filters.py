@@ -5,15 +5,18 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Mapping
+from datetime import date
 from typing import Final, NamedTuple, TypedDict
 
 import click
 
 from slimjobs.client import RunFilters
 from slimjobs.client.arguments import run_query
+from slimjobs.client.gaps import start_of_day
 from slimjobs.client.schedule_arguments import check_alias
 from slimjobs.deploy.cli.arguments.options import (
     RUN_ID,
+    DayParameter,
     IdMissing,
     TimeParameter,
     combine_options,
@@ -47,6 +50,12 @@ class HistoryFilter(NamedTuple):
     concurrency_key: str | None = None
     group: str | None = None
     parameter_values: Mapping[str, str] | None = None
+    day: date | None = None
+
+    @property
+    def start(self) -> int | None:
+        """The time from which the history must be complete. A day's run may be made up or retried at any later time."""
+        return max((at for at in (self.since, start_of_day(self.day)) if at is not None), default=None)
 
     def checked(self) -> HistoryFilter:
         """Validate the filter and return it. Raises `click.UsageError`."""
@@ -63,7 +72,7 @@ class HistoryFilter(NamedTuple):
         """The start of the requested period, and its exclusive end. Without limits, these are 0 and `NO_END`."""
         if self.active_at is not None:
             return self.active_at, self.active_at + 1
-        return self.since or 0, self.until or NO_END
+        return self.start or 0, self.until or NO_END
 
     def for_client(self) -> RunFilters:
         return RunFilters(
@@ -79,6 +88,7 @@ class HistoryFilter(NamedTuple):
             concurrency_key=self.concurrency_key,
             active_at=self.active_at,
             parameters=self.parameter_values,
+            day=self.day,
         )
 
     def parameters(self) -> dict[str, object]:
@@ -101,6 +111,7 @@ class RunOptions(TypedDict):
     concurrency_key: str | None
     group: str | None
     parameters: dict[str, str]
+    day: date | None
 
 
 def run_filter(options: RunOptions) -> HistoryFilter:
@@ -122,6 +133,7 @@ def run_filter(options: RunOptions) -> HistoryFilter:
         concurrency_key=options["concurrency_key"],
         active_at=options["active_at"],
         parameter_values=options["parameters"] or None,
+        day=options["day"],
     ).checked()
 
 
@@ -159,8 +171,16 @@ parameter_filter_option: Final = click.option(
 )
 """The exact filter of runs and schedules. The command gets `parameters`, a dictionary that is empty without it."""
 
+day_option: Final = click.option(
+    "--day",
+    type=DayParameter(),
+    metavar="DATE",
+    help="Only runs that were scheduled for this day in their schedule's zone, such as 2026-03-01.",
+)
+
 
 run_options: Final = combine_options(
+    day_option,
     click.option(
         "--status",
         "statuses",

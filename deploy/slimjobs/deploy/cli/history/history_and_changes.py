@@ -38,7 +38,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, progress
 
 DEFAULT_ROWS: Final = 50
-"""The limit for text output without --since."""
+"""The limit for text output without --since and --day."""
 
 DEFAULT_TAIL_LINES: Final = 10
 CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Pool", "Member", "Cluster")
@@ -57,7 +57,7 @@ _listing_options: Final = combine_options(
         "--limit",
         type=click.IntRange(min=1),
         metavar="N",
-        help=f"Only the newest N [{DEFAULT_ROWS}; all with --since, --csv or --json].",
+        help=f"Only the newest N [{DEFAULT_ROWS}; all with --since, --day, --csv or --json].",
     ),
     click.option("--csv", "as_csv", is_flag=True, help="Print CSV."),
     click.option("--json", "as_json", is_flag=True, help="Print a JSON array."),
@@ -78,7 +78,9 @@ _listing_options: Final = combine_options(
 @run_options
 @_listing_options
 @click.option(
-    "--all-columns", is_flag=True, help="With --csv, add the scheduled time, group, image digest, parameters and key."
+    "--all-columns",
+    is_flag=True,
+    help="With --csv, add the scheduled time and day, group, image digest, parameters and key.",
 )
 def history(
     *,
@@ -202,7 +204,7 @@ def _print_listing(
     if as_csv and as_json:
         raise click.UsageError("Give only one of --csv and --json.")
     request = ListRequest(listing, where, limit, as_csv or as_json, time.time_ns() // 1_000_000)
-    capped = limit is None and where.since is None and not request.is_export
+    capped = limit is None and where.start is None and not request.is_export
     has_more, count, csv_rows = False, 0, 0
     hidden_drops = 0
 

@@ -99,6 +99,9 @@ def retry(
     Filters leave out unsuccessful runs that have a retry already, or whose work another retry or a newer run of their
     ReplaceQueued key has taken over. So the command can be repeated until the work is done. They also leave out
     cancelled runs, unless you give --reason Cancelled.
+
+    `retry JOB --day DATE` repeats a day's scheduled runs, also those that succeeded. Of a run and its retries, it
+    takes only the newest.
     """
     with _suggesting_ids(run=RUN_TO_RETRY):
         target = _target(run, options, dry_run)

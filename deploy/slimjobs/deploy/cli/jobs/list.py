@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from datetime import date
+
 import click
 
-from slimjobs.client.transport import quote_segment
+from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.core.configuration.nearest import nearest
+from slimjobs.deploy.cli.arguments.filters import day_option
 from slimjobs.deploy.cli.arguments.options import client_options
 from slimjobs.deploy.cli.client import (
     connect,
@@ -25,11 +28,14 @@ from slimjobs.deploy.streams import print_stderr
 @click.command("list")
 @click.argument("name", required=False)
 @click.option("--status", help="Only runs with this status.")
+@day_option
 @client_options
-def list_command(name: str | None, status: str | None, url: str, as_json: bool) -> None:
+def list_command(name: str | None, status: str | None, day: date | None, url: str, as_json: bool) -> None:
     """List the runs of the job NAME, or all jobs."""
     if name is None and status is not None:
         raise click.UsageError(f"--status needs a job name: slimjobs list NAME --status {status}")
+    if name is None and day is not None:
+        raise click.UsageError(f"--day needs a job name; for all jobs, use slimjobs history --day {day}")
     if name is None:
         client = connect(url)
         with read_json(client, "/jobs/status") as reader:
@@ -38,16 +44,16 @@ def list_command(name: str | None, status: str | None, url: str, as_json: bool) 
         if not has_jobs:
             warn_if_restricted(client)
     else:
-        list_runs(url, name, status, as_json)
+        list_runs(url, name, status, day, as_json)
 
 
-def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
+def list_runs(url: str, name: str, status: str | None, day: date | None, as_json: bool) -> None:
     """List all runs of a job, page by page."""
     client = connect(url)
-    rows = client.transport.pages(
-        f"/job/{quote_segment(name)}" + (f"?status={quote_segment(status)}" if status else "")
-    )
+    rows = client.transport.pages(with_query(f"/job/{quote_segment(name)}", {"status": status or None, "day": day}))
     selection = "" if status is None else f" with the status {status}"
+    if day is not None:
+        selection += f" for the day {day}"
     if as_json:
         if not print_array(rows):
             warn_if_restricted(client)

@@ -109,6 +109,8 @@ def progress_text(progress: GroupProgress) -> str:
 
 def run_notes(run: Row) -> Iterator[str]:
     """The fields that only some runs have."""
+    if day := run.get("ScheduledDate"):
+        yield f"day {day}"
     if progress := run.get("Progress"):
         yield progress_text(GroupProgress(progress))
     if group := run.get("Group"):

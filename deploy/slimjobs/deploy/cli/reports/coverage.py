@@ -104,9 +104,9 @@ def _summary(source: HistorySource, request: ListRequest, covered: str) -> str:
 def _overlaps_gap(missing: Sequence[tuple[int, int]], where: HistoryFilter) -> bool:
     """Whether the history lacks a part of the requested period.
 
-    Without `since`, only `active_at` and the last moment before `until` are checked.
+    Without a start, only `active_at` and the last moment before `until` are checked.
     """
-    since, until = where.since, where.until
+    since, until = where.start, where.until
     moments = [at for at in (where.active_at, until and until - 1) if at is not None]
     return any(
         any(first <= at < last for at in moments)
@@ -157,7 +157,7 @@ def _first_missing_instant(source: HistorySource, request: ListRequest, ends_at:
     if last == NO_END and first <= ends_at:
         return None
     # With --active-at alone, a run that was due earlier may still have been running.
-    return source.first_due(max(request.where.since or 0, ends_at + 1), last - 1, request.at_ms)
+    return source.first_due(max(request.where.start or 0, ends_at + 1), last - 1, request.at_ms)
 
 
 def _describe_end(source: HistorySource, ends_at: int, first: int, due: int | None) -> str:
@@ -170,7 +170,7 @@ def _describe_end(source: HistorySource, ends_at: int, first: int, due: int | No
 
 def _unfinished_runs(source: HistorySource, where: HistoryFilter, ends_at: int) -> int:
     """How many runs of the period had not ended at the source's end. A filter by outcome may match them later."""
-    at_end = HistoryFilter(job=where.job, schedule=where.schedule, since=ends_at, statuses=_UNFINISHED)
+    at_end = HistoryFilter(job=where.job, schedule=where.schedule, day=where.day, since=ends_at, statuses=_UNFINISHED)
     return sum(run["InQueueTimestamp"] < where.period()[1] for run in source.rows("runs", at_end, None))
 
 
@@ -226,6 +226,7 @@ def _filter_words(request: ListRequest) -> Iterator[str]:
     options: list[tuple[str, object]] = [
         *(("status", status) for status in where.statuses),
         *((name, _utc(at)) for name, at in times.items() if at is not None),
+        ("day", where.day),
         ("caller", where.caller),
         ("kind", where.kind),
         ("reason", where.reason),

@@ -39,14 +39,14 @@ def judge_lost_periods(
 def _job_that_was_due(source: HistorySource, period: LostPeriod, where: HistoryFilter) -> str | None:
     """The job of a schedule that the filter can show, and that was due in the requested part of the lost period."""
     _, last = where.period()
-    if not _can_show_schedules(where) or not period.fails_request(where.since, last):
+    if not _can_show_schedules(where) or not period.fails_request(where.start, last):
         return None
     # Most commands start faster without these modules.
     from slimjobs.core.machine.leader.timetable_cache import TimetableCache
     from slimjobs.eventlog.events.schedules import Plan
 
     # With --active-at alone, a run that was due earlier may still have been running.
-    first = max(where.since or 0, period.first, 1)
+    first = max(where.start or 0, period.first, 1)
     calendar = TimetableCache()
     only_id = None if where.schedule is None else schedule_id_of(where.job, where.schedule)
     # The schedules that an import has added were not due in this service, so look at those from before the restore.

@@ -153,8 +153,8 @@ IDS: Final[parameters.Parameter[tuple[RunId, ...]]] = parameters.Parameter(
 )
 ALL_COLUMNS: Final = parameters.switch(
     "allColumns",
-    "Adds `ScheduledTimestamp`, `Group`, `ImageDigest`, `Parameters` and `ConcurrencyKey` to CSV. The last two are "
-    "filled only for administrators.",
+    "Adds `ScheduledTimestamp`, `Group`, `ImageDigest`, `Parameters`, `ConcurrencyKey` and `ScheduledDate` to CSV. "
+    "`Parameters` and `ConcurrencyKey` are filled only for administrators.",
 )
 RESULTS: Final = parameters.switch(
     "results",
@@ -196,6 +196,7 @@ RUN_FILTERS: Final = (
     GROUP,
     CONCURRENCY_KEY,
     PARAM,
+    parameters.DAY,
 )
 
 START_HEADERS: Final = (rendering.HISTORY_FROM, rendering.HISTORY_GAPS, rendering.HISTORY_PARTIAL)
@@ -253,7 +254,7 @@ async def search_runs(
         "runs",
         page,
         partial(run_csv, all_columns=arguments[ALL_COLUMNS]),
-        max(where.from_ms or 0, where.active_at or 0, where.queued_at or 0),
+        where.earliest_end,
         add_state=lambda run: _with_position(api, run),
     ).respond(api, context, arguments)
 
@@ -425,6 +426,7 @@ def run_filter(arguments: parameters.RouteArguments) -> views.RunFilter:
         group=arguments[GROUP],
         concurrency_key=arguments[CONCURRENCY_KEY],
         parameters=arguments[PARAM] or None,
+        day=arguments[parameters.DAY],
     )
 
 

@@ -101,7 +101,8 @@ group: Final = RouteGroup("runs", right=Right.SEE)
         ("Link",),
     ),
     refusals=READ,
-    parameters=(parameters.JOB, STATUS, LIMIT, parameters.CONTINUE, parameters.STALE),
+    parameters=(parameters.JOB, STATUS, parameters.DAY, LIMIT, parameters.CONTINUE, parameters.STALE),
+    description="With `day`, a page may be short or empty although `Link` has a further one.",
     shared=True,
 )
 async def list_runs(api: ApiContext, context: RequestContext, arguments: parameters.RouteArguments) -> HttpResponse:
@@ -116,7 +117,8 @@ async def list_runs(api: ApiContext, context: RequestContext, arguments: paramet
     reply = await api.view(query, arguments[parameters.STALE], context.read_index)
     if not isinstance(reply.value, RunPage):
         return api.refusal(reply, context)
-    rows = [row_json(row, context.rights) for row in reply.value.rows]
+    day = arguments[parameters.DAY]
+    rows = [row_json(row, context.rights) for row in reply.value.rows if day in (None, row.scheduled_date)]
     return json_response(200, rows, reply.index, next_link(f"/job/{job}", arguments, reply.value.next_cursor))
 
 
@@ -221,6 +223,8 @@ def _with_last_ended(status: DefinitionStatus, run: StoredRun | None) -> Definit
     row = RunRow(run_id_text(run.id), name, RunStatus(run.status), -1, *times, run.reason, run.attempts)
     if run.exit_code is not None:
         row = msgspec.structs.replace(row, exit_code=run.exit_code)
+    if run.scheduled_date:
+        row = msgspec.structs.replace(row, scheduled_date=run.scheduled_date)
     return msgspec.structs.replace(status, last_ended=row)
 
 

@@ -188,6 +188,8 @@ def of_runs_in_range(
         # The search in the bytes is fast, and leaves few rows to decode.
         decoded = "CASE WHEN instr(body, CAST(? AS BLOB)) THEN concurrency_key(body) END"
         where.add(f"(SELECT {decoded} FROM triggers WHERE triggers.seq = runs.seq) = ?", key, key)
+    if (day := selected.day) is not None:  # it has no column either, so the stores of older releases need no change
+        where.add("CASE WHEN instr(runs.body, ?) THEN scheduled_date(runs.body) END = ?", encode(day), day)
     for name, text in selected.parameters or ():
         clause = has_value(tables, scope.viewer, name, text, job=selected.job)
         where.add(clause.sql, *clause.values)

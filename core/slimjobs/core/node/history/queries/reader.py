@@ -411,6 +411,12 @@ class HistoryReader:
 
     def _search_to_retry(self, selected: views.RunFilter) -> tuple[str, history_conditions.Conditions]:
         index, conditions = self._search(selected)
+        if selected.day is not None:  # a retry reads its matches five times, and no index has the day
+            matching = f"SELECT seq FROM runs {index} WHERE {conditions.sql}"
+            self.tables.connection.execute(f"CREATE TEMP TABLE of_day AS {matching}", conditions.parameters)
+            index = "NOT INDEXED"
+            conditions = history_conditions.Conditions()
+            conditions.add("seq IN (SELECT seq FROM of_day)")
         retries.skip_mixed_groups(self.tables, conditions, self._scope, selected.parameters or ())
         return index, conditions
 
@@ -419,12 +425,11 @@ class HistoryReader:
         """Raise `HistoryIncomplete` if runs or details that match the filter may still have to be copied from peers."""
         if not self._is_copying:
             return
-        since = max(selected.from_ms or 0, selected.active_at or 0, selected.queued_at or 0)
         if selected.ids:
             rows = map(self._find, selected.ids)
             is_known = all(row is not None and row.index >= self.progress.start.index for row in rows)
         else:
-            is_known = since > self.progress.start.at
+            is_known = selected.earliest_end > self.progress.start.at
         if not is_known:
             raise api.HistoryIncomplete(STILL_COPYING)
         self._require_details(selected)

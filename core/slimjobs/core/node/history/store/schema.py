@@ -188,6 +188,7 @@ def _connect(path: Path, option: str, statements: int) -> sqlite3.Connection:
         connection.create_function("is_replaced", 1, _is_replaced, deterministic=True)
         connection.create_function("is_empty_group", 1, _is_empty_group, deterministic=True)
         connection.create_function("scheduled_at", 1, _scheduled_at, deterministic=True)
+        connection.create_function("scheduled_date", 1, _scheduled_date, deterministic=True)
         connection.create_function("started_at", 1, _started_at, deterministic=True)
         connection.create_function("failure_seq", 1, _failure_seq, deterministic=True)
         connection.create_function("end_seq", 1, _end_seq, deterministic=True)
@@ -230,6 +231,10 @@ def _is_empty_group(run: bytes) -> bool:
 def _scheduled_at(run: bytes) -> int | None:
     instant = msgspec.msgpack.decode(run, type=StoredRun).instant
     return instant if instant >= 0 else None
+
+
+def _scheduled_date(run: bytes) -> str:
+    return msgspec.msgpack.decode(run, type=StoredRun).scheduled_date
 
 
 def _started_at(run: bytes) -> int | None:

@@ -44,6 +44,10 @@ export function timeOf({ value, defaultValue, dataset }) {
 
 export const timeFilter = (label, name, query) => filterField(label, timeInput(name, parseTime(query[name])), "time");
 
+/** A day as schedules name it, so the viewer's zone does not matter. */
+export const dayFilter = (label, name, query) =>
+  filterField(label, h("input", { type: "date", name, value: query[name] ?? "" }), "day");
+
 export const choiceFilter = (label, name, query, choices) =>
   filterField(
     label,

@@ -92,6 +92,7 @@ export const RUN_COLUMNS = {
         ? link(scheduleUrl(run.Job, run.Schedule), "Schedule")
         : callerName(run.Caller),
   },
+  day: { title: "Day", cell: (run) => run.ScheduledDate },
   triggered: { title: "Triggered", cell: (run) => time(run.InQueueTimestamp) },
   waited: { title: "Waited", kind: "number optional", cell: waitedFor },
   ran: { title: "Ran", kind: "number", cell: ranFor },

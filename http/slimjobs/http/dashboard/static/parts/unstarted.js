@@ -80,7 +80,8 @@ export function unstartedCard(runs, total) {
   const cause = { title: "Cause", kind: "text plain wide", cell: causeOf };
   const waited = { title: "Waiting for", kind: "number", cell: (/** @type {Run} */ run) => elapsed(waitedMs(run)) };
   const all = total > runs.length && link(runsUrl({ status: WITHOUT_ATTEMPT }), `All ${number(total)}`);
-  return card("Not started", all, runsTable([RUN_COLUMNS.job, cause, waited, RUN_COLUMNS.run], runs, ""));
+  const { job, day, run } = RUN_COLUMNS;
+  return card("Not started", all, runsTable([job, day, cause, waited, run], runs, ""));
 }
 
 /**

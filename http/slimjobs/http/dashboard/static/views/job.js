@@ -119,12 +119,12 @@ export function jobView(query, name) {
     const [job] = state.value.Definitions;
     const { unstarted } = state.value;
     const pausedPools = (state.value.Pools ?? []).filter((pool) => pool.Pause && pool.Jobs.includes(job.Name));
-    const { run, status, error, args, caller, triggered, waited, ran } = RUN_COLUMNS;
+    const { run, status, error, args, caller, day, triggered, waited, ran } = RUN_COLUMNS;
     const runsCard = card(
       "Runs",
       link(runsUrl({ job: name }), "All runs"),
       loaded(runs, (value) =>
-        runsTable([triggered, args, status, error, may("admin") && caller, waited, ran, run], value, "No runs."),
+        runsTable([triggered, day, args, status, error, may("admin") && caller, waited, ran, run], value, "No runs."),
       ),
     );
     const cards = [schedulesCard(name, job, schedules), runsCard];

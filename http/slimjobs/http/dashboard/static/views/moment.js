@@ -67,9 +67,10 @@ export function momentView(query) {
 
   function runsCard(title, source, { count: countKey, filter, since, emptyText }) {
     const total = counts.value?.items.reduce((sum, job) => sum + job[countKey], 0);
-    const { run, job, args, status, error } = RUN_COLUMNS;
+    const { run, job, day, args, status, error } = RUN_COLUMNS;
     const shown = [
       job,
+      day,
       args,
       { title: "For", kind: "number", cell: (each) => elapsed(at - each[since]) },
       { ...status, title: "Status now", kind: null },

@@ -30,7 +30,7 @@ export function ownRunsView(name) {
   ];
 
   function draw() {
-    const { run, job, status, error, args, triggered, waited, ran } = RUN_COLUMNS;
+    const { run, job, day, status, error, args, triggered, waited, ran } = RUN_COLUMNS;
     const page = pageOf(state.value.Definitions, JOBS_PER_PAGE, "page");
     return [
       pageHeader(name ?? "Overview"),
@@ -43,7 +43,9 @@ export function ownRunsView(name) {
       card(
         "Your runs",
         link(runsUrl({ job: name }), "All your runs"),
-        loaded(runs, (value) => runsTable([job, args, status, error, triggered, waited, ran, run], value, "No runs.")),
+        loaded(runs, (value) =>
+          runsTable([job, day, args, status, error, triggered, waited, ran, run], value, "No runs."),
+        ),
       ),
     ];
   }

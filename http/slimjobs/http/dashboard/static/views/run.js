@@ -220,6 +220,7 @@ function runFacts(run) {
     ["Key", run.ConcurrencyKey && link(runsUrl({ concurrencyKey: run.ConcurrencyKey }), run.ConcurrencyKey)],
     ["Priority", run.Priority],
     ["Scheduled for", at(run.ScheduledTimestamp)],
+    ["Day", run.ScheduledDate && link(runsUrl({ job: run.Job, day: run.ScheduledDate }), run.ScheduledDate)],
     ["Triggered", at(run.InQueueTimestamp)],
     ["Due", at(run.NotBeforeTimestamp)],
     ["Started", at(run.StartTimestamp)],

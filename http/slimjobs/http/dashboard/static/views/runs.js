@@ -14,6 +14,7 @@ import {
   PAGE_SIZE,
   choiceFilter,
   csvButton,
+  dayFilter,
   filterForm,
   filterOf,
   pager,
@@ -31,6 +32,7 @@ const FILTERS = [
   "status",
   "reason",
   "caller",
+  "day",
   "from",
   "to",
   "schedule",
@@ -73,6 +75,10 @@ function linkedFilters({ schedule, group, concurrencyKey, activeAt, queuedAt, un
   ];
   return chips.some(Boolean) && h("div", { class: "buttons", key: "chips" }, chips);
 }
+
+/** The time from which the history must be complete for a filter. A day begins first at UTC+14. */
+const startOf = ({ from, activeAt, queuedAt, day }) =>
+  from ?? activeAt ?? queuedAt ?? (day && Date.parse(`${day}T00:00+14:00`));
 
 export function runsView(query) {
   const filter = filterOf(query, FILTERS);
@@ -152,7 +158,7 @@ export function runsView(query) {
   }
 
   function list(value) {
-    const { run, job, status, error, args, caller, triggered, waited, ran } = RUN_COLUMNS;
+    const { run, job, status, error, args, caller, day, triggered, waited, ran } = RUN_COLUMNS;
     const selection = {
       title: "Select",
       kind: "select plain",
@@ -162,7 +168,19 @@ export function runsView(query) {
     const emptyText = Object.keys(filter).length ? "No runs match." : "No runs.";
     return [
       runsTable(
-        [may("operate") && selection, job, args, status, error, may("admin") && caller, triggered, waited, ran, run],
+        [
+          may("operate") && selection,
+          job,
+          day,
+          args,
+          status,
+          error,
+          may("admin") && caller,
+          triggered,
+          waited,
+          ran,
+          run,
+        ],
         value.items,
         emptyText,
       ),
@@ -179,12 +197,13 @@ export function runsView(query) {
       choiceFilter("Status", "status", query, STATUSES),
       textFilter("Reason", "reason", query, "Any"),
       may("admin") && textFilter("Caller", "caller", query, "Anyone"),
+      dayFilter("Scheduled day", "day", query),
       timeFilter("From", "from", query),
       timeFilter("To", "to", query),
     ]),
     linkedFilters(filter),
     exactFilterOffer(filter),
-    gapNotice(page.value?.gaps, { from: filter.from ?? filter.activeAt ?? filter.queuedAt, to: filter.to }),
+    gapNotice(page.value?.gaps, { from: startOf(filter), to: filter.to }),
     h("section", { class: "card", "aria-label": "Results" }, loaded(page, list)),
     selected.size > 0 && page.value && selectionBar(page.value),
   ];

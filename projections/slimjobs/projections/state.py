@@ -47,6 +47,7 @@ from slimjobs.projections.views import Restriction, RunStatus
 from slimjobs.projections.work.outages import Outage
 from slimjobs.projections.work.outcomes import OutcomeTable
 from slimjobs.projections.work.owed import OwedTable
+from slimjobs.projections.work.removed_times import RemovedTimes
 
 DEFAULT_DEFINITION = "default"
 """The definition for jobs without one of their own. Names are lower case."""
@@ -609,6 +610,8 @@ class State:
     - `removed_jobs`: those whose runtime schedules may start another program (see `definitions.removed_jobs`)
     - `intended`: for each job, when each kind of its notices was last marked as intended (see `work.intended`)
     - `skipped_times`: those that have no run, by schedule (see `work.skipped_times`); `outages`: the latest is last
+    - `removed_times`: the missing times of declared schedules that are gone, by job (see `work.removed_times`)
+    - `dismissed_runs`: the make-ups that were queued when their times were dismissed. The leader cancels them
     - `changed_queues`: those in which a run may have become able to start. Folds only add to it; admission empties it
     - `offers`: admission's cache of the next run of each queue. No fold may depend on it
     - `last_quiet`: the start and end of a recent long period without records. No fold may depend on it
@@ -678,6 +681,8 @@ class State:
         self.work = OutcomeTable()
         self.owed = OwedTable()
         self.skipped_times: dict[ScheduleId, bytes] = {}
+        self.removed_times: dict[str, RemovedTimes] = {}
+        self.dismissed_runs: dict[RunId, None] = {}
         self.outages: list[Outage] = []
         self.counters = Counters()
         self.last_quiet = 0, 0

@@ -620,6 +620,7 @@ VIEWS = {
         (FoundSchedule(SCHEDULE_ROW, AT, is_external=True),), 51, AT, ("fib",), (OwingJob("fib", 2, "slimjobs"),)
     ),
     "Status/started-by": Status((), (), started_by=(("OnFailure", ("load",)),)),
+    "ScheduleList/unknown": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, unknown_until=AT),)),
     "ScheduleList/catch-up": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, catch_up_of="a", unlisted_times=2),)),
     "ScheduleList/added-by": ScheduleList((msgspec.structs.replace(SCHEDULE_ROW, added_by="ci"),)),
     "FireList": FireList(

@@ -5,7 +5,7 @@ Take a daily report that an outage has skipped on Monday and Tuesday at 08:00. O
     Monday 08:00     was due, and keeps its date
     Monday 09:00     was never due. It counts only if somebody has given it a run, and then replaces 08:00
     Tuesday 08:00    was due. But a day needs only one success, so 09:00 replaces it
-    Tuesday 09:00    is due, even if 08:00 has succeeded: the move has added that run
+    Tuesday 09:00    is due, even if 08:00 has succeeded. With `CatchUpSeconds` it then is not (see `job_plan`)
 
 Weeks and months work like days. If the two plans have no such period in common, each time stands alone.
 """
@@ -119,7 +119,7 @@ class DueTimes:
     def _has_run(self, time: DueTime) -> bool:
         return time.instant in self._with_runs and self.time_at(time.instant) == time
 
-    def _counterparts(self, time: DueTime) -> Iterator[DueTime]:
+    def counterparts(self, time: DueTime) -> Iterator[DueTime]:
         """The times of the schedule's other plans that count for the same day, week or month, or have a run."""
         for recurrence in self._recurrences:
             if recurrence != time.recurrence:
@@ -130,7 +130,7 @@ class DueTimes:
 
     def replacement(self, time: DueTime) -> DueTime:
         """The time that does the work of this one's day, week or month. It may be this one, or still to come."""
-        others = list(self._counterparts(time))
+        others = list(self.counterparts(time))
         if not others:
             return time
         return max(time, *others, key=self._wanted_since)
@@ -169,7 +169,7 @@ class DueTimes:
             if self._has_run(time) or self._counts(time):
                 yield time
             else:
-                yield from list(self._counterparts(time)) or ([] if instant in taken else [time])
+                yield from list(self.counterparts(time)) or ([] if instant in taken else [time])
 
 
 def nearest(instants: Sequence[int], time: int) -> list[int]:

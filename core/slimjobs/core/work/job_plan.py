@@ -87,11 +87,14 @@ class JobPlan:
     """The plan knows the runs up to this one."""
 
 
-def plan_job(service: JobService, first: date, last: date) -> JobPlan:
-    """The plan for these days in each schedule's zone, both included. Raises `PeriodTooLong`."""
+def plan_job(service: JobService, first: date, last: date, *, includes_unknown: bool = False) -> JobPlan:
+    """The plan for these days in each schedule's zone, both included. Raises `PeriodTooLong`.
+
+    `includes_unknown`: the times that may have run before a restore need a run too.
+    """
     period = Period(first, last, service.now())
-    plan = JobPlan(partial(plan_job, service, first, last), since=period.since)
-    planner = _Planner(service, period, plan, keeps_successes=False)
+    plan = JobPlan(partial(plan_job, service, first, last, includes_unknown=includes_unknown), since=period.since)
+    planner = _Planner(service, period, plan, keeps_successes=False, includes_unknown=includes_unknown)
     if not planner.listed:
         return plan
     for schedule in planner.read_changes():
@@ -116,11 +119,11 @@ def plan_job(service: JobService, first: date, last: date) -> JobPlan:
     return plan
 
 
-def plan_schedule(service: JobService, first: date, last: date) -> JobPlan:
+def plan_schedule(service: JobService, first: date, last: date, *, includes_unknown: bool = False) -> JobPlan:
     """The plan for the only schedule that the service lists. Raises `PeriodTooLong`."""
     period = Period(first, last, service.now())
-    plan = JobPlan(partial(plan_schedule, service, first, last))
-    planner = _Planner(service, period, plan, keeps_successes=True)
+    plan = JobPlan(partial(plan_schedule, service, first, last, includes_unknown=includes_unknown))
+    planner = _Planner(service, period, plan, keeps_successes=True, includes_unknown=includes_unknown)
     [schedule] = planner.listed
     if not planner.can_read(schedule):
         return plan
@@ -179,11 +182,14 @@ def _with_runs_of_removed(time: OpenTime, runs: Sequence[InstantRun]) -> OpenTim
 class _Planner:
     """Reads the facts for one plan, and judges times by them."""
 
-    def __init__(self, service: JobService, period: Period, plan: JobPlan, *, keeps_successes: bool) -> None:
+    def __init__(
+        self, service: JobService, period: Period, plan: JobPlan, *, keeps_successes: bool, includes_unknown: bool
+    ) -> None:
         self._service = service
         self._period = period
         self._plan = plan
         self._keeps_successes = keeps_successes
+        self._includes_unknown = includes_unknown
         self._fires = lru_cache(maxsize=1)(service.fires)
         self._owed = lru_cache(maxsize=1)(lambda schedule: set(self._fires(schedule).get("Owed", ())))
         self.runs: dict[SchedulePast, ScheduleRuns] = defaultdict(ScheduleRuns)
@@ -218,8 +224,11 @@ class _Planner:
         instant = time.planned.instant
         if time.planned.state is PieceOutcome.UNFINISHED:
             return False
-        run_ends = (run.ended_at for run in self.runs[schedule].by_instant.get(instant, ()))
-        return self._dismissals.covers(schedule, instant, run_ends) and instant not in self._owed(schedule.id)
+        runs = self.runs[schedule].by_instant.get(instant, ())
+        failure_ends = [run.ended_at for run in runs if run.state is not PieceOutcome.CANCELLED]  # it may cancel them
+        instants = {instant, *(run.recorded_instant for run in runs)}
+        is_covered = any(self._dismissals.covers(schedule, each, failure_ends) for each in instants)
+        return is_covered and instants.isdisjoint(self._owed(schedule.id))
 
     def can_read(self, schedule: SchedulePast) -> bool:
         """Whether this program can compute its times. If not, the plan gets the reason."""
@@ -253,7 +262,7 @@ class _Planner:
 
     def due_times(self, schedule: SchedulePast) -> DueTimes:
         with_runs = {*self.runs[schedule].successes, *self.runs[schedule].by_instant}
-        skip_reason = partial(self._skip_reason, schedule)
+        skip_reason = partial(self._reason_unless_owed, schedule)
         return DueTimes(schedule, with_runs, skip_reason, self._period.now, self._service.complete_from())
 
     @cached_property
@@ -263,6 +272,14 @@ class _Planner:
         for row in self._service.skips(self._plan.since, PAGE_ROWS):
             skips[row["Schedule"]].append((row["Instant"], row["Until"], row["Reason"]))
         return {schedule: sorted(ranges) for schedule, ranges in skips.items()}
+
+    def _reason_unless_owed(self, schedule: SchedulePast, instant: int) -> str | None:
+        """With `CatchUpSeconds`, a time that `Forbid` has skipped needs its run, unless it is older than the key."""
+        reason = self._skip_reason(schedule, instant)
+        if reason != "Overlap" or not schedule.catches_up:
+            return reason
+        may_be_owed = schedule.id in self._plan.unlisted or instant <= schedule.unknown_until
+        return "Owed" if may_be_owed or instant in self._owed(schedule.id) else reason
 
     def _skip_reason(self, schedule: SchedulePast, instant: int) -> str | None:
         for schedule_id in schedule.ids():
@@ -288,7 +305,7 @@ class _Planner:
                 continue
             doubt = due.doubt(time)
             judged = self._open_time(schedule, time, None if doubt in ignoring else doubt)
-            replacement = due.replacement(time)
+            replacement = self._kept_old_time(schedule, due, time) or due.replacement(time)
             if replacement == time or judged.planned.state in (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED):
                 yield judged
                 continue
@@ -298,8 +315,31 @@ class _Planner:
                 selected.add(replacement)
                 waiting.append(replacement)
 
+    def _kept_old_time(self, schedule: SchedulePast, due: DueTimes, time: DueTime) -> DueTime | None:
+        """With `CatchUpSeconds`: the time of this one's day that has kept the day's other times from firing."""
+        times = sorted([time, *due.counterparts(time)]) if schedule.catches_up else ()
+        if len(times) < 2:
+            return None
+        runs = self.runs[schedule]
+        if any(each.instant in self._owed(schedule.id) for each in times) and time.instant not in runs.successes:
+            return None  # the service knows that the day is missing
+        judged = {each: self._open_time(schedule, each, None) for each in times if each.instant not in runs.successes}
+        for each in times:
+            if each not in judged or judged[each].planned.state in (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED):
+                return each
+        is_given_up = (
+            each
+            for each in times
+            if judged[each].planned.state is PieceOutcome.CANCELLED or self.is_dismissed(judged[each])
+        )
+        return next(is_given_up, None)
+
     def _open_time(self, schedule: SchedulePast, time: DueTime, doubt: Doubt | None) -> OpenTime:
         runs = sorted(self.runs[schedule].by_instant.get(time.instant, ()))  # the newest first
+        may_have_run = self._may_have_run(schedule, time.instant, runs)
+        if may_have_run and self._includes_unknown:
+            return self._time_to_repeat(schedule, time, runs)
+        doubt = Doubt.MAY_HAVE_RUN if may_have_run else doubt
         planned = plan_instant(time.instant, runs, schedule, self._service.complete_from())
         if planned.state is PieceOutcome.CANCELLED and schedule.catches_up and self._is_owed(schedule, time.instant):
             # A caller without a role has stopped the run. The time stays a fault, so it needs a run like a failed one.
@@ -311,14 +351,33 @@ class _Planner:
         judged = OpenTime(schedule, time.recurrence, planned)
         if doubt is not None and planned.state not in (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED):
             was_requested = any(run.accepted_at > schedule.span_at(time.instant).until for run in runs)
-            if not was_requested:
+            if may_have_run or not was_requested:
                 return judged.as_unknown(doubt, next(iter(runs), None))
         if planned.state is PieceOutcome.UNKNOWN:
             return judged._replace(doubt=Doubt.HISTORY if is_in_gap else Doubt.LOST_OUTCOME)
-        ended = runs if planned.state is PieceOutcome.MISSED else []
-        instead_of = next((run.id for run in ended if not run.is_retry), None)
-        return judged._replace(ended_runs=tuple(run.id for run in ended), instead_of=instead_of)
+        return _with_ended_runs(judged, runs)
+
+    def _may_have_run(self, schedule: SchedulePast, instant: int, runs: Sequence[InstantRun]) -> bool:
+        """With `CatchUpSeconds`: whether the time is from before a restore, and nobody has asked for its run since."""
+        restored_at = max(schedule.unknown_until, self._plan.restored_at)
+        if not schedule.catches_up or instant > restored_at:
+            return False
+        if runs and runs[0].state is PieceOutcome.CANCELLED and instant > schedule.unknown_until:
+            return False  # it was given up
+        later = (run for run in runs if run.ended_at > restored_at and run.state is not PieceOutcome.UNKNOWN)
+        return not any(run.is_retry or run.accepted_at > restored_at for run in later)
+
+    def _time_to_repeat(self, schedule: SchedulePast, time: DueTime, runs: Sequence[InstantRun]) -> OpenTime:
+        runs = [run._replace(state=PieceOutcome.FAILED) if run.state is PieceOutcome.UNKNOWN else run for run in runs]
+        planned = plan_instant(time.instant, runs, schedule, complete_from=0)
+        return _with_ended_runs(OpenTime(schedule, time.recurrence, planned), runs)
 
     def _is_owed(self, schedule: SchedulePast, instant: int) -> bool:
         """Whether the state knows that the time lacks a success. It cannot know what a former cluster has done."""
         return instant > self._plan.restored_at and instant in self._owed(schedule.id)
+
+
+def _with_ended_runs(time: OpenTime, runs: Sequence[InstantRun]) -> OpenTime:
+    ended = runs if time.planned.state is PieceOutcome.MISSED else []
+    instead_of = next((run.id for run in ended if not run.is_retry), None)
+    return time._replace(ended_runs=tuple(run.id for run in ended), instead_of=instead_of)

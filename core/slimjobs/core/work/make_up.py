@@ -15,10 +15,13 @@ from __future__ import annotations
 from array import array
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from typing import Final, NamedTuple
 
+from slimjobs.core.configuration.cron.shifted import with_present_rules
+from slimjobs.core.work.period import timetable_of
 from slimjobs.core.work.pieces import PieceOutcome, RunRecord, outcome_of
-from slimjobs.core.work.schedule_past import SchedulePast
+from slimjobs.core.work.schedule_past import Recurrence, SchedulePast
 
 MAY_BE_DONE: Final = (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED, PieceOutcome.UNKNOWN)
 
@@ -35,6 +38,10 @@ class InstantRun(NamedTuple):
     accepted_at: int = 0
     """When its input was taken from the schedule. For a retry, that is the time of the original run."""
     is_retry: bool = False
+    recorded_instant: int = 0
+    """It differs from `instant` if the run was queued with other time zone data."""
+    day: str = ""
+    """Its scheduled date, if that was recorded."""
 
 
 class PlannedInstant(NamedTuple):
@@ -89,7 +96,24 @@ def runs_of_schedules(
     for run in _scheduled_runs(rows):
         later = [holder for holder in holders.get(run.schedule, ()) if run.accepted_at <= holder[0]]
         if later:
-            yield min(later, key=lambda holder: holder[0])[1], run
+            schedule = min(later, key=lambda holder: holder[0])[1]
+            yield schedule, _with_present_rules(schedule, run)
+
+
+def _with_present_rules(schedule: SchedulePast, run: InstantRun) -> InstantRun:
+    """If no plan has the run's instant, new time zone data has shifted it. The run is for its recorded day."""
+    if schedule.is_removed or any(_has_instant(span.recurrence, run.instant) for span in schedule.spans):
+        return run
+    for timetable in map(timetable_of, (schedule.span_at(run.instant).recurrence, *schedule.recurrences())):
+        instant = with_present_rules(timetable, run.instant)
+        if instant is not None and run.day in ("", timetable.date_of(instant)):
+            return run._replace(instant=instant)
+    return run
+
+
+@lru_cache(maxsize=4096)  # many schedules share their times
+def _has_instant(recurrence: Recurrence, instant: int) -> bool:
+    return timetable_of(recurrence).has(instant)
 
 
 def _scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
@@ -101,7 +125,17 @@ def _scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
         runs = repetitions.pop(row["Id"], [])
         state = outcome_of(row)
         runs.append(
-            InstantRun(age, row["Id"], instant, "", state, row["FinishTimestamp"], is_retry=bool(row["RetryOf"]))
+            InstantRun(
+                age=age,
+                id=row["Id"],
+                instant=instant,
+                schedule="",
+                state=state,
+                ended_at=row["FinishTimestamp"],
+                is_retry=bool(row["RetryOf"]),
+                recorded_instant=instant,
+                day=row.get("ScheduledDate") or "",
+            )
         )
         if row["Schedule"]:
             runs = [run._replace(schedule=row["Schedule"]) for run in runs]

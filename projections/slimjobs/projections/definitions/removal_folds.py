@@ -13,8 +13,10 @@ from __future__ import annotations
 
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.projections.definitions.removed_jobs import REMOVED_JOBS_LEVEL, RemovedJob
+from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import JOB_REMOVED_LEVEL, Schedule
 from slimjobs.projections.state import State
+from slimjobs.projections.work import removed_time_folds
 
 
 def is_left_behind(state: State, schedule: Schedule) -> bool:
@@ -33,6 +35,7 @@ def note_removed_definition(state: State, job: str, former: Definition) -> None:
     if state.level >= JOB_REMOVED_LEVEL:
         for schedule in state.schedules.of(job):
             schedule.job_removed = True
+        removed_time_folds.give_up(state, job, GivenUp.REMOVED)
     elif state.level >= REMOVED_JOBS_LEVEL:
         _add_row(state, job, former)
 

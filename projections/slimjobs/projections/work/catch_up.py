@@ -130,7 +130,7 @@ def note_lost_events(state: State) -> None:
             owed.waits_from = None
             owed.skip_notification = SkipNotification.RELEASED
         if state.level >= EVERY_TIME_LEVEL and keeps_list(state, schedule):
-            state.owed.mark_unknown(schedule)
+            state.owed.mark_unknown(schedule, state.at)
 
 
 @contextmanager

@@ -8,7 +8,7 @@ Take a job whose runs for the customers A and B have failed, in this order:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -16,11 +16,12 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import OpenFailure, RunDismissed, ScheduleDismissed, ScheduleId
 from slimjobs.projections.notifications.undone import GivenUp, Undone
 from slimjobs.projections.notifications.undone_folds import is_unfinished
-from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import catch_up
 from slimjobs.projections.work.outcomes import JobOutcomes
 from slimjobs.projections.work.queries import has_failed_schedule, owing_schedules
+from slimjobs.projections.work.removed_times import RemovedTimes
 from slimjobs.projections.work.run_folds import give_up_time
 from slimjobs.projections.work.schedule_folds import mark_unmet
 from slimjobs.projections.work.unmet import Cause, Unmet
@@ -62,7 +63,28 @@ def drop_undone(state: State, job: str, is_dismissed: Callable[[Undone], bool]) 
             fault.given_up = GivenUp.DISMISSED
 
 
+def queued_make_ups(state: State, schedule: Schedule) -> Iterable[RunId]:
+    """The runs that the dismissal of this schedule cancels. Without `CatchUpSeconds`, it cancels none."""
+    owed = state.owed.by_id.get(schedule.schedule)
+    if owed is None or not owed.packed_pending or state.level < EVERY_TIME_LEVEL:
+        return ()
+    return owed.queued_make_ups(state.queued) if catch_up.keeps_list(state, schedule.schedule) else ()
+
+
+def queued_make_ups_of_run(state: State, event: RunDismissed) -> Iterator[RunId]:
+    """The runs that the dismissal of one run cancels."""
+    for schedule, unmet in unmet_times_of(state, event.job, _parsed((event.run_id, *event.run_ids))):
+        of_time = state.owed.by_id[schedule.schedule].runs_for(unmet.instant)
+        yield from filter(of_time.__contains__, queued_make_ups(state, schedule))
+
+
+def queued_make_ups_of_removed(state: State, job: str) -> Iterator[RunId]:
+    runs = state.removed_times.get(job, RemovedTimes()).runs
+    return (run for run, each in runs.items() if each.is_counted and run in state.queued)
+
+
 def drop_owed_times(state: State, schedule: Schedule) -> None:
+    state.dismissed_runs.update(dict.fromkeys(queued_make_ups(state, schedule)))
     state.schedules.settle_skip(schedule)
     with catch_up.giving_up(state, schedule, GivenUp.DISMISSED):
         state.owed.dismiss(schedule.schedule, state.level)
@@ -76,6 +98,7 @@ def apply_to_schedule(state: State, event: ScheduleDismissed) -> None:
 
 def apply_to_run(state: State, event: RunDismissed) -> None:
     runs = _parsed((event.run_id, *event.run_ids))
+    state.dismissed_runs.update(dict.fromkeys(queued_make_ups_of_run(state, event)))
     times = {(event.schedule, event.instant)} if event.schedule else set()
     for schedule, unmet in unmet_times_of(state, event.job, runs):
         times.add((schedule.schedule, unmet.instant))  # an edit may have changed both since the run

@@ -11,18 +11,29 @@ The events of runs, schedules and queues belong to other topics. Their folds cal
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import JobDismissed, RunDismissed, ScheduleDismissed, ScheduleId
+from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.topic import SnapshotTable, Topic, in_batches, mapping_table, one_per_block
-from slimjobs.projections.work import dismissal_folds, intended, last_outcomes, outage_folds, skipped_times, usual_time
+from slimjobs.projections.work import (
+    dismissal_folds,
+    intended,
+    last_outcomes,
+    outage_folds,
+    removed_time_folds,
+    skipped_times,
+    usual_time,
+)
 from slimjobs.projections.work.outcomes import NAMES_LEVEL, JobOutcomes
 from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.removed_times import RemovedTimes
 
 MAX_BLOCK_BYTES: Final = 65_536
 """A block of a snapshot is copied several times. Only `CatchUpSeconds` gives a batch of rows more unmet times."""
@@ -35,6 +46,9 @@ def _apply_dismissal(state: State, event: JobDismissed) -> None:
     state.removed_jobs.pop(event.job, None)  # only event level 10 has such rows
     for schedule in schedules_of_dismissed(state, event.job):
         dismissal_folds.drop_owed_times(state, schedule)
+    for job in removed_times_of_dismissed(state, event.job):
+        state.dismissed_runs.update(dict.fromkeys(dismissal_folds.queued_make_ups_of_removed(state, job)))
+        removed_time_folds.give_up(state, job, GivenUp.DISMISSED)
     definitions = dismissal_folds.definitions_of(state, event.job)
     if state.level < NAMES_LEVEL:
         definitions = definitions[:1]
@@ -44,11 +58,19 @@ def _apply_dismissal(state: State, event: JobDismissed) -> None:
 
 def schedules_of_dismissed(state: State, dismissed: str) -> Iterator[Schedule]:
     """The schedules that the dismissal of a job covers."""
-    jobs = {dismissed}
-    if dismissed == DEFAULT_DEFINITION:  # `Default` runs every job that has no definition of its own
-        jobs |= state.schedules.by_job.keys() - state.current.keys()
-    for job in jobs:
+    for job in _covered(state, dismissed, state.schedules.by_job):
         yield from state.schedules.of(job)
+
+
+def removed_times_of_dismissed(state: State, dismissed: str) -> list[str]:
+    """The jobs whose removed times the dismissal of a job covers."""
+    return _covered(state, dismissed, state.removed_times)
+
+
+def _covered(state: State, dismissed: str, jobs: Collection[str]) -> list[str]:
+    if dismissed == DEFAULT_DEFINITION:  # `Default` runs every job that has no definition of its own
+        return sorted(job for job in jobs if job == dismissed or job not in state.current)
+    return [dismissed] if dismissed in jobs else []
 
 
 def _dismiss_failures(state: State, definition: str, dismissed: str) -> None:
@@ -108,6 +130,10 @@ TOPIC: Final = Topic(
         intended.TABLE,
         skipped_times.TABLE,
         outage_folds.TABLE,
+        mapping_table(58, tuple[str, RemovedTimes], lambda state: state.removed_times),
+        SnapshotTable(
+            59, RunId, lambda state: state.dismissed_runs, lambda state, run: state.dismissed_runs.setdefault(run)
+        ),
         mapping_table(124, tuple[str, JobOutcomes], lambda state: state.work),
         SnapshotTable(
             125,

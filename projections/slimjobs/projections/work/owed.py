@@ -18,7 +18,7 @@ from __future__ import annotations
 import enum
 import struct
 from bisect import bisect_right
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Container, Iterator
 from itertools import starmap, takewhile
 from typing import Final, NamedTuple
 
@@ -123,6 +123,7 @@ class Lag(msgspec.Struct, frozen=True, array_like=True, gc=False):
 @added(USUAL_TIME_LEVEL, "lag")
 @added(DEFERRED_SKIP_LEVEL, "skip_notification")
 @added(10, "waits_from", "unlisted_total", "lists_all")
+@added(11, "restored_at")
 class Owed(msgspec.Struct, array_like=True, gc=False):
     """The times that one schedule owes."""
 
@@ -144,6 +145,8 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
     """How many times the entry with `Cause.UNLISTED` stands for."""
     lists_all: bool = False
     """Each unmet time is listed or counted. False if some are from before `CatchUpSeconds` applied."""
+    restored_at: int = 0
+    """When its missing times were last marked as `Cause.UNKNOWN`, which also holds for the counted ones; 0 if never."""
 
     def note_lag(self, lag_ms: int, at: int) -> None:
         """Notes the lag of a run that has succeeded at the time `at`."""
@@ -249,6 +252,18 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         """The number of unmet times that somebody wants a run for. It may be too low, unless the row `lists_all`."""
         causes = entries.causes(self.packed_unmet)
         return len(causes) - causes.count(Cause.OVERLAP) - causes.count(Cause.UNLISTED) + self.unlisted_total
+
+    @property
+    def unknown_count(self) -> int:
+        """The number of unmet times that may have run. If one of the counted times may have, they all count."""
+        unlisted = self.unlisted
+        counted = unlisted.total if unlisted is not None and unlisted.first <= self.restored_at else 0
+        return counted + entries.causes(self.packed_unmet).count(Cause.UNKNOWN)
+
+    def queued_make_ups(self, queued: Container[RunId]) -> Iterator[RunId]:
+        """Those of these runs that are for a listed missing time."""
+        missing = {instant for instant, cause in entries.instants_and_causes(self.packed_unmet) if cause in MISSING}
+        return (each.run for each in self.pending() if each.instant in missing and each.run in queued)
 
     def waiting(self) -> Iterator[Unmet]:
         """The listed times that the leader will make up, oldest first."""
@@ -503,8 +518,9 @@ class OwedTable:
         owed = self.by_id[schedule]
         owed.packed_unmet = entries.pack(each._replace(is_outdated=True) for each in owed.unmet())
 
-    def mark_unknown(self, schedule: ScheduleId) -> None:
-        """Notes that each listed missing time may have run."""
+    def mark_unknown(self, schedule: ScheduleId, at: int) -> None:
+        """Notes that each missing time may have run."""
+        self.by_id[schedule].restored_at = at
         unmet = self.by_id[schedule].unmet()
         marked = (each._replace(cause=Cause.UNKNOWN) if each.cause in MISSING - _UNLISTED else each for each in unmet)
         self._store(schedule, entries.pack(marked))
@@ -518,6 +534,7 @@ class OwedTable:
             owed.packed_unmet = entries.pack(each._replace(ended_at=min(each.ended_at, at)) for each in owed.unmet())
             owed.last_pause = clamped(owed.last_pause, at)
             owed.lag = None
+            owed.restored_at = min(owed.restored_at, at)
             self.enter(schedule, owed)
             self._keep_unmet(schedule, 0, at)
 
@@ -531,6 +548,7 @@ class OwedTable:
             owed.unlisted_total = 0
         if not packed_unmet:
             owed.lists_all = False
+            owed.restored_at = 0
         _find_first_waiting(owed)
         self._drop_if_empty(schedule)
 

@@ -31,7 +31,7 @@ from slimjobs.projections.schedules.ledger import LedgerOutcome
 from slimjobs.projections.schedules.tables import JOB_REMOVED_LEVEL, Schedule
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import RunStatus
-from slimjobs.projections.work import catch_up, intended, last_outcomes
+from slimjobs.projections.work import catch_up, intended, last_outcomes, removed_time_folds
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcome_folds import add_outcome
 from slimjobs.projections.work.outcomes import WORK_LEVEL
@@ -124,6 +124,7 @@ def note_end(state: State, run: Run) -> None:
     if state.level < WORK_LEVEL:
         return
     add_outcome(state, run)
+    state.dismissed_runs.pop(run.run, None)
     if run.status is RunStatus.SUCCEEDED:
         _note_success(state, run)
         return
@@ -134,6 +135,7 @@ def note_end(state: State, run: Run) -> None:
 
 def _note_success(state: State, run: Run) -> None:
     settle_overlaps(state, run.run)
+    removed_time_folds.note_end(state, run.run, is_missing=False)
     if run.stop is not None and state.level >= SUCCESS_DESPITE_STOP_LEVEL:
         _settle_time_of_stopped_run(state, run)
     _settle_pending_time(state, run)
@@ -202,6 +204,7 @@ def _note_failure(state: State, run: Run, event: runs.RunFailed) -> None:
 
 
 def _pass_time_to_next_try(state: State, failed: RunId, next_try: RunId) -> None:
+    removed_time_folds.note_next_try(state, failed, next_try)
     taken = state.owed.take_pending(failed)
     if taken is not None:
         schedule_id, pending = taken
@@ -214,6 +217,7 @@ def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) ->
     `failed` is the run that has failed, which is usually `run` itself. But say try 1 fails, and a newer run replaces
     try 2 in the queue. Then `run` is try 2, and `failed` is try 1.
     """
+    removed_time_folds.note_end(state, run.run, is_missing=True)
     taken = state.owed.take_pending(run.run)
     if taken is None:
         return
@@ -251,6 +255,7 @@ def note_failed_time(state: State, schedule_id: ScheduleId, instant: int, failed
 
 def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
     """Updates the owed times when a run is cancelled or deleted. Call it before the run changes in the state."""
+    state.dismissed_runs.pop(event.run, None)
     if event.stays_owed:
         _keep_time_owed(state, event.run, state.active.get(event.run))
     elif event.run not in state.finished:
@@ -261,6 +266,7 @@ def note_stop(state: State, event: runs.RunStopping | runs.RunDeleted) -> None:
 
 def _keep_time_owed(state: State, run_id: RunId, run: Run | None, *, has_failed: bool = False) -> None:
     """Turns the pending time of a stopped run into an unmet one. `run` is None if the run is still queued."""
+    removed_time_folds.note_end(state, run_id, is_missing=True)
     taken = state.owed.take_pending(run_id)
     if taken is None:
         return
@@ -279,6 +285,7 @@ def _keep_time_owed(state: State, run_id: RunId, run: Run | None, *, has_failed:
 
 def _drop_owed_time(state: State, run: RunId) -> None:
     """Forgets the time for which a run is pending, also if an earlier run has left it unmet. Other times stay owed."""
+    removed_time_folds.note_end(state, run, is_missing=False, reason=GivenUp.CANCELLED)
     taken = state.owed.take_pending(run)
     if taken is not None:
         schedule_id, pending = taken

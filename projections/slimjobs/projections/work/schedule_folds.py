@@ -20,7 +20,7 @@ from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_of
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, FORMER_PLANS_LEVEL, FormerPlan, Schedule
 from slimjobs.projections.state import State
-from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, skipped_times
+from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, removed_time_folds, skipped_times
 from slimjobs.projections.work.incidents import note_incident
 from slimjobs.projections.work.outcomes import WORK_LEVEL
 from slimjobs.projections.work.owed import Claim, Owed, Pending
@@ -106,6 +106,8 @@ def _list_skipped_times(state: State, event: schedules.ScheduleSkipped) -> list[
     if not_named:
         given_up += catch_up.count_unmet(state, event.schedule, Unlisted(event.first, event.instants[0], not_named + 1))
     given_up += catch_up.list_unmet(state, event.schedule, [Unmet(each, cause) for each in listed])
+    if cause is Cause.UNKNOWN:
+        state.owed.by_id[event.schedule].restored_at = state.at
     if event.waiting:
         state.owed.start_waiting(event.schedule, event.instants[-event.waiting])
     return given_up
@@ -130,6 +132,7 @@ def note_removal(state: State, event: schedules.ScheduleRemoved) -> None:
             state.owed.enter(event.successor, owed)
         state.owed.edited[event.successor] = schedule
         return
+    removed_time_folds.note_removal(state, schedule)
     with catch_up.giving_up(state, schedule, GivenUp.REMOVED):
         state.owed.leave(event.schedule)
     if state.level >= WORK_LEVEL and schedule.is_paused and schedule.source is not Source.API:

@@ -7,7 +7,7 @@ from typing import Final
 
 from slimjobs.core.configuration.cron import Timetable, is_time_zone, parse_cron
 from slimjobs.core.machine.attention.missing_times import period_command
-from slimjobs.core.machine.attention.remedies import make_up
+from slimjobs.core.machine.attention.remedies import for_unknown_time, make_up
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.utc import utc_seconds
@@ -41,6 +41,14 @@ def for_undone(state: State, job: str, work: UndoneList, undone: list[Undone], k
 def _command(state: State, undone: Undone, is_kept: bool) -> str:
     run = undone.next_run or undone.run
     schedule = None if undone.schedule is None else state.schedules.by_id.get(undone.schedule)
+    owed = None if schedule is None else state.owed.by_id.get(schedule.schedule)
+    if (
+        schedule is not None
+        and owed is not None
+        and (undone.scheduled_at or 0) <= owed.restored_at
+        and owed.unknown_count
+    ):
+        return for_unknown_time(schedule)
     if run is not None and is_kept and not undone.is_outdated and not _has_moved(undone, schedule):
         return f"slimjobs retry {undone.job}/{run_id_text(run)}"
     if undone.schedule is None or schedule is None:

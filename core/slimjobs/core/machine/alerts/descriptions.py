@@ -170,6 +170,6 @@ class FaultDescriber:
 def _page(entry: AttentionEntry) -> str:
     if entry.job and entry.subject and entry.kind in _KINDS_WITH_RUN_PAGE:
         return f"{entry.job}/{entry.subject}"
-    if entry.kind in _KINDS_WITH_SCHEDULE_PAGE:
+    if entry.subject and entry.kind in _KINDS_WITH_SCHEDULE_PAGE:
         return f"{entry.job}/schedules/{entry.subject}"
     return entry.job

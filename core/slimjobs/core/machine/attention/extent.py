@@ -77,7 +77,7 @@ def make_up_command(state: State, job: str, budget: StepBudget) -> Steps[str]:
         unmet = None if owed is None or schedule.is_paused else owed.latest(MISSING)
         own = None if unmet is None else missing_times.of_schedule(state, schedule)
         if own is not None:
-            without_run += own.needs_person
+            without_run += own.in_progress + own.unknown < own.total
             listed = own.plus(listed)
         elif owed is not None and unmet is not None:
             skipped = skipped_times.of(state, schedule.schedule)  # a later time's run or success does not do these

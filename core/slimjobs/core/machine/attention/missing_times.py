@@ -29,8 +29,9 @@ from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import skipped_times
 from slimjobs.projections.work.catch_up import has_key, window_ms
 from slimjobs.projections.work.owed import Owed
+from slimjobs.projections.work.removed_times import RemovedTimes
 from slimjobs.projections.work.skipped_times import SkippedTimes
-from slimjobs.projections.work.unmet import END_OF_TIME, MISSED, MISSING
+from slimjobs.projections.work.unmet import END_OF_TIME, MISSED, MISSING, Cause
 
 MAX_ZONE_OFFSET_MS: Final = DAY_MS
 """No time zone is this far from UTC."""
@@ -57,6 +58,10 @@ class MissingTimes(NamedTuple):
     """They are the skipped times of a schedule without `CatchUpSeconds`."""
     is_complete: bool = True
     """False if there may be more than `total`."""
+    unknown: int = 0
+    """Those that may have run before a restore."""
+    exceeds_window: bool = False
+    """A skipped time is too old for the leader to make it up."""
 
     def plus(self, other: MissingTimes | None) -> MissingTimes:
         if other is None:
@@ -71,6 +76,8 @@ class MissingTimes(NamedTuple):
             unlisted=self.unlisted + other.unlisted,
             schedule=None,
             is_complete=self.is_complete and other.is_complete,
+            unknown=self.unknown + other.unknown,
+            exceeds_window=self.exceeds_window or other.exceeds_window,
         )
 
     @property
@@ -87,6 +94,15 @@ class MissingTimes(NamedTuple):
         """It continues the text of an entry."""
         if self.are_only_skips:
             return f"; {self._count_since} {'has' if self.total == 1 else 'have'} no run"
+        text = self._progress_text
+        if self.unknown:
+            text += f"; {self.unknown} may have run before a restore"
+        if self.exceeds_window:
+            text += "; slimjobs makes up no time that is older than CatchUpSeconds"
+        return text
+
+    @property
+    def _progress_text(self) -> str:
         if self.total == 1:
             progress = ", and slimjobs is making it up" if self.in_progress else ""
             return f"; {self._count_since} is missing{progress}"
@@ -110,14 +126,21 @@ class MissingTimes(NamedTuple):
         if not self.needs_person:
             return f"wait, or see their runs: slimjobs list {self.job}"
         command = period_command(self.job, self.first_day, self.last_day)
-        if not self.unlisted and self.oldest >= kept_since:
+        if not (self.unlisted or self.unknown) and self.oldest >= kept_since:
             return command
         target = f"{self.job}/{'SCHEDULE' if self.schedule is None else schedule_id_text(self.schedule.schedule)}"
         dismiss = f"slimjobs dismiss {self.job if self.schedule is None else target}"
         unknown = f"for a time that it lists as unknown: slimjobs schedule run {target} --for TIME"
+        if self.unknown >= self.total - self.in_progress:
+            return check_unknown(target, dismiss)
         if self.unlisted:
             return f"{command}; {unknown}; then, since {self.unlisted} of the times are only counted: {dismiss}"
         return f"{command}; {unknown}; to give up the rest: {dismiss}"
+
+
+def check_unknown(schedule: str, dismiss: str) -> str:
+    """The advice for times that may have run. No command in it runs one unless the reader names its time."""
+    return f"check whether the work was done; if not: slimjobs schedule run {schedule} --for TIME; if it was: {dismiss}"
 
 
 def period_command(job: str, first_day: date, last_day: date) -> str:
@@ -143,8 +166,9 @@ def count_of_job(state: State, job: str, budget: StepBudget) -> Steps[int]:
 def count_by_definition(state: State, budget: StepBudget) -> Steps[dict[str, int]]:
     """The count of each definition with the key."""
     counts = {name: 0 for name in state.current if has_key(state, name)}
-    for job in list(state.schedules.by_job) if counts else ():
+    for job in state.schedules.by_job.keys() | state.removed_times.keys() if counts else ():
         count = yield from count_of_job(state, job, budget)
+        count += state.removed_times.get(job, RemovedTimes()).total
         definition = job if job in counts else DEFAULT_DEFINITION
         if count and definition in counts:
             counts[definition] += count
@@ -172,8 +196,17 @@ def of_schedule(state: State, schedule: Schedule) -> MissingTimes | None:
         oldest=first.first_time,
         unlisted=owed.unlisted_total,
         is_complete=owed.lists_all,
+        unknown=owed.unknown_count,
+        exceeds_window=_exceeds_window(state, schedule, owed),
         schedule=schedule,
     )
+
+
+def _exceeds_window(state: State, schedule: Schedule, owed: Owed) -> bool:
+    first = owed.first(MISSED - {Cause.UNKNOWN})
+    if first is None or first.run is not None or owed.runs_for(first.instant) or first.first_time <= owed.restored_at:
+        return False
+    return state.at - first.first_time > window_ms(state, schedule)
 
 
 def of_skip(state: State, schedule: Schedule) -> MissingTimes | None:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from slimjobs.core.configuration.cron import bounds
 from slimjobs.core.decide import access
+from slimjobs.core.machine.attention.missing_times import check_unknown
 from slimjobs.core.machine.stepping import StepBudget, Steps, remaining_schedules
 from slimjobs.eventlog.events.roles import Right, Rights
 from slimjobs.eventlog.events.runs import run_id_text
@@ -14,7 +15,7 @@ from slimjobs.eventlog.utc import utc_seconds
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.owed import Pending
-from slimjobs.projections.work.unmet import Unmet
+from slimjobs.projections.work.unmet import Cause, Unmet
 
 
 class Remedies(NamedTuple):
@@ -27,6 +28,8 @@ class Remedies(NamedTuple):
 
     def for_time(self, schedule: Schedule, unmet: Unmet) -> str:
         """The command for one unmet time. Its run may be private, so an external caller does not get its id."""
+        if unmet.cause is Cause.UNKNOWN:
+            return for_unknown_time(schedule)
         if (run := unmet.run_to_retry(self.kept_since)) is None:
             return make_up(schedule, unmet.instant)
         if not self.viewer.has_role:
@@ -60,6 +63,11 @@ class Remedies(NamedTuple):
         if latest_unmet is not None:
             return self.for_time(*latest_unmet)
         return f"slimjobs run {job}" if last_fired is None else _run_schedule(last_fired)
+
+
+def for_unknown_time(schedule: Schedule) -> str:
+    target = f"{schedule.job}/{schedule_id_text(schedule.schedule)}"
+    return check_unknown(target, f"slimjobs dismiss {target}")
 
 
 def make_up(schedule: Schedule, instant: int) -> str:

@@ -28,7 +28,7 @@ from slimjobs.core.machine.stepping import StepBudget, Steps, still_in
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.eventlog.utc import utc_offset_seconds
-from slimjobs.projections.schedules.ledger import LedgerOutcome
+from slimjobs.projections.schedules.ledger import SKIPS, LedgerOutcome
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.owed import Owed
@@ -132,6 +132,23 @@ def lost_pauses(state: State, jobs: Iterable[str], now_ms: int) -> Iterator[Atte
             )
 
 
+def removed_time_entries(state: State, jobs: Iterable[str]) -> Iterator[AttentionEntry]:
+    """A fault for each job with missing times of a declared schedule that is gone (see `work.removed_times`)."""
+    for job in jobs:
+        times = state.removed_times[job]
+        if times.total:
+            period = " to ".join(map(utc_offset_seconds, sorted({times.first, times.last})))
+            noun = "time" if times.total == 1 else "times"
+            yield AttentionEntry(
+                AttentionKind.SCHEDULE_SKIPPED,
+                AttentionSeverity.FAULT,
+                f"a removed schedule has left {times.total} missing {noun}: {period}",
+                f"if you need them, run a present schedule for each with --for; then: slimjobs dismiss {job}",
+                job=job,
+                at=times.last,
+            )
+
+
 def _skip_to_list(state: State, schedule: Schedule) -> Skip | None:
     """The latest missed time that still lacks a run. Without one, the schedule's latest time, if it was skipped."""
     if schedule.is_paused:
@@ -139,7 +156,8 @@ def _skip_to_list(state: State, schedule: Schedule) -> Skip | None:
     owed = state.owed.by_id.get(schedule.schedule)
     missed = None if owed is None else missed_to_list(state, schedule, owed)
     if missed is not None:
-        return Skip(missed.last_time, LedgerOutcome.__members__.get(missed.cause.name), is_fault=True)
+        reason = missed.skip_reason
+        return Skip(missed.last_time, None if reason is None else SKIPS[reason], is_fault=True)
     instant = schedule.skipped_at
     if instant == NEVER:
         return None
@@ -180,7 +198,7 @@ def _skipped_entry(state: State, schedule: Schedule, skip: Skip, remedies: Remed
     elif skip.outcome is LedgerOutcome.OVERLAP:
         remedy = f"if you need it, wait for that run, then: {remedy}"
     text = f"its run for {utc_offset_seconds(skip.instant)} was skipped{cause}"
-    if missed is not None and missed.cause is Cause.UNLISTED:
+    if missed is not None and missed.cause in (Cause.UNLISTED, Cause.UNKNOWN):
         text = f"no success is recorded for {utc_offset_seconds(skip.instant)}"
     return AttentionEntry(
         AttentionKind.SCHEDULE_SKIPPED,

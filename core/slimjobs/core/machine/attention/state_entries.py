@@ -11,7 +11,7 @@ from slimjobs.core.machine.attention.item import AttentionItem, item_of
 from slimjobs.core.machine.attention.late_work import LateEntries
 from slimjobs.core.machine.attention.queues import job_entries, pool_entries
 from slimjobs.core.machine.attention.remedies import Remedies
-from slimjobs.core.machine.attention.schedules import lost_pauses, schedule_items
+from slimjobs.core.machine.attention.schedules import lost_pauses, removed_time_entries, schedule_items
 from slimjobs.core.machine.requests.queries import Holdups
 from slimjobs.core.machine.requests.reads import visible_pools
 from slimjobs.core.machine.stepping import UNLIMITED, VISITS_PER_JOB, StepBudget, Steps, still_in
@@ -73,6 +73,7 @@ class StateEntries:
         visible = (each for each in schedules if each.job in with_schedules)
         yield from schedule_items(state, visible, self._remedies, now_ms, self._budget)
         yield from map(item_of, lost_pauses(state, with_schedules, now_ms))
+        yield from map(item_of, list(removed_time_entries(state, self._allowed(Right.READ, state.removed_times))))
         yield from self.late_work(holdups, of_service)
 
     def late_work(self, holdups: Holdups, of_service: Iterable[AttentionEntry]) -> Iterator[AttentionItem | None]:

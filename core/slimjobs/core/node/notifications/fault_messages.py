@@ -245,7 +245,13 @@ def _advice(label: str, fault: Fault) -> Iterator[str]:
     if label == _NOTICE and fault.job:
         yield f"If it is intended: slimjobs dismiss {fault.job}"
     elif label != _ENDED and fault.kind in _DISMISSIBLE:
-        yield f"If you do not need this work: slimjobs dismiss {fault.job}"
+        yield f"If you do not need this work: slimjobs dismiss {_to_dismiss(fault)}"
+
+
+def _to_dismiss(fault: Fault) -> str:
+    """The fault's schedule or run, unless it is about several. The job may have other work that is still wanted."""
+    is_about_several = fault.failing_schedules > 1 or (not fault.failing_schedules and fault.failures > 1)
+    return fault.job if is_about_several else fault.page.replace("/schedules/", "/") or fault.job
 
 
 def _local_text(fault: Fault) -> str:

@@ -26,13 +26,13 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
     schedules. Later ones are listed again.
 
     JOB/SCHEDULE, with an id or alias, dismisses only that schedule. JOB/RUN dismisses only that failure and its
-    scheduled time. Times that wait to be made up (`CatchUpSeconds`) are dropped, and counted.
+    scheduled time. With `CatchUpSeconds`, the dismissed times are no longer made up: their queued runs are cancelled.
 
     With JOB alone, alerts also stop sending its notices that are a day old: a run that may be a permanent worker, a
     paused schedule, and a pause or limit with an end. Each is printed. That lasts until the worker's job succeeds, or
-    the pause ends. It also ends the fault of a removed job whose schedules now start Default.
+    the pause ends.
 
-    No run is stopped or changed. A run that hangs stays listed until it ends. A job without a success within
+    No running run is stopped. A run that hangs stays listed until it ends. A job without a success within
     ExpectSuccessSeconds stays listed until it succeeds.
     """
     job, slash, name = target.partition("/")

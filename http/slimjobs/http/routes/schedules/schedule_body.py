@@ -44,7 +44,9 @@ _READ_ONLY_KEYS: Final = ("Id", "Name", "Source", "NextExecutionTimestamp", "Las
 _LISTED_SCHEDULE_KEYS: Final = known_keys(*SCHEDULE_KEYS.values(), *_READ_ONLY_KEYS, "Warnings", "Shortened")
 """In an item of a list that is posted back, the keys that only the service sets are ignored."""
 
-_ALWAYS_IGNORED: Final = "(?i)(LastOutcome|PassedOver|Ended|OwedSince|EditObstacle|CatchUpOf|UnlistedTimes)$"
+_ALWAYS_IGNORED: Final = (
+    "(?i)(LastOutcome|PassedOver|Ended|OwedSince|EditObstacle|CatchUpOf|UnlistedTimes|UnknownUntil)$"
+)
 """An older program may remove `_READ_ONLY_KEYS` before it posts a schedule back. It does not know of these keys."""
 
 

@@ -50,6 +50,8 @@ TABLE_FORMS: Final[Mapping[int, str | None]] = {
     50: "band",
     56: "schedule times",
     57: "outage",
+    58: "job times",
+    59: "run",
     60: "restrictions",
     61: "target dropped",
     65: None,
@@ -107,12 +109,14 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "aliases",
     "Outage": "since until last_fired last_skipped skipped of_other_jobs zones awaits_message",
     "Outcome": "run job at admission due_at is_scheduled has_failed warning requeued_as",
-    "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification waits_from unlisted_total lists_all",
+    "Owed": "packed_pending packed_unmet by_hand last_pause lag skip_notification waits_from unlisted_total lists_all "
+    "restored_at",
     "PoolHolds": "seconds releases",
     "Pools": "slots pauses changed_at",
     "QueuedRun": "job overrides path retry_of scheduled_at due declared requeues debounce_until owner group "
     "place_index place_due_at scheduled_date first_try tried_ms previous_failure is_requested external",
     "RemovedJob": "at had_other_command had_other_image had_other_args",
+    "RemovedTimes": "total first last runs",
     "ReportedFaults": "webhooks uninformed by_key others failures written_at reminded_at noticed",
     "Restriction": "slots since until note",
     "Restrictions": "pauses limits changed_at",
@@ -121,6 +125,7 @@ STRUCT_FORMS: Final[Mapping[str, str]] = {
     "newer_run chosen_pod first_try tried_ms has_result has_newer_success is_requested",
     "RunEnding": "run enqueued_at admitted_at attempts attempt_reason exit_code",
     "RunFailure": "run parameters schedule scheduled_at",
+    "RunOfRemoved": "instant is_counted",
     "Schedule": "schedule job source plan added_at next_due last_fired paused_since ledger unfinished private author "
     "needs_retiming owner administrator missed_at was_run_by_hand successes alias:secret_or_empty former_plans "
     "job_removed move",

@@ -35,13 +35,15 @@ _LEFT_OUT: Final = {
 }
 
 
-def make_up_for_job(job: RemoteJob, first: date, last: date, *, dry_run: bool, yes: bool, as_json: bool) -> None:
+def make_up_for_job(
+    job: RemoteJob, first: date, last: date, *, include_unknown: bool, dry_run: bool, yes: bool, as_json: bool
+) -> None:
     """Queue a run for each due time of these days that needs one, and print each time that lacks a success.
 
     Raises `CommandError` with 1 at the end if a time is unknown or was refused.
     """
     _check_caller(job, dry_run)
-    plan = _plan(job, first, last)
+    plan = _plan(job, first, last, include_unknown)
     needed = sum(time.planned.needs_run for time in plan.open_times)
     for note in (*_totals(job, plan), *(_warnings(plan) if needed else ())):
         print_warning(note)
@@ -66,9 +68,9 @@ def _check_caller(job: RemoteJob, dry_run: bool) -> None:
         raise CommandError(ExitCode.FAILED, "the role read allows only --dry-run; to queue runs, you need operate")
 
 
-def _plan(job: RemoteJob, first: date, last: date) -> JobPlan:
+def _plan(job: RemoteJob, first: date, last: date, include_unknown: bool) -> JobPlan:
     try:
-        plan = plan_job(job, first, last)
+        plan = plan_job(job, first, last, includes_unknown=include_unknown)
     except PeriodTooLong as error:
         raise CommandError(ExitCode.USAGE, f"{error}; choose fewer days, or fewer schedules with --param") from None
     if not plan.selected:

@@ -1,0 +1,43 @@
+"""The missing times that declared schedules with `CatchUpSeconds` leave with their job if they have no successor.
+
+An edit of the configuration cannot always be told from a removal, and must not give a day up in silence. Take a report
+whose two schedules are both rewritten during an outage of three days:
+
+    the edit is applied             the job has 6 removed times, which are a fault
+    someone runs the six reports    no change, since no schedule has these times any more
+    someone dismisses the job       the fault ends
+
+`removed_time_folds` has the rules.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.runs import RunId
+
+
+@added(11)
+class RunOfRemoved(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """An unfinished run of a removed schedule."""
+
+    instant: int
+    is_counted: bool
+    """Its time was missing already, so its success lowers the count. Otherwise its failure raises it."""
+
+
+@added(11)
+class RemovedTimes(msgspec.Struct, array_like=True, gc=False):
+    """The removed times of one job. The row exists while it has a count or a run."""
+
+    total: int = 0
+    first: int = 0
+    last: int = 0
+    """The counted times lie between these two (Unix ms)."""
+    runs: dict[RunId, RunOfRemoved] = {}
+
+    def add(self, first: int, last: int, total: int) -> None:
+        self.first = min(self.first, first) if self.total else first
+        self.last = max(self.last, last) if self.total else last
+        self.total += total

@@ -101,15 +101,16 @@ async def open_machine(
     *,
     one_of_several: bool = False,
     backup: BackupMark = NO_BACKUP,
+    before_start: Callable[[Storage], None] = lambda _: None,
 ) -> AsyncIterator[OpenedNode]:
     """Lock the directory and recover the log in a thread. Unlocks it at the end.
 
     If this is one node of several, a damaged directory is set aside: the others have what it lost. `backup` is the mark
-    of the backup that this node could restore into a new cluster.
+    of the backup that this node could restore into a new cluster. `before_start` may append to the opened log.
 
     Raises `DirectoryLocked`, `NewerFormat`, `Damage`, `DiskFailed` or `BrokenLog` if the directory cannot be used.
     """
-    opened = await acquire_with_retry(partial(_open, files, options, settings, one_of_several, backup))
+    opened = await acquire_with_retry(partial(_open, files, options, settings, one_of_several, backup, before_start))
     try:
         yield opened
     finally:
@@ -118,14 +119,20 @@ async def open_machine(
 
 
 def _open(
-    files: Files, options: StorageOptions, settings: MachineSettings, one_of_several: bool, backup: BackupMark
+    files: Files,
+    options: StorageOptions,
+    settings: MachineSettings,
+    one_of_several: bool,
+    backup: BackupMark,
+    before_start: Callable[[Storage], None],
 ) -> OpenedNode:
     open_storage = Storage.open_or_set_aside if one_of_several else Storage.open
     try:
         storage = open_storage(files, secrets.token_hex(16), options)
+        _log_recovery(storage.report, storage.last_index)
+        before_start(storage)
     except OSError as error:
         raise DiskFailed(f"the directory {files.location} cannot be opened: {error}") from error
-    _log_recovery(storage.report, storage.last_index)
     return OpenedNode(storage, machine_from_log(storage, settings, secrets.randbits(64), secrets.token_hex(8), backup))
 
 

@@ -18,6 +18,7 @@ from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.node.backups.folder import BackupFolder
 from slimjobs.core.node.backups.full_backup import FullBackups
+from slimjobs.core.node.backups.recovery import hold_back_if_copied
 from slimjobs.core.node.backups.task import back_up_forever, restorable_backup
 from slimjobs.core.node.clock import SystemClock
 from slimjobs.core.node.configuration.source import ConfigurationSource
@@ -39,7 +40,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import write_local_token
 from slimjobs.deploy.server.access_messages import log_access
 from slimjobs.deploy.server.backend import open_backend
-from slimjobs.deploy.server.directory import prepare_directory
+from slimjobs.deploy.server.directory import RUNNER_FOLDER, prepare_directory
 from slimjobs.deploy.server.heap import memory_budget
 from slimjobs.deploy.server.job_url import service_variables
 from slimjobs.deploy.server.node_settings import machine_settings, storage_options
@@ -121,6 +122,7 @@ async def run_node(
             machine_options,
             one_of_several=has_peers(settings),
             backup=restorable_backup(folder),
+            before_start=partial(hold_back_if_copied, files, on_copy=partial(_abandon_own_objects, settings)),
         ) as opened,
         open_backend(settings, opened, declaration, access, stop) as backend,
         trio.open_nursery() as nursery,
@@ -165,6 +167,14 @@ async def run_node(
         await serve(app, listeners, api_options.connections, closing, metrics, certificate, stalls)
         nursery.cancel_scope.cancel()
     running.ended.set()
+
+
+def _abandon_own_objects(settings: Settings) -> None:
+    runner = settings.directory / RUNNER_FOLDER
+    if settings.runner is None and runner.is_dir():
+        from slimjobs.core.orchestrators.process.copied_objects import abandon_objects  # not needed on Kubernetes
+
+        abandon_objects(runner)
 
 
 def _start_peer_tasks(

@@ -12,8 +12,8 @@ group that a Unix socket was given.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping
-from contextlib import AbstractAsyncContextManager
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from pathlib import Path
 from typing import Final
 
@@ -24,14 +24,16 @@ from slimjobs.core.configuration.settings.setting_types import RUNNER, RunnerAdd
 from slimjobs.core.configuration.settings.settings import OrchestratorKind, Settings
 from slimjobs.core.orchestrators.errors import CgroupUnusable, EngineAddressInvalid
 from slimjobs.core.orchestrators.process import DamagedObject, ProcessRunner, RunnerSettings, open_runner
+from slimjobs.core.orchestrators.process.copied_objects import abandon_objects
 from slimjobs.core.orchestrators.shared import AddressTaken, listening, serve_runner, shown
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import DirectoryUnusable, lock_directory, prepare_runner_directory
 from slimjobs.deploy.server.log_messages import configure_logging
 from slimjobs.deploy.server.process import failures_as_exit_codes, raise_descriptor_limit, stop_on_signal
 from slimjobs.deploy.server.threads import waiting_for_threads
+from slimjobs.eventlog.storage.copies import noticing_copy
 from slimjobs.eventlog.storage.errors import DirectoryLocked
-from slimjobs.eventlog.storage.files import Volume
+from slimjobs.eventlog.storage.files import LOCK, Volume
 
 DESCRIPTORS: Final = 4096
 """For connections, for output that is being read, and a few for each active job."""
@@ -97,6 +99,16 @@ def open_own_runner(
     return open_container_runner(directory, options, os.environ, own_container=own, volume=volume, closing=closing)
 
 
+@asynccontextmanager
+async def _lock_and_check_for_copy(directory: Path) -> AsyncIterator[int]:
+    async with lock_directory(directory) as lock_fd:
+        with noticing_copy(directory / LOCK) as is_copy:
+            if is_copy:
+                abandon_objects(directory)
+                _log.warning("the directory is a copy; its unfinished runs fail, since the original may have done them")
+        yield lock_fd
+
+
 async def _run(settings: Settings, address: RunnerAddress, socket_group: int | None) -> None:
     stop, started = trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
@@ -104,7 +116,7 @@ async def _run(settings: Settings, address: RunnerAddress, socket_group: int | N
         with listening(address, socket_group) as listener:
             prepare_runner_directory(settings.directory)
             async with (
-                lock_directory(settings.directory) as lock_fd,
+                _lock_and_check_for_copy(settings.directory) as lock_fd,
                 open_own_runner(settings.directory, settings, lock_fd=lock_fd, closing=stop) as runner,
                 trio.open_nursery() as serving,
             ):

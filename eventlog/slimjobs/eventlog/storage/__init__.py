@@ -18,6 +18,7 @@ Read in this order:
 - `batch` (the format of entries on disk), `segments` (which files contain which entries), `writer` (appends to them)
 - `slots`, `identity`, `snapshots`, `snapshot_download` (snapshots of other nodes)
 - `recovery` (what a crash can leave, and how it is repaired), `recovery_point`, `directory`, `own_files`
+- `copies` (notices a directory that was restored from a file backup)
 - `retention` (drops the log up to a snapshot), `log_start` (records that index)
 - `space` (fits the log to its volume), `limited` (a size limit that the volume does not show)
 - `store` (the synchronous facade), `worker` (batches requests), `disk_thread` (runs the worker)

@@ -14,6 +14,7 @@ import stat
 from pathlib import Path
 from typing import Final
 
+from slimjobs.eventlog.storage.copies import BIRTH_TIME_FILE
 from slimjobs.eventlog.storage.files import LOCK
 from slimjobs.eventlog.storage.identity import IDENTITY, TEMPORARY
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, SLOTS_FILE_BYTES, has_slots_layout
@@ -32,7 +33,8 @@ _IDENTITY_START: Final = b"slimjobs-log "
 
 def is_own_name(name: str) -> bool:
     """Whether a node gives this name to a file at the top of its directory."""
-    return name in _FOUNDING_FILES or any(each.fullmatch(name) for each in (_LOG, _LOG_START, _BESIDE_THE_LOG))
+    patterns = (_LOG, _LOG_START, _BESIDE_THE_LOG, BIRTH_TIME_FILE)
+    return name in _FOUNDING_FILES or any(each.fullmatch(name) for each in patterns)
 
 
 def is_founded(directory: Path) -> bool:

@@ -20,7 +20,8 @@ In reading order: `states.py` (an object and what can happen to it: pure), `prog
 and results), `run_drivers.py` (drives an object to its end), `collector.py` (removes it after its TTL), and
 `runner.py`, which puts them together.
 
-`delegation.py` prepares the cgroup in which attempts get their limits.
+`delegation.py` prepares the cgroup in which attempts get their limits. `copied_objects.py` keeps a copy of the
+directory from repeating attempts.
 
 Drivers reach processes through `executor.py` and `process_executor.py`. The package `containers` has another executor.
 

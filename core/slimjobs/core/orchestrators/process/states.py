@@ -17,7 +17,7 @@ from slimjobs.core.json.relaxed import shortened
 from slimjobs.core.ports import ObservedAttempt, ObservedJob, ObservedResult, Phase
 from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, backoff, describe_backoff, describe_exhausted
 from slimjobs.eventlog.events.levels import added
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RECOVERED, RunId
 
 KEPT_ATTEMPTS: Final = 10
 """How many attempts an object remembers: the latest ones. The outputs of older ones are stored or deleted."""
@@ -323,6 +323,14 @@ def stopped(run: RunObject, now_ms: int) -> RunObject:
         return run
     run = msgspec.structs.replace(run, stopping=True)
     return run if run.running else _failed(run, "Stopped", "it was stopped on request", now_ms)
+
+
+def abandoned(run: RunObject, now_ms: int) -> RunObject:
+    """Fail an active object of a copied directory. Its container, if it has one, belongs to the original."""
+    if run.running:
+        run = _with_end(run, exit_after_crash(run), now_ms)
+    detail = "the runner's directory is a copy; the original may have finished the run"
+    return _failed(msgspec.structs.replace(run, container=""), RECOVERED, detail, now_ms)
 
 
 def expiring(run: RunObject, ttl_seconds: int) -> RunObject:

@@ -178,8 +178,10 @@ def read_records(reader: LogReader, first: int | None = None) -> Iterator[tuple[
 
 def restarts_in(record: Record) -> Iterator[Restart]:
     for event in record.events:
-        if type(event) is ClusterFounded or type(event) is BackupRestored:
-            yield Restart(record.at, type(event) is ClusterFounded, event.cluster)
+        if type(event) is ClusterFounded:
+            yield Restart(record.at, is_founding=True, cluster=event.cluster)
+        elif type(event) is BackupRestored:
+            yield Restart(record.at, is_founding=False, cluster=event.cluster, is_full=event.is_full)
 
 
 class Replayer:

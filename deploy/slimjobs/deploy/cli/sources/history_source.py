@@ -106,8 +106,9 @@ class HistorySource(ABC):
         restarts = []
         for change in self.rows("changes", HistoryFilter(kind="Cluster", since=since or None), None):
             if change["Action"] in ("Founded", "Restored"):
-                cluster = next((each["To"] for each in change["Fields"] if each["Field"] == "Cluster"), None)
-                restarts.append(Restart(change["At"], change["Action"] == "Founded", cluster))
+                fields = {each["Field"]: each["To"] for each in change["Fields"]}
+                is_founding = change["Action"] == "Founded"
+                restarts.append(Restart(change["At"], is_founding, fields.get("Cluster"), bool(fields.get("IsFull"))))
         return restarts[::-1]
 
     def last_event_before(self, at: int) -> int:

@@ -12,7 +12,9 @@ class Restart(NamedTuple):
     is_founding: bool
     cluster: str | None
     """The founded cluster, or the one that wrote the backup. None if the caller may see only restores, without it."""
+    is_full: bool = False
+    """The whole state was restored. After a file copy, no founding comes with that."""
 
     @property
     def may_be_recovery(self) -> bool:
-        return self.is_founding or self.cluster is None
+        return self.is_founding or self.is_full or self.cluster is None

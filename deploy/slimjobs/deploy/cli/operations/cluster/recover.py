@@ -5,6 +5,7 @@ from __future__ import annotations
 import sqlite3
 import sys
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 
 import click
@@ -16,10 +17,12 @@ from slimjobs.core.node.backups.recovery import NothingToRecover, Recovered, rec
 from slimjobs.core.node.backups.restoration import DirectoryNotEmpty, restore_directory
 from slimjobs.core.node.held_level import LevelTooOldToHold, check_level_can_be_held
 from slimjobs.core.node.history.api import HistoryError
+from slimjobs.core.orchestrators.errors import DamagedObject
+from slimjobs.core.orchestrators.process.copied_objects import abandon_objects
 from slimjobs.deploy.cli.arguments.options import FileName, json_option, load_settings
 from slimjobs.deploy.cli.operations.cluster.ownership import as_owner_of
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.server.directory import DirectoryUnusable, prepare_directory
+from slimjobs.deploy.server.directory import RUNNER_FOLDER, DirectoryUnusable, prepare_directory
 from slimjobs.deploy.server.process import ExitCodes
 from slimjobs.eventlog.events.record import UnreadableRecord
 from slimjobs.eventlog.storage.errors import DirectoryLocked, NewerFormat, OutOfSpace, StorageError
@@ -36,6 +39,7 @@ _EXIT_CODES: ExitCodes = {
     LevelTooOldToHold: ExitCode.USAGE,
     StorageError: ExitCode.DAMAGE,
     BrokenLog: ExitCode.DAMAGE,
+    DamagedObject: ExitCode.DAMAGE,
     UnreadableRecord: ExitCode.DAMAGE,
     UnreadableSnapshot: ExitCode.DAMAGE,
 }
@@ -122,7 +126,9 @@ def _from_directory(settings: Settings, is_confirmed: bool) -> Recovered:
         )
     try:
         with as_owner_of(settings.directory):
-            return recover_directory(prepare_directory(settings.directory), _options(settings), settings.node_name)
+            files = prepare_directory(settings.directory)
+            on_copy = partial(abandon_objects, settings.directory / RUNNER_FOLDER)
+            return recover_directory(files, _options(settings), settings.node_name, on_copy=on_copy)
     except tuple(_EXIT_CODES) as error:
         raise CommandError(_exit_code(error, _EXIT_CODES), str(error)) from None
 

@@ -2,8 +2,8 @@
 
 `parse_cron` (in `grammar`) turns an expression into the numbers that each field allows. These describe local times,
 which a clock change can skip or repeat. A `Timetable` (in `instants`) adds a time zone, and yields the *instants* at
-which the schedule is due, in Unix ms. It reads no clock. `zones` validates the names of time zones, and `bounds`
-reads a schedule's start and end. `mistakes` has advice for expressions that are valid, but probably not what was meant.
+which the schedule is due, in Unix ms. It reads no clock. `zones` chooses the zone data and validates names,
+and `bounds` reads a schedule's start and end. `mistakes` has advice for valid expressions that are probably not meant.
 `passed_over` finds the time that an edit leaves without a run.
 """
 

@@ -1,10 +1,18 @@
-"""The names of time zones."""
+"""The names of time zones, and which data their rules come from.
+
+Python prefers the system's data to the package `tzdata`, even on a machine that has not been updated for years. So
+importing this module puts the newer of the two first. Every program that computes scheduled times imports it.
+"""
 
 from __future__ import annotations
 
 import functools
 import re
 import zoneinfo
+from contextlib import suppress
+from pathlib import Path
+
+import tzdata  # type: ignore[import-untyped]  # only its version and location are used
 
 from slimjobs.core.configuration.nearest import is_typo
 from slimjobs.core.json.tree import printable
@@ -49,3 +57,16 @@ def _letters(name: str) -> str:
 def _time_zones() -> frozenset[str]:
     # "localtime" is the setting of this machine, on which the nodes of a cluster need not agree.
     return frozenset(zoneinfo.available_timezones()) - {"localtime"}
+
+
+def _prefer_newer_data() -> None:
+    """Search the package first if the system's data is older. Data that does not name its version stays first."""
+    for folder in zoneinfo.TZPATH:
+        with suppress(OSError), Path(folder, "tzdata.zi").open("rb") as file:
+            version = re.match(rb"# version ([0-9]{4}[a-z]+)", file.readline(100))
+            if version is not None and version[1].decode() < tzdata.IANA_VERSION:
+                zoneinfo.reset_tzpath([Path(tzdata.__file__).absolute().with_name("zoneinfo"), *zoneinfo.TZPATH])
+            return
+
+
+_prefer_newer_data()

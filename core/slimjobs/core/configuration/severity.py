@@ -1,7 +1,8 @@
 """Warnings about input that is accepted, and which of them fail `slimjobs check --strict`.
 
 Pipelines run `check --strict`, so input that passes with one release must pass with the next. The strict warnings are
-therefore those of release 0.3.0, and no others. Write a new warning as `InputWarning(text)`.
+therefore those of release 0.3.0, and the contradiction of `Replace` and `CatchUpSeconds`. Write a new warning as
+`InputWarning(text)`.
 """
 
 from __future__ import annotations
@@ -29,5 +30,5 @@ class InputWarning(NamedTuple):
 
 
 def strict_warning(text: str) -> InputWarning:
-    """A warning that failed `check --strict` in release 0.3.0. Never use this for a new one."""
+    """A warning that fails `check --strict`. A new one breaks pipelines, and needs an upgrade step."""
     return InputWarning(text, Severity.STRICT)

@@ -24,9 +24,9 @@ def advice(jobs, **sections):
 
 
 def test_no_strict_warning_is_added():
-    """The strict warnings are those of release 0.3.0. Write a new one as `InputWarning(text)`."""
+    """The strict warnings are those of 0.3.0, and `Replace` with `CatchUpSeconds`. Write a new one as advice."""
     source = "".join(path.read_text() for path in ROOT.glob("*/slimjobs/**/*.py"))
-    assert 0 < len(re.findall(r"\b(?:strict_warning[(,]|_strict\(|Severity\.STRICT)", source)) <= 58
+    assert 0 < len(re.findall(r"\b(?:strict_warning[(,]|_strict\(|Severity\.STRICT)", source)) <= 59
 
 
 def test_unknown_variable_of_the_environment_is_advice():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from slimjobs.core.configuration.advice.catch_up_advice import catch_up_advice
 from slimjobs.core.configuration.cron.gaps import longest_gap_seconds
 from slimjobs.core.configuration.document.jobs import Configuration
 from slimjobs.core.configuration.document.schedules import DeclaredSchedule
@@ -12,11 +13,10 @@ from slimjobs.core.configuration.severity import InputWarning
 from slimjobs.core.json.tree import printable
 from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides, Visibility
 from slimjobs.eventlog.events.queues import POOL_OF_ALL
-from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 
 
 def combination_warnings(configuration: Configuration) -> Iterator[InputWarning]:
-    """The warnings about alerts, follow-ups, hooks and pools."""
+    """The warnings about alerts, follow-ups, hooks, pools and catching up."""
     jobs = configuration.definitions
     started_by_others = {
         name for each in jobs.values() for name in (*each.on_success, *each.on_failure, *each.group_of)
@@ -26,19 +26,7 @@ def combination_warnings(configuration: Configuration) -> Iterator[InputWarning]
         for text in (*_overdue_warnings(job, schedules), *_follow_up_warnings(job, jobs), *_hook_warnings(job)):
             yield InputWarning(f"{name}: {text}")
         yield from _hold_warnings(configuration, name, job)
-    for name, declared in configuration.schedules.items():
-        runner = jobs.get(name) or jobs[DEFAULT]
-        for policy in dict.fromkeys(each.concurrency_policy for each in declared):
-            yield from catch_up_warnings(name, runner, policy)
-
-
-def catch_up_warnings(name: str, job: Definition, policy: ConcurrencyPolicy) -> Iterator[InputWarning]:
-    """Warn of a schedule whose policy switches its job's `CatchUpSeconds` off."""
-    if job.catch_up_seconds is not None and policy is not ConcurrencyPolicy.ALLOW:
-        yield InputWarning(
-            f"{name}: CatchUpSeconds does not apply to a schedule with ConcurrencyPolicy {policy}, which drops times; "
-            "to get every time done, remove the policy and limit the job's slots instead"
-        )
+    yield from dict.fromkeys(catch_up_advice(configuration))
 
 
 def key_warnings(name: str, job: Definition, overrides: Overrides) -> Iterator[InputWarning]:

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.advice.bound_warnings import bound_warnings
-from slimjobs.core.configuration.advice.combinations import catch_up_warnings
+from slimjobs.core.configuration.advice.catch_up_advice import catch_up_warnings
 from slimjobs.core.configuration.advice.job_warnings import expression_warnings
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.fields.rendering import visible_overrides
@@ -241,9 +241,9 @@ def _time_warnings(api: ApiContext, job: str, plan: Plan) -> tuple[str, ...]:
 
 def _input_warnings(api: ApiContext, context: RequestContext, job: str, plan: Plan) -> tuple[str, ...]:
     version = api.service.definition_for(job)
-    of_policy = () if version is None else catch_up_warnings(job, version.definition, plan.concurrency)
+    of_catch_up = () if version is None else catch_up_warnings(job, version.definition, plan)
     of_runs = run_warnings(api, context, [(job, plan.overrides)])
-    return (*(each.text for each in of_policy), *of_runs)
+    return (*(each.text for each in of_catch_up), *of_runs)
 
 
 def _passed_over_warnings(job: str, schedule: str, instant: int | None) -> Iterator[str]:

@@ -92,7 +92,7 @@ def _next_steps(run: JobRun, recorded: Row) -> list[str]:
     again = f"to run it again: slimjobs retry {run.ref}"
     if recorded.get("Dismissal"):
         return [again]
-    return [again, f"if you do not need the work: slimjobs dismiss {run.job}"]
+    return [again, f"if you do not need the work: slimjobs dismiss {run.ref}"]
 
 
 def _progress(service: Client, run: JobRun) -> str:

@@ -15,7 +15,7 @@ from slimjobs.core.decide.errors import HALF_FULL, SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, early_runs, restrictions, trigger
 from slimjobs.core.decide.runs.finishing import IsSpared
 from slimjobs.core.decide.schedules import addition, make_up, management, patches, restore
-from slimjobs.core.decide.schedules.room import is_half_full
+from slimjobs.core.decide.schedules.room import is_half_full, with_half_of_keys
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import State
@@ -35,6 +35,7 @@ class LeaderContext(msgspec.Struct, frozen=True):
     """The jobs that receive notifications."""
     is_selection_outdated: Callable[[commands.Trigger], bool]
     limits_for_ended_runs: Callable[[], Limits]
+    tight_limits: Callable[[], Limits | None]
     memory_refusal: Callable[[Decision], Refusal | None]
     decide_transfer: Callable[[str], Decision | Refusal]
     """Decides a leadership transfer. Unlike other decisions it has a side effect: it chooses the successor.
@@ -84,7 +85,9 @@ def _decide_trigger(command: commands.Trigger, ctx: DecisionContext) -> Decision
 def _unless_half_full(decision: Decision | Refusal, run: commands.Trigger, ctx: DecisionContext) -> Decision | Refusal:
     if not (isinstance(decision, Decision) and decision.events):
         return decision
-    return HALF_FULL if any(is_half_full(ctx.state, job, ctx.limits) for job in run.job_names()) else decision
+    tight = ctx.leader.tight_limits()
+    is_refused = any(is_half_full(ctx.state, job, ctx.limits, tight, fills_paused=True) for job in run.job_names())
+    return HALF_FULL if is_refused else decision
 
 
 def _decide_add_schedule(command: commands.AddSchedule, ctx: DecisionContext) -> Decision | Refusal:
@@ -137,8 +140,9 @@ def _decide_schedule_run(command: commands.RunSchedule, ctx: DecisionContext) ->
 
     kept_since = ctx.leader.kept_since(ctx.wall_ms)
     if command.instant is not None:
+        limits = with_half_of_keys(ctx.leader.tight_limits() or ctx.limits) if command.leaves_room else ctx.limits
         return make_up.decide_make_up(
-            ctx.state, command, ctx.limits, ctx.leader.calendar, decide_run, ctx.wall_ms, kept_since
+            ctx.state, command, limits, ctx.leader.calendar, decide_run, ctx.wall_ms, kept_since
         )
     run = management.trigger_of(ctx.state, command, ctx.wall_ms)
     if not isinstance(run, commands.Trigger):

@@ -59,6 +59,9 @@ SCHEDULE_INPUT_FACTOR: Final = 20
 
 TIGHT_BYTES: Final = 32 << 20
 
+LEFT_TO_OTHER_WORK_BYTES: Final = 16 << 20
+"""Make-ups leave this much free. It holds the half of the queue that they leave, and the default number of keys."""
+
 REMEDY: Final = "Reduce the load, or give the nodes more memory (the container's limit, or SlimFaas__MaxMemoryBytes)"
 REQUEST_REFUSED: Final = f"This node is short of memory; nothing was done. Try again later. {REMEDY}."
 
@@ -170,6 +173,10 @@ class MemoryGauge:
         advice = "Try again later" if self._short_nodes() else "Split the request, or try again later"
         cause = f"Memory is short on {', '.join(short)}; nothing was added"
         return QueueFull.of(cause, f"{advice}. {REMEDY}.", memory=True)
+
+    def tight_limits(self) -> Limits | None:
+        """The minimum, if a member has no memory to spare for make-ups; otherwise None."""
+        return self._minimum if self._short_nodes(LEFT_TO_OTHER_WORK_BYTES) else None
 
     def limits_for_ended_runs(self) -> Limits:
         """The limits for a run that ends now. While memory is short, it replaces an older one, as in a full list."""

@@ -196,6 +196,9 @@ class WhatIfSimulation:
     def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal:
         return decide(self._limits)
 
+    def tight_limits(self) -> None:
+        return None
+
     # A recorded stop was not spared, whatever the leader's reason. Any other is, once the run's job has exited.
     def is_spared(self, run: runs.RunId, now: Now | None = None) -> bool:
         state, holder = self.state, self._holders.get(run)

@@ -8,6 +8,7 @@ cannot compute the next instant, so the schedule stays due for the next leader.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol
 
@@ -20,11 +21,11 @@ from slimjobs.core.decide.runs.stopping import keeping_owed
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules import firing, waiting
 from slimjobs.core.decide.schedules.retiming import retiming, retiming_by_new_leader
-from slimjobs.core.decide.schedules.room import is_half_full
+from slimjobs.core.decide.schedules.room import is_half_full, is_only_slot_taken
 from slimjobs.core.decide.schedules.validity import refuse_left_behind
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.machine.leader.waiting_times import TryResult, WaitingTimes
+from slimjobs.core.machine.leader.waiting_times import RETRY_INTERVAL_MS, TryResult, WaitingTimes
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, sole_actor
@@ -74,6 +75,8 @@ class MemoryLimiter(Protocol):
 
     def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal: ...
 
+    def tight_limits(self) -> Limits | None: ...
+
 
 class FinishingGuard(Protocol):
     """What the scheduler uses of `FinishingRuns`."""
@@ -120,7 +123,12 @@ class Scheduler:
 
     def next_make_up_ms(self) -> int | None:
         """When `make_up` has something to do, or had (Unix ms)."""
-        return self._waiting.next_try_ms(self._journal.state)
+        state = self._journal.state
+        return None if self._is_any_due(state.at) else self._waiting.next_try_ms(state)
+
+    def _is_any_due(self, at: int) -> bool:
+        due_ms = self.next_due_ms
+        return due_ms is not None and due_ms <= at
 
     # The backup may pause a queue. A declared schedule of that queue must not start a run before the pause is back.
     def awaits_backup(self, now: Now) -> bool:
@@ -148,12 +156,15 @@ class Scheduler:
         self.has_more = True
 
     def make_up(self, now: Now) -> None:
-        """Try to queue the runs of a few waiting times, and give up expired ones. Schedules on time go first."""
-        if not self.has_more and not self._journal.has_backlog(causes.SCHEDULE_PREFIX):
-            context = self._context(now)
-            self._waiting.try_some(self._journal.state, context.at, lambda each: self._make_up(each, context, now))
-            given_up = self._waiting.expired(self._journal.state, context.at, MAX_FIRES_PER_BATCH)
+        """Give up expired times, or else try to queue the runs of a few waiting ones. Due schedules go first."""
+        state, context = self._journal.state, self._context(now)
+        if self._is_any_due(context.at) or self._journal.has_backlog(causes.SCHEDULE_PREFIX):
+            return
+        given_up = self._waiting.expired(state, context.at, MAX_FIRES_PER_BATCH)
+        if given_up:  # an expired time hides its schedule's next one, which may be the job's oldest
             self._journal.record(given_up, causes.TIME, now.wall_ms)
+        else:
+            self._waiting.try_some(state, context.at, lambda each: self._make_up(each, context, now))
 
     def fire_one(self, schedule_id: ScheduleId, now: Now) -> None:
         """Fire or skip one schedule ahead of the others, if it is due."""
@@ -181,13 +192,19 @@ class Scheduler:
     def _make_up(self, schedule: Schedule, context: firing.FiringContext, now: Now) -> TryResult:
         """Queue the run of the schedule's waiting time, if it has one and the run is accepted."""
         time = waiting.waiting_time(self._journal.state, schedule, self._timetables, context.at)
-        is_blocked = schedule.plan.concurrency is ConcurrencyPolicy.FORBID and bool(schedule.unfinished)
-        if time is None or is_blocked:
+        if time is None:
             return TryResult.DONE
+        if schedule.plan.concurrency is ConcurrencyPolicy.FORBID and schedule.unfinished:
+            # The later times of other schedules wait for this one, but only while they could not start anyway.
+            keeps_place = time.is_listed and is_only_slot_taken(self._journal.state, schedule.job)
+            return TryResult.LATER if keeps_place else TryResult.DONE
         plan = schedule.plan_of(time.instant) if time.is_listed else schedule.plan
         if not is_time_zone(plan.time_zone):
             return TryResult.DONE
-        configured_by = context.leader_since + CONFIGURATION_WAIT_MS
+        # Rounded up like the time of a retry, so that a what-if simulation finds the same one.
+        configured_by = RETRY_INTERVAL_MS * math.ceil(
+            (context.leader_since + CONFIGURATION_WAIT_MS) / RETRY_INTERVAL_MS
+        )
         if time.is_listed and context.at < configured_by:
             self._waiting.search_again_at(configured_by)
             return TryResult.DONE
@@ -203,8 +220,10 @@ class Scheduler:
             if not all(self._delete(schedule.job, run, cause, actors, now) for run in replaced):
                 return TryResult.NO_ROOM
             decision = decide_run(request)  # the first decision may have named a deleted run
+        if decision is HALF_FULL:
+            return TryResult.LATER
         if isinstance(decision, QueueFull):
-            return TryResult.HALF_FULL if decision is HALF_FULL else TryResult.NO_ROOM
+            return TryResult.NO_ROOM if decision.memory else TryResult.TOO_LARGE
         if not isinstance(decision, Decision) or not decision.events:
             return TryResult.DONE
         made_up = ScheduleMadeUp(schedule.schedule, time.instant, request.run, schedule.job, time.was_refused, replaced)
@@ -221,7 +240,7 @@ class Scheduler:
             state, settings = self._journal.state, self._settings
             if (left_behind := refuse_left_behind(state, schedule)) is not None:
                 return left_behind
-            if was_refused and is_half_full(state, schedule.job, limits):
+            if was_refused and is_half_full(state, schedule.job, limits, self._memory.tight_limits()):
                 return HALF_FULL
             # Schedules from the API may not use the reserved tenth of the limits. For those of external callers,
             # `decide_trigger` deducts it.

@@ -4,11 +4,11 @@ Take 10,000 reports that were refused at 09:00. Each is tried once, and then wai
 
     the queue was full       it stays in its job's list. Only the first of a list is tried, at most once a second
     its input is invalid     it is forgotten, until its schedule or a definition changes
-    a run blocks it          it is forgotten, until that run ends
+    a run blocks it          it is forgotten, until that run ends. But it stays if no other run could start either
     the leader is too new    it is forgotten, until all schedules are searched again
 
-A schedule with several waiting times gets one run, and then goes to the end of its list. So the oldest times of all
-schedules come first.
+A list is sorted by each schedule's oldest waiting time. A schedule gets one run, and then moves back to the place of
+its next time. So Monday's total of 23:50 comes after all of Monday's collections, and before Tuesday's.
 
 The lists only hold candidates. The state decides which times wait, so a new leader finds them all again.
 """
@@ -16,7 +16,8 @@ The lists only hold candidates. The state decides which times wait, so a new lea
 from __future__ import annotations
 
 import enum
-import math
+from array import array
+from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final
@@ -36,15 +37,34 @@ class TryResult(enum.Enum):
 
     DONE = enum.auto()  # it has its run, or does not wait, or waits for `Schedules.changed` or the next search
     MORE = enum.auto()  # it has its run, and a further time of the schedule waits
-    HALF_FULL = enum.auto()  # no refused time of its job is made up now
-    NO_ROOM = enum.auto()  # its run does not fit into the queue, the memory or the disk. A smaller one may
+    LATER = enum.auto()  # it stays the first of its job, and waits for a change in the queue
+    NO_ROOM = enum.auto()  # it stays the first of its job, and waits for memory or disk space
+    TOO_LARGE = enum.auto()  # its run does not fit into the queue. A smaller one may, so it goes behind the others
+
+
+class _Candidates:
+    """Schedules, sorted by a time and then by id. For 10,000, a heap of pairs would take a megabyte more."""
+
+    def __init__(self) -> None:
+        self.times = array("q")
+        self.ids: list[ScheduleId] = []
+
+    def add(self, time: int, schedule: ScheduleId) -> None:
+        end = bisect_right(self.times, time)
+        place = bisect_left(self.ids, schedule, bisect_left(self.times, time), end)
+        if place == end or self.ids[place] != schedule:
+            self.times.insert(place, time)
+            self.ids.insert(place, schedule)
+
+    def drop_first(self) -> None:
+        del self.times[0], self.ids[0]
 
 
 class WaitingTimes:
     """The schedules with a time that may wait for its run, on the leader."""
 
     def __init__(self) -> None:
-        self._by_definition: dict[str, list[ScheduleId]] = {}
+        self._by_definition: dict[str, _Candidates] = {}
         self._to_try: deque[str] = deque()  # the definitions whose lists are not waiting for room
         self._searched_rules: tuple[int, ...] = ()  # the `_rules_version` when all schedules were last searched
         self._retried_at = 0
@@ -59,8 +79,8 @@ class WaitingTimes:
         self._searched_rules = ()
 
     def search_again_at(self, at: int) -> None:
-        """Find the forgotten schedules again at this time (Unix ms), rounded up like the time of a retry."""
-        self._next_search = math.ceil(at / RETRY_INTERVAL_MS) * RETRY_INTERVAL_MS
+        """Find the forgotten schedules again at this time (Unix ms)."""
+        self._next_search = at
 
     def next_try_ms(self, state: State) -> int | None:
         """When `try_some` or `expired` has something to do (Unix ms). That may be in the past."""
@@ -111,20 +131,29 @@ class WaitingTimes:
         for _ in range(TRIES_PER_TURN):
             if not self._to_try:
                 return
-            self._try_first(state, self._to_try.popleft(), try_one)
+            self._try_first(state, self._to_try.popleft(), at, try_one)
 
-    def _try_first(self, state: State, definition: str, try_one: Callable[[Schedule], TryResult]) -> None:
+    def _try_first(self, state: State, definition: str, at: int, try_one: Callable[[Schedule], TryResult]) -> None:
         candidates = self._by_definition[definition]
-        schedule = state.schedules.by_id.get(candidates[0])
-        result = TryResult.DONE if schedule is None else try_one(schedule)
-        if result is TryResult.HALF_FULL:
-            return
-        first = candidates.pop(0)
-        if result is not TryResult.DONE:
-            candidates.append(first)
-        if result is TryResult.NO_ROOM:
+        first = candidates.ids[0]
+        schedule = state.schedules.by_id.get(first)
+        if schedule is None:
+            result = TryResult.DONE
+        elif _oldest_time(state, schedule) > candidates.times[0]:
+            result = TryResult.MORE  # that time has expired, was dismissed, or got its run in another way
+        else:
+            result = try_one(schedule)
+        if result in (TryResult.NO_ROOM, TryResult.TOO_LARGE):
             self._tried_queue = None
-        elif candidates:
+        if result in (TryResult.LATER, TryResult.NO_ROOM):
+            return
+        candidates.drop_first()
+        if result is TryResult.TOO_LARGE:
+            candidates.add(at, first)
+            return
+        if result is TryResult.MORE:
+            candidates.add(_oldest_time(state, state.schedules.by_id[first]), first)
+        if candidates.ids:
             self._to_try.append(definition)
         else:
             del self._by_definition[definition]
@@ -144,8 +173,8 @@ class WaitingTimes:
             self._searched_rules = rules
         elif changed:
             self._add(state, (by_id[each] for each in changed if each in by_id))
-            # A schedule is added each time that it changes, so a list that waits for long has duplicates.
-            if sum(map(len, self._by_definition.values())) > 2 * len(by_id):
+            # A schedule is added again when its time changes, so a list that waits for long has duplicates.
+            if sum(len(each.ids) for each in self._by_definition.values()) > 2 * len(by_id):
                 self._search(state)
         changed.clear()
 
@@ -156,8 +185,6 @@ class WaitingTimes:
         self._retried_at = 0  # the clock may have been reset
         by_id = state.schedules.by_id
         self._add(state, map(by_id.__getitem__, sorted(by_id)))
-        for candidates in self._by_definition.values():  # into the order in which they were due
-            candidates.sort(key=lambda each: first_listed(state, by_id[each]) or by_id[each].missed_at)
 
     def _add(self, state: State, schedules: Iterable[Schedule]) -> None:
         for schedule in schedules:
@@ -165,9 +192,13 @@ class WaitingTimes:
             if may_wait(state, schedule):
                 definition = schedule.job if schedule.job in state.current else DEFAULT_DEFINITION
                 if definition not in self._by_definition:
-                    self._by_definition[definition] = []
+                    self._by_definition[definition] = _Candidates()
                     self._to_try.append(definition)
-                self._by_definition[definition].append(schedule.schedule)
+                self._by_definition[definition].add(_oldest_time(state, schedule), schedule.schedule)
+
+
+def _oldest_time(state: State, schedule: Schedule) -> int:
+    return first_listed(state, schedule) or schedule.blocked_instant or schedule.missed_at
 
 
 def _rules_version(state: State) -> tuple[int, ...]:

@@ -106,6 +106,7 @@ class CommandExecutor:
             receivers=lambda: () if problems.webhooks is None else problems.webhooks.jobs.values(),
             is_selection_outdated=self._retries.is_outdated,
             limits_for_ended_runs=memory.limits_for_ended_runs,
+            tight_limits=memory.tight_limits,
             memory_refusal=memory.refusal,
             decide_transfer=transfer.decide_transfer,
             decide_removal=members.decide_removal,

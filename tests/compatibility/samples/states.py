@@ -89,6 +89,7 @@ from slimjobs.eventlog.events.schedules import (
     MakeUpGivenUp,
     Plan,
     ScheduleAdded,
+    ScheduleDismissed,
     ScheduleFired,
     ScheduleId,
     ScheduleMadeUp,
@@ -584,6 +585,20 @@ SMALL_LOGS = {
         *FOUNDING,
         [LevelRaised(11), ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT)],
         [DefinitionRemoved("fib")],
+    ],
+    "removed-times": [
+        *FOUNDING,
+        [LevelRaised(11), DefinitionDeclared(3, "bill", Source.CONFIGURATION, Definition(catch_up_seconds=600))],
+        [ScheduleAdded(schedule(n), "bill", Source.CONFIGURATION, DAILY, AT) for n in (1, 2)],
+        [
+            ScheduleSkipped(schedule(n), AT, AT, 1, SkipReason.NO_LEADER, AT + 86_400_000, instants=(AT,))
+            for n in (1, 2)
+        ],
+        *(
+            [RunEnqueued(run(n), "bill", 3, scheduled_at=AT), ScheduleMadeUp(schedule(n), AT, run(n), "bill")]
+            for n in (1, 2)
+        ),
+        [ScheduleRemoved(schedule(1), "bill"), ScheduleDismissed(schedule(2), "bill")],
     ],
     "external-runs": [
         *FOUNDING,

@@ -15,6 +15,7 @@ from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleMadeUp
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.work import owed
+from slimjobs.projections.work.unmet import Cause, Unmet
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
 from tests.core.machine.support.requests import records_of
@@ -287,7 +288,7 @@ def test_edit_of_the_configuration_during_the_outage_starts_nothing(edit):
 
 def test_new_leaders_wait_for_its_configuration_does_not_hold_back_a_refused_time():
     scene = CatchUpScene([f"customer-{number}" for number in range(8)])
-    subscribe(scene, daily("solo", deadline=30, concurrency=ConcurrencyPolicy.FORBID))
+    subscribe(scene, daily("solo", deadline=30, concurrency=ConcurrencyPolicy.REPLACE))
     deploy(scene, replace(CATCHING_UP, parameters=NEEDS_FORMAT.parameters))
     scene.outage((at(17) - scene.world.now.wall_ms) // 1000 + 26)
     deploy(scene, CATCHING_UP)
@@ -349,9 +350,8 @@ def test_key_that_is_switched_off_ends_the_waiting_for_good():
     assert scene.skip_notifications() == [(at(15), at(17), 3)]
 
 
-@pytest.mark.parametrize("policy", [ConcurrencyPolicy.FORBID, ConcurrencyPolicy.REPLACE])
-def test_key_does_not_apply_with_a_policy_that_drops_times(policy):
-    scene = CatchUpScene((), [daily(concurrency=policy)])
+def test_key_does_not_apply_with_replace():
+    scene = CatchUpScene((), [daily(concurrency=ConcurrencyPolicy.REPLACE)])
     scene.down_until(17)
     scene.until(18, 10)
     scene.work_off()
@@ -376,7 +376,7 @@ def test_nothing_starts_after_a_restore_or_recovery_and_all_times_stay_missing(h
     apply_events(state, recover(state, "c2", "a", 1))
     assert waiting.waiting_time(state, state.schedules.by_id[ACME], TimetableCache(), at(18, 12)) is None
     assert state.owed.by_id[ACME].missing_count == 4
-    assert state.owed.by_id[ACME].unlisted == (at(17), at(18), 2)
+    assert state.owed.by_id[ACME].unmet() == [Unmet(at(day), Cause.UNKNOWN) for day in (15, 16, 17, 18)]
 
 
 def test_clock_reset_forgets_the_times_that_are_due_again():

@@ -39,7 +39,7 @@ def test_failure_and_its_end_are_each_sent_within_ten_seconds(wakes_when_idle):
     assert began.message.text.splitlines()[2:] == [
         f"What to do: slimjobs show {run}",
         f"To run it again: slimjobs retry dump/{run}",
-        "If you do not need this work: slimjobs dismiss dump",
+        f"If you do not need this work: slimjobs dismiss dump/{run}",
         f"https://jobs.test/#/dump/{run}",
     ]
     assert scene.wait(2 * MINUTE) == []

@@ -14,6 +14,7 @@ from tests.core.machine.support.subscriptions import ACME, deploy, subscribe
 from tests.core.machine.support.work_scene import DAY, HOUR, JOB
 
 NO_WINDOW = replace(CATCHING_UP, catch_up_seconds=1)
+TOO_OLD = "; slimjobs makes up no time that is older than CatchUpSeconds"
 RESOLVED = [("Resolved", "")]
 
 
@@ -97,7 +98,9 @@ def test_skip_is_a_fault_until_the_leaders_runs_have_succeeded():
 def test_fault_tells_how_many_of_its_times_are_being_made_up():
     scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=2 * DAY))
     scene.down_until(19)
-    assert scene.fault().text.endswith("; 5 times since 2023-11-15 are missing, and slimjobs is making up 2 of them")
+    assert scene.fault().text.endswith(
+        "; 5 times since 2023-11-15 are missing, and slimjobs is making up 2 of them" + TOO_OLD
+    )
 
 
 @pytest.mark.parametrize("customers", [1, 6])
@@ -121,10 +124,10 @@ def test_failure_is_not_resolved_while_a_skipped_time_is_missing():
     assert scene.ends() == RESOLVED * 2
 
 
-def test_failure_of_a_schedule_with_forbid_is_not_resolved_while_it_counts_the_time_of_another():
+def test_failure_of_a_schedule_with_replace_is_not_resolved_while_it_counts_the_time_of_another():
     scene = CatchUpScene(job=NO_WINDOW)
     scene.down_until(15)
-    subscribe(scene, daily("bolt", "0 13,15 * * *", concurrency=ConcurrencyPolicy.FORBID))
+    subscribe(scene, daily("bolt", "0 13,15 * * *", concurrency=ConcurrencyPolicy.REPLACE))
     scene.until(15, 14)
     scene.fail()
     scene.until(15, 16)
@@ -257,7 +260,7 @@ def test_times_from_before_the_key_are_a_lower_bound_and_their_end_names_those_w
     scene.down_until(19)
     scene.wait(120)
     deploy(scene, NO_WINDOW)
-    assert scene.fault().text.endswith("; at least 2 times since 2023-11-15 are missing")
+    assert scene.fault().text.endswith("; at least 2 times since 2023-11-15 are missing" + TOO_OLD)
     scene.succeed(make_up(scene, 15))
     scene.succeed(make_up(scene, 19))
     assert scene.ends() == [("Resolved", "3 times since 2023-11-16 got no run of their own")]

@@ -20,6 +20,7 @@ import msgspec
 
 from slimjobs.core.configuration.cron import Timetable, parse_cron
 from slimjobs.core.configuration.cron.instants import FULL_HOUR_RANGE_LEVEL
+from slimjobs.core.decide.schedules.moves import was_decided
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised
 from slimjobs.eventlog.events.definitions import Overrides
@@ -141,6 +142,7 @@ class _Lifetime(msgspec.Struct):
     made_up: FireTable | None = None
     continued_by: _Lifetime | None = None
     """The edited schedule, if that has taken over overdue instants."""
+    move: schedules.Move | None = None
 
     def rebase(self, at: int) -> None:
         """Follow a clock reset to this time. Later instants are to be accounted for again."""
@@ -176,6 +178,7 @@ class ScheduleAudit:
             # A schedule that has ended may have fired for the last time at the very moment of the snapshot.
             began = each.next_due if each.next_due != NEVER else max(each.added_at, self.at + 1)
             self._begin(each.schedule, each.job, each.plan, began - 1, each.paused_since)
+            self._current[each.schedule].move = each.move
 
     def _begin(
         self, schedule: schedules.ScheduleId, job: str, plan: schedules.Plan, begin: int, paused_since: int
@@ -222,6 +225,7 @@ class ScheduleAudit:
                     # A schedule from a backup may have past instants that are still to be accounted for.
                     begin = record.at if next_due == NEVER else min(record.at, next_due - 1)
                     self._begin(schedule, job, plan, begin, event.paused_since)
+                    self._current[schedule].move = event.move
                     if schedule in predecessors:
                         predecessors[schedule].continued_by = self._current[schedule]
                 case schedules.ScheduleRemoved(schedule):
@@ -273,7 +277,8 @@ class ScheduleAudit:
                     periods = [(first, min(last, successor.begin)), (max(first, after_its_end), last)]
                 for start, end in periods:
                     if start <= end:
-                        yield from _lines(lifetime, lifetime.fired, end, self._expected(lifetime, start, end, calendar))
+                        lines = _lines(lifetime, lifetime.fired, end, self._expected(lifetime, start, end, calendar))
+                        yield from (_explained_by_move(each, lifetime, calendar) for each in lines)
                 yield from _made_up_lines(lifetime, lifetime.fired, self._after_failure, from_ms, to_ms)
 
     def has(self, selects: Selection) -> bool:
@@ -402,6 +407,15 @@ def _lines(lifetime: _Lifetime, fired: FireTable, to_ms: int, expected: Iterator
             yield line
     if skipped is not None:
         yield skipped
+
+
+def _explained_by_move(
+    line: AuditLine, lifetime: _Lifetime, calendar: Callable[[schedules.Plan], Timetable]
+) -> AuditLine:
+    """With `CatchUpSeconds`, no event accounts for an instant whose day was decided before a move."""
+    if line.outcome is InstantOutcome.UNACCOUNTED and was_decided(lifetime.move, lifetime.plan, calendar, line.instant):
+        return msgspec.structs.replace(line, outcome=InstantOutcome.SKIPPED, reason="Moved")
+    return line
 
 
 def _made_up_lines(

@@ -262,6 +262,8 @@ class _Planner:
 
     def due_times(self, schedule: SchedulePast) -> DueTimes:
         with_runs = {*self.runs[schedule].successes, *self.runs[schedule].by_instant}
+        if schedule.catches_up and len(schedule.recurrences()) > 1:
+            with_runs |= self._owed(schedule.id)  # a time that a move has passed over was never due by the calendar
         skip_reason = partial(self._reason_unless_owed, schedule)
         return DueTimes(schedule, with_runs, skip_reason, self._period.now, self._service.complete_from())
 

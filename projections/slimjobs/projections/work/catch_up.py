@@ -26,7 +26,7 @@ from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.work.owed import SURE_ENTRIES, Owed, SkipNotification
-from slimjobs.projections.work.unmet import Unlisted, Unmet
+from slimjobs.projections.work.unmet import Cause, Unlisted, Unmet
 
 
 def has_key(state: State, job: str) -> bool:
@@ -124,12 +124,15 @@ def note_change(state: State, schedule: ScheduleId) -> None:
 
 
 def note_lost_events(state: State) -> None:
-    """After a restore or a recovery, each listed time may have run. It stays unmet, and the leader never starts it."""
-    for schedule, owed in state.owed.by_id.items():
+    """After a restore or a recovery, each missing or started time may have run. The leader never starts such a time."""
+    for schedule, owed in list(state.owed.by_id.items()):
         if owed.waits_from is not None:
             owed.waits_from = None
             owed.skip_notification = SkipNotification.RELEASED
         if state.level >= EVERY_TIME_LEVEL and keeps_list(state, schedule):
+            started = {each.instant for each in owed.pending() if each.run in state.active and not each.is_settled}
+            if unlisted := [Unmet(each, Cause.UNKNOWN) for each in sorted(started) if owed.unmet_at(each) is None]:
+                list_unmet(state, schedule, unlisted)
             state.owed.mark_unknown(schedule, state.at)
 
 

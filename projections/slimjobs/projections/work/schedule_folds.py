@@ -62,7 +62,10 @@ def mark_unmet(state: State, schedule_id: ScheduleId, unmet: Unmet) -> None:
 
 def take_over(state: State, schedule_id: ScheduleId, moved: Iterable[int], instant: int) -> None:
     """Lets a time of the present plan stand for these owed times from before a move. Their faults now wait for it."""
+    schedule = state.schedules.by_id[schedule_id]
     for former in moved:
+        if former == schedule.missed_at and state.level >= EVERY_TIME_LEVEL:  # new zone data has shifted it
+            state.schedules.settle_skip(schedule)
         unmet = state.owed.by_id.get(schedule_id, Owed()).unmet_at(former)
         state.owed.settle_only(schedule_id, former)
         if unmet is not None and unmet.cause in MISSING:
@@ -178,6 +181,8 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
     needs_former_plan = has_other_zone or (lists_all_times and former.plan.expression != event.plan.expression)
     if needs_former_plan and state.level >= FORMER_PLANS_LEVEL:
         schedule.former_plans = _former_plans(former, owed)
+    if event.move is not None and event.move != former.move:
+        _note_passed_over(state, schedule, event.move.passed_over)
     if input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
         state.undone.mark_outdated(event.job, event.schedule)
@@ -194,6 +199,19 @@ def _former_plans(former: Schedule, owed: Owed) -> tuple[FormerPlan, ...]:
             kept.append(plan)
         since = plan[0] + 1
     return tuple(kept)
+
+
+def _note_passed_over(state: State, schedule: Schedule, instants: Iterable[int]) -> None:
+    """After a change of zone, these instants of the new plan can lie among the owed ones of the former plans."""
+    for instant in instants:
+        if state.owed.by_id[schedule.schedule].instants_between(instant, instant):  # owed for another day already
+            _count_unmet(state, schedule.schedule, Unlisted(instant, instant, 1))
+            continue
+        before = [each for each in schedule.former_plans if each[0] < instant]
+        after = [each for each in schedule.former_plans if each[0] > instant]
+        if after:
+            split = (instant - 1, *after[0][1:]), (instant, *schedule.plan.recurrence)
+            schedule.former_plans = (*before, *split, *after)
 
 
 def note_resumed_schedule(state: State, schedule: Schedule) -> None:

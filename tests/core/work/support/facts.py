@@ -41,7 +41,17 @@ def run(of="own", status="Succeeded", **keys):
 
 
 def plan(
-    changes=(), runs=(), schedules=None, *, complete_from=0, restores=(), now=LATER, owed=(), make=plan_job, last=1
+    changes=(),
+    runs=(),
+    schedules=None,
+    *,
+    complete_from=0,
+    restores=(),
+    now=LATER,
+    owed=(),
+    make=plan_job,
+    last=1,
+    skips=(),
 ):
     service = SimpleNamespace(
         now=lambda: now,
@@ -51,7 +61,7 @@ def plan(
         runs=lambda *_: runs,
         complete_from=lambda: complete_from,
         restores=lambda: restores,
-        skips=lambda *_: (),
+        skips=lambda *_: skips,
         fires=lambda _: {"Fires": [], "Owed": owed},
     )
     return make(service, date(2030, 1, 1), date(2030, 1, last))

@@ -284,6 +284,30 @@ def test_restore_is_named_and_a_run_that_it_gave_up_is_not_repeated(tmp_path, mo
     assert "the history begins" not in printed.err
 
 
+def test_day_that_may_have_run_before_a_restore_runs_only_on_request_and_its_success_ends_the_fault(
+    tmp_path, monkeypatch, capfd
+):
+    with node(tmp_path / "lost", {"report": {"Command": ENDLESS, "CatchUpSeconds": 86_400}}) as lost:
+        command = in_process(lost.url, monkeypatch, capfd)
+        schedule = add(lost, "report", "0 0 29 2 *", Paused=False)
+        line = f"schedule run {schedule} -y --json --from 2024-02-29 --to 2024-02-29"
+        lost.until_status("report", json.loads(command(line).out)["QueuedAs"], "Running")
+        command(f"cluster backup {tmp_path}/backup")
+    command(f"cluster recover --from {tmp_path}/backup --directory {tmp_path}/new --node-name a")
+    jobs = {"report": {"Command": ["true"], "CatchUpSeconds": 86_400}}
+    with node(tmp_path / "new", jobs, SlimData__Name="a") as restored:
+        command = in_process(restored.url, monkeypatch, capfd)
+        status = command("status", code=1).out
+        assert "1 may have run before a restore" in status
+        assert "slimjobs retry" not in status
+        assert "--from" not in status
+        printed = command(line, code=1)
+        assert states(printed) == [("Unknown", False)]
+        assert "add --include-unknown" in printed.err
+        restored.until_status("report", json.loads(command(f"{line} --include-unknown").out)["QueuedAs"], "Succeeded")
+        command("status")
+
+
 def test_plain_run_names_the_owed_time_until_it_is_dismissed(service, command):
     service.job("owing", exit_codes=[1, 1, 1])
     schedule = add(service, "owing", "* * * * *", Paused=False)

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 from slimjobs.deploy.cli.operations.diff.command import diff
 from slimjobs.deploy.exits import CommandError
 from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.testing import Simulation
 from tests.support import nodes
 from tests.support.mock_server import MockHandler, MockServer
 from tests.support.ports import free_port
@@ -244,3 +245,23 @@ def test_roles_and_more_schedules_than_the_status_lists(file):
     assert "not compared: Pools and Schedules, which the role trigger does not see" in results["trigger"][1]
     assert "not compared: pools that no job uses, which only the role admin sees: spare\n" in results["read"][1]
     assert "not compared: removed schedules of names without a definition" in results["admin"][1]
+
+
+@pytest.mark.slow
+def test_edit_of_schedules_with_catch_up_says_what_becomes_of_their_times():
+    def jobs(*hours, policy="Allow"):
+        schedules = [{"Schedule": f"0 {hour} * * *", "ConcurrencyPolicy": policy} for hour in hours]
+        job = {"Command": ["true"], "CatchUpSeconds": 604_800}
+        return {"Configurations": {"report": job}, "Schedules": {"report": schedules}}
+
+    def notes(before, after):
+        with Simulation(before, start="2030-01-01T08:30Z", tokens={"ops": "admin"}) as simulation:
+            _, output = run(json.dumps(after), "--url", simulation.url, SLIMJOBS_TOKEN=simulation.tokens["ops"])
+        return re.findall("note: (.*)", output)
+
+    stays = "no new schedule continues it, so any missing times stay a fault until you run: slimjobs dismiss report"
+    assert notes(jobs(9, 10), jobs(11, 12)) == [stays] * 2
+    assert notes(jobs(9, policy="Replace"), jobs()) == []
+    assert notes(jobs(9), jobs(8)) == [
+        "applied now, this passes over 2030-01-01T08:00:00+00:00, so that time runs at once"
+    ]

@@ -278,7 +278,7 @@ EVENTS: tuple[Event, ...] = (
         Source.API,
         schedules.Plan("@daily", "UTC"),
         AT,
-        move=schedules.Move(AT, AT, "0 9 * * *", "UTC"),
+        move=schedules.Move(AT, AT, "0 9 * * *", "UTC", (AT,)),
     ),
     cluster.DefinitionDeclared(14, "fib", Source.CONFIGURATION, WITH_EVENT_HEADER),
     schedules.ScheduleAdded(SCHEDULE, "fib", Source.CONFIGURATION, schedules.Plan("@daily", "UTC"), AT, missed_at=AT),

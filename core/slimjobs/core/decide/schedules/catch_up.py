@@ -54,28 +54,20 @@ def completed(state: State, schedule: Schedule, event: _Event, calendar: _Calend
         return replace(event, instead_of=moved)
     if event.reason is SkipReason.PAUSED:
         return event
-    if event.detail == RESTORE_DETAIL:
-        return _with_unknown_times(state, schedule, event, calendar)
-    instants = _last_instants(calendar(schedule.plan), event, room_for(state, schedule.schedule))
+    is_by_restore = event.detail == RESTORE_DETAIL
+    room = room_for(state, schedule.schedule)
+    if is_by_restore:  # it decides about all schedules at once, so each gets only its share
+        room = min(room, max(MAX_ENTRIES // max(count_schedules(state), 1), SURE_ENTRIES))
+    instants = _last_instants(calendar(schedule.plan), event, room)
     listed = instants if len(instants) == event.count else instants[1:]
     oldest_in_window = at - window_ms(state, schedule)
     waiting = sum(each >= oldest_in_window for each in listed)
     return replace(
         event,
         instants=instants,
-        waiting=waiting if is_gap_caught_up(state, schedule, event.first, at) else 0,
+        waiting=waiting if is_gap_caught_up(state, schedule, event.first, at) and not is_by_restore else 0,
         instead_of=taken_over(state, schedule, schedule.plan, calendar, event.first, event.last),
     )
-
-
-def _with_unknown_times(
-    state: State, schedule: Schedule, event: ScheduleSkipped, calendar: _Calendar
-) -> ScheduleSkipped:
-    """No time waits. A restore decides about all schedules at once, so each gets only its share of the room."""
-    share = max(MAX_ENTRIES // max(count_schedules(state), 1), SURE_ENTRIES)
-    instants = _last_instants(calendar(schedule.plan), event, min(share, room_for(state, schedule.schedule)))
-    moved = taken_over(state, schedule, schedule.plan, calendar, event.first, event.last)
-    return replace(event, instants=instants, instead_of=moved)
 
 
 def _last_instants(timetable: Timetable, event: ScheduleSkipped, limit: int) -> tuple[int, ...]:

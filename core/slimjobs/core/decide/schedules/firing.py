@@ -113,7 +113,7 @@ def _decide_due(
 
 
 def _was_passed_over(schedule: Schedule, instant: int) -> bool:
-    return schedule.move is not None and instant <= schedule.move.at
+    return schedule.move is not None and instant in schedule.move.passed_over
 
 
 def _has_waiting_time(state: State, schedule: Schedule) -> bool:
@@ -157,7 +157,9 @@ def _fire(
 
 
 def run_request(schedule: Schedule, timetable: Timetable, instant: int, context: FiringContext) -> RunRequest:
-    run = run_id_for_instant(context.cluster, schedule.schedule, instant, context.clock_resets)
+    # A passed-over instant may have had a run for the day before, in another zone.
+    distinct = schedule.move.at if schedule.move and _was_passed_over(schedule, instant) else context.clock_resets
+    run = run_id_for_instant(context.cluster, schedule.schedule, instant, distinct)
     return RunRequest(
         run,
         schedule.job,
@@ -170,7 +172,7 @@ def run_request(schedule: Schedule, timetable: Timetable, instant: int, context:
 
 
 def is_too_late(schedule: Schedule, instant: int, at: int) -> bool:
-    due_since = instant if schedule.move is None else max(instant, schedule.move.at)
+    due_since = schedule.move.at if schedule.move and _was_passed_over(schedule, instant) else instant
     return at - due_since > 1000 * schedule.plan.starting_deadline_seconds
 
 

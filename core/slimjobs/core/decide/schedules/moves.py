@@ -37,16 +37,17 @@ _Calendar = Callable[[Plan], Timetable]
 
 def move_of(former: Schedule, calendar: _Calendar, at: int) -> Move:
     """What the schedule has decided when it is edited at the time `at`. The edit skips its overdue instants."""
-    timetable = calendar(former.plan)
-    undecided = LedgerOutcome.PAUSED, LedgerOutcome.PASSED_OVER
-    last = max([former.last_fired, *(row.last for row in former.rows() if row.outcome not in undecided)])
-    if not former.is_paused and NEVER != former.next_due <= at:
-        last = timetable.latest(at, former.next_due)
+    timetable = calendar(Plan(*former.plan.recurrence))
     earlier = former.move
-    if earlier is not None and earlier.last_decided is not None:
-        has_decided_since = last > earlier.last_decided and not was_decided(earlier, former.plan, calendar, last)
-        if not has_decided_since:
-            return Move(at, earlier.last_decided, earlier.expression, earlier.time_zone)
+    undecided = LedgerOutcome.PAUSED, LedgerOutcome.PASSED_OVER
+    decided = sorted((row.last for row in former.rows() if row.outcome not in undecided), reverse=True)
+    last = next(filter(timetable.has, decided), NEVER)  # the others are of earlier plans
+    if earlier is None:
+        last = max(last, former.last_fired)
+    if not former.is_paused and NEVER != former.next_due <= at:
+        last = calendar(former.plan).latest(at, former.next_due)
+    if earlier is not None and (last == NEVER or was_decided(earlier, former.plan, calendar, last)):
+        return Move(at, earlier.last_decided, earlier.expression, earlier.time_zone)
     return Move(at, None if last == NEVER else last, *former.plan.recurrence)
 
 
@@ -58,11 +59,11 @@ def was_decided(move: Move | None, plan: Plan, calendar: _Calendar, instant: int
     return not is_in_later_period(instant, calendar(plan), move.last_decided, earlier)
 
 
-def first_passed_over(former: Schedule, plan: Plan, move: Move, calendar: _Calendar) -> int | None:
-    """The earliest instant of the new plan that has passed, although its day has not been decided."""
-    old, new = calendar(former.plan), calendar(plan)
-    passed = passed_over_times(old, new, move.at, last_run_for=None, passed_before=former.passed_over)
-    return min((each for each in passed if not was_decided(move, plan, calendar, each)), default=None)
+def passed_over_by(move: Move, former: Schedule, plan: Plan, calendar: _Calendar) -> tuple[int, ...]:
+    """The instants of the new plan that have passed, although their days have not been decided."""
+    old = calendar(former.plan)
+    passed = passed_over_times(old, calendar(plan), move.at, last_run_for=None, passed_before=former.passed_over)
+    return tuple(sorted(each for each in passed if not was_decided(move, plan, calendar, each)))
 
 
 def first_to_fire(state: State, schedule: Schedule, owing: Schedule, calendar: _Calendar, at: int) -> int:

@@ -123,7 +123,7 @@ class FaultMessage:
         outages = tuple(each for each in queued.notices.listed if each.kind == AttentionKind.OUTAGE)
         lasting = FaultList(queued.notices.count - len(outages), queued.notices.listed[len(outages) :])
         paragraphs = [_LOSS] if queued.follows_loss else []
-        paragraphs += ("\n".join(filter(None, self._lines(_NOTICE, each))) for each in outages)
+        paragraphs += ("\n".join(filter(None, self._lines(_NOTICE, each, each.job))) for each in outages)
         paragraphs += self._paragraphs(_BEGAN, queued.began, "began")
         if queued.ongoing.listed:
             paragraphs += self._paragraphs("Not resolved", queued.ongoing, "went on")
@@ -142,7 +142,7 @@ class FaultMessage:
             is_repeated = fault.make_up_command in commands
             commands.add(fault.make_up_command)
             shown = replace(fault, make_up_command="") if is_repeated else fault
-            yield "\n".join(filter(None, self._lines(label, shown)))
+            yield "\n".join(filter(None, self._lines(label, shown, _to_dismiss(fault))))
         if more := faults.count - len(faults.listed):
             noun = "notice" if label == _NOTICE else "fault"
             count = _count(more, f"more {noun}" if faults.listed else noun)
@@ -151,7 +151,7 @@ class FaultMessage:
                 verb += ", and their work may be missing too"
             yield " ".join(filter(None, (f"{count} {verb}. See 'slimjobs {command}'.", self._links.page(""))))
 
-    def _lines(self, label: str, fault: Fault) -> Iterator[str | None]:
+    def _lines(self, label: str, fault: Fault, to_dismiss: str) -> Iterator[str | None]:
         run, nodes = fault.failed_run, f" (on {', '.join(fault.nodes)})" if fault.nodes else ""
         if label == _ENDED and fault.outcome is not FaultOutcome.CLOSED:
             yield f"{fault.outcome or label}: {fault.job or 'the service'} (was: {_local_text(fault)}){nodes}"
@@ -166,7 +166,7 @@ class FaultMessage:
         if fault.failures > (label == _BEGAN):
             yield f"Failures since it was last reported: {fault.failures}"
             yield fault.list_command and f"To list them: {fault.list_command}"
-        yield from _advice(label, fault)
+        yield from _advice(label, fault, to_dismiss)
         yield self._links.page(fault.page)
         if run is not None:
             yield (logs := self._logs(fault)) and f"Logs: {logs}"
@@ -234,7 +234,7 @@ def _outcome(ended: FaultList) -> str:
     return outcome or _ENDED
 
 
-def _advice(label: str, fault: Fault) -> Iterator[str]:
+def _advice(label: str, fault: Fault, to_dismiss: str) -> Iterator[str]:
     lead = {_ENDED: "If you need this work", _NOTICE: "If this is not intended"}.get(label, "What to do")
     if fault.remedy:
         yield f"{'What to do' if fault.remedy.startswith('if ') else lead}: {fault.remedy}"
@@ -245,12 +245,13 @@ def _advice(label: str, fault: Fault) -> Iterator[str]:
     if label == _NOTICE and fault.job:
         yield f"If it is intended: slimjobs dismiss {fault.job}"
     elif label != _ENDED and fault.kind in _DISMISSIBLE:
-        yield f"If you do not need this work: slimjobs dismiss {_to_dismiss(fault)}"
+        yield f"If you do not need this work: slimjobs dismiss {to_dismiss}"
 
 
 def _to_dismiss(fault: Fault) -> str:
     """The fault's schedule or run, unless it is about several. The job may have other work that is still wanted."""
-    is_about_several = fault.failing_schedules > 1 or (not fault.failing_schedules and fault.failures > 1)
+    has_several_runs = not fault.failing_schedules and fault.failures > 1
+    is_about_several = has_several_runs or fault.failing_schedules > 1 or fault.make_up_command
     return fault.job if is_about_several else fault.page.replace("/schedules/", "/") or fault.job
 
 

@@ -1,0 +1,212 @@
+"""With `CatchUpSeconds`, a move neither adds nor removes the run of a day, week or month. The 15th is a Wednesday."""
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.audit.schedules import InstantOutcome, ScheduleAudit
+from slimjobs.core.decide import commands
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.projections.schedules.tables import Schedules
+from tests.core.audit.what_if.support.reproduction import check_reproduced
+from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
+from tests.core.machine.support.requests import records_of
+from tests.core.machine.support.subscriptions import ACME, pause_and_resume, subscribe
+from tests.core.machine.support.work_scene import HOUR, JOB
+
+
+def moved(scene, expression, zone="UTC"):
+    return subscribe(scene, replace(daily("acme", expression), time_zone=zone)).row
+
+
+def audited(scene):
+    audit = ScheduleAudit(Schedules())
+    for record in records_of(scene.world.disk.history.values()):
+        audit.read(record)
+    return [(each.instant, each.outcome, each.reason) for each in audit.lines(0, at(99), TimetableCache())]
+
+
+def after_nine():
+    scene = CatchUpScene()
+    scene.until(15, 9.5)
+    return scene
+
+
+def test_time_that_a_move_passes_over_runs_at_once_without_an_alarm():
+    scene = CatchUpScene()
+    scene.until(15, 8.5)
+    row = moved(scene, "0 2 * * *")
+    assert row.passed_over is None
+    assert row.next_due == at(16, 2)
+    scene.wait(600)
+    assert scene.entries() == ()
+    scene.work_off()
+    scene.until(16, 12)
+    assert scene.queued_days() == [15, 16]
+    assert [outcome for _, outcome, _ in audited(scene)] == [InstantOutcome.LATE, InstantOutcome.FIRED]
+    assert scene.alerts("Began") == []
+
+
+def test_month_that_is_passed_over_runs_although_it_is_older_than_the_window():
+    scene = CatchUpScene(())
+    moved(scene, "0 9 20 * *")
+    moved(scene, "0 9 1 * *")
+    scene.work_off()
+    assert scene.queued_days() == [1]
+
+
+def test_paused_schedule_makes_up_no_time_that_a_move_passes_over():
+    scene = CatchUpScene()
+    scene.until(15, 8.5)
+    scene.send(commands.PauseSchedule("dump", ACME, True, internal=True))
+    moved(scene, "0 8 * * *")
+    scene.send(commands.PauseSchedule("dump", ACME, False, internal=True))
+    scene.until(15, 23)
+    assert scene.queued_days() == []
+
+
+def dismiss_failure(scene):
+    scene.fail()
+    scene.send(commands.DismissSchedule("dump", ACME, internal=True))
+
+
+def cancel(scene):
+    scene.send(commands.CancelRun(scene.active()[0], internal=True))
+
+
+@pytest.mark.parametrize("end", [CatchUpScene.succeed, dismiss_failure, cancel, lambda scene: None])
+def test_new_time_does_not_fire_if_its_day_is_done_given_up_or_under_way(end):
+    scene = after_nine()
+    end(scene)
+    assert moved(scene, "0 10 * * *").next_due == at(16, 10)
+    assert moved(scene, "0 11 * * *").next_due == at(16, 11)
+    pause_and_resume(scene)
+    scene.outage(60)
+    scene.until(16, 12)
+    assert scene.queued_days() == [15, 16]
+    assert (at(15, 11), InstantOutcome.SKIPPED, "Moved") in audited(scene)
+
+
+def test_new_time_does_not_fire_if_the_failed_day_succeeds_after_the_move():
+    scene = after_nine()
+    scene.fail()
+    assert moved(scene, "0 11 * * *").next_due == at(15, 11)
+    scene.send(
+        commands.RunSchedule(
+            "dump",
+            ACME,
+            scene.new_id(),
+            instant=at(15),
+            instead_of=scene.state.schedules.by_id[ACME].last_outcome.run,
+            recurrence=("0 9 * * *", "UTC"),
+            internal=True,
+        )
+    )
+    scene.work_off()
+    scene.until(15, 23)
+    assert scene.queued_days() == [15, 15]
+    assert scene.faults() == []
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "days"), [("0 9 * * 3", "0 9 * * 5", [15, 24]), ("0 9 15 * *", "0 9 20 * *", [15])]
+)
+def test_week_or_month_runs_once(before, after, days):
+    scene = CatchUpScene(())
+    moved(scene, before)
+    scene.until(15, 10)
+    scene.work_off()
+    moved(scene, after)
+    scene.down_until(25)
+    scene.work_off()
+    assert scene.queued_days() == days
+    assert scene.faults() == []
+
+
+def test_day_of_a_pause_gets_its_new_time():
+    scene = CatchUpScene()
+    scene.send(commands.PauseSchedule("dump", ACME, True, internal=True))
+    scene.until(15, 9.5)
+    scene.send(commands.PauseSchedule("dump", ACME, False, internal=True))
+    moved(scene, "0 10 * * *")
+    scene.until(15, 11)
+    assert scene.queued_days() == [15]
+
+
+@pytest.mark.parametrize("hour", range(1, 24, 3))
+@pytest.mark.parametrize("zones", [("Pacific/Kiritimati", "Pacific/Niue"), ("Pacific/Niue", "Pacific/Kiritimati")])
+@pytest.mark.parametrize("times", [("30 0 * * *", "30 23 * * *"), ("30 23 * * *", "10 0 * * *")])
+def test_move_across_the_date_line_gives_each_day_one_run(hour, zones, times):
+    scene = CatchUpScene(())
+    moved(scene, times[0], zones[0])
+    scene.until(17, hour + 0.75)
+    scene.work_off()
+    moved(scene, times[1], zones[1])
+    scene.until(21, 0)
+    days = scene.queued_days()
+    assert days == list(range(days[0], days[-1] + 1))
+    assert days[-1] >= 19
+
+
+def test_days_that_are_passed_over_keep_their_dates_among_the_waiting_days_of_the_former_zone():
+    scene = CatchUpScene(())
+    moved(scene, "30 23 * * *", "Pacific/Honolulu")
+    scene.outage((at(17, 6) - scene.world.now.wall_ms) // 1000)
+    moved(scene, "0 9 * * *", "Asia/Tokyo")
+    scene.wait(10)
+    scene.work_off()
+    assert sorted(scene.queued_days()) == [14, 15, 16, 17]
+    assert scene.faults() == []
+
+
+@pytest.mark.parametrize(("failing", "days", "missing"), [((), [14, 15, 16], 0), ([14], [14, 16], 2)])
+def test_same_instant_in_another_zone_is_for_the_next_day(failing, days, missing):
+    scene = CatchUpScene(())
+    moved(scene, "0 23 * * *", "Pacific/Honolulu")
+    scene.until(15, 10)
+    scene.work_off(failing)
+    moved(scene, "0 9 * * *")
+    scene.until(16, 10)
+    scene.work_off()
+    assert scene.queued_days() == days
+    assert scene.gauge() == missing
+
+
+def test_declared_schedule_keeps_its_day_through_several_edits_and_a_key_that_comes_with_the_move():
+    scene = CatchUpScene((), [daily()], job=JOB)
+    scene.until(15, 9.5)
+    scene.work_off()
+    scene.jobs = {"dump": CATCHING_UP}
+    scene.declare([daily("acme", "0 10 * * *")])
+    scene.declare([daily("bolt", "0 10 * * *")])
+    scene.declare([daily("bolt", "0 11 * * *")])
+    scene.until(16, 12)
+    assert scene.queued_days() == [15, 16]
+
+
+def test_time_that_is_passed_over_stays_behind_the_waiting_days():
+    scene = CatchUpScene((), [daily()])
+    scene.outage((at(17, 7) - scene.world.now.wall_ms) // 1000)
+    scene.declare([daily("acme", "0 6 * * *")])
+    scene.wait(10)
+    scene.work_off()
+    assert scene.queued_days() == [15, 16, 17]
+    assert scene.faults() == []
+
+
+def test_without_the_key_a_move_adds_a_run():
+    scene = CatchUpScene(job=JOB)
+    scene.until(15, 9.5)
+    moved(scene, "0 10 * * *")
+    scene.wait(HOUR)
+    assert scene.queued_days() == [15, 15]
+
+
+def test_what_if_reproduces_moves():
+    scene = CatchUpScene()
+    scene.until(15, 8.5)
+    moved(scene, "0 8 * * *")
+    scene.work_off()
+    moved(scene, "0 10 * * *")
+    scene.until(16, 12)
+    scene.work_off()
+    assert check_reproduced(list(enumerate(records_of(scene.world.disk.history.values()), 1))) == 2

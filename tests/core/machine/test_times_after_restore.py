@@ -1,0 +1,52 @@
+"""With `CatchUpSeconds`, the times that were missing in a backup, or due after it, may have run."""
+
+import pytest
+from msgspec.structs import replace
+
+from slimjobs.core.decide.recovery import hold_back, hold_back_catch_up, recover
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.eventlog.events.runs import RunFailed
+from slimjobs.projections.fold import apply_events
+from slimjobs.projections.schedules.listing import listed_row, owed_times
+from slimjobs.projections.snapshot import restore, snapshot_frames
+from slimjobs.projections.work import owed
+from slimjobs.projections.work.unmet import Cause
+from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at
+from tests.core.machine.support.subscriptions import ACME
+
+
+def restored(scene, day, hold=hold_back, is_copy=False):
+    state = restore(snapshot_frames(scene.state))
+    state.at = at(day, 12)
+    held = tuple(hold(state, TimetableCache(), state.at))
+    ended = [each for each in recover(state, "c2", "a", 1) if isinstance(each, RunFailed) or not is_copy]
+    apply_events(state, (*held, *ended))
+    return state
+
+
+@pytest.mark.parametrize(("hold", "is_copy"), [(hold_back, False), (hold_back, True), (hold_back_catch_up, False)])
+def test_failed_running_and_skipped_times_are_listed_as_unknown(hold, is_copy):
+    scene = CatchUpScene()
+    scene.until(15, 10)
+    scene.fail()
+    scene.until(16, 10)
+    state = restored(scene, 17, hold, is_copy)
+    unmet = state.owed.by_id[ACME].unmet()
+    assert [(each.instant, each.cause) for each in unmet] == [(at(day), Cause.UNKNOWN) for day in (15, 16, 17)]
+    schedule = state.schedules.by_id[ACME]
+    assert owed_times(state, schedule) == ()
+    assert listed_row(state, schedule, ()).unknown_until == at(17, 12)
+
+
+def test_times_beyond_the_list_may_have_run_too(monkeypatch):
+    monkeypatch.setattr(owed, "MAX_ENTRIES", 0)
+    row = restored(CatchUpScene(), 30).owed.by_id[ACME]
+    assert row.unlisted_total == 8
+    assert row.unknown_count == 16
+
+
+def test_without_the_key_a_restore_leaves_a_failure_as_it_is():
+    scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=None))
+    scene.until(15, 10)
+    scene.fail()
+    assert [each.cause for each in restored(scene, 17).owed.by_id[ACME].unmet()] == [Cause.FAILED]

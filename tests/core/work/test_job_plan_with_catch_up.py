@@ -1,0 +1,63 @@
+"""The plan for a period gives no day a second success: after a move, a restore or new time zone data."""
+
+from functools import partial
+
+import pytest
+
+from slimjobs.core.work.due_times import LeftOut
+from slimjobs.core.work.job_plan import plan_job, plan_schedule
+from slimjobs.core.work.schedule_past import Doubt
+from tests.core.work.support.facts import DUE, HOUR, LATER, change, plan, run, schedule
+
+WITH_KEY = schedule(CatchUpOf="report")
+
+
+def open_times(planned):
+    times = [each for each in planned.open_times if each.planned.state != "Succeeded"]
+    return [each.doubt or each.planned.state for each in times]
+
+
+@pytest.mark.parametrize("make", [plan_job, plan_schedule])
+@pytest.mark.parametrize(
+    ("status", "expected"),
+    [("Succeeded", []), ("Queued", ["Unfinished"]), ("Deleted", ["Cancelled"]), ("Failed", ["Missed"])],
+)
+def test_new_time_needs_a_run_only_if_its_day_is_missing(make, status, expected):
+    fields = [{"Field": "Expression", "From": "0 6 * * *", "To": "0 8 * * *"}]
+    move = change("Changed", DUE + HOUR) | {"Fields": fields}
+    moved = WITH_KEY | {"Schedule": "0 8 * * *"}
+    assert open_times(plan([move], [run(status=status)], [moved], make=make)) == expected
+
+
+@pytest.mark.parametrize("make", [plan_job, plan_schedule])
+@pytest.mark.parametrize(
+    "facts", [{"restores": [LATER], "schedules": [WITH_KEY]}, {"schedules": [WITH_KEY | {"UnknownUntil": LATER}]}]
+)
+@pytest.mark.parametrize(
+    ("runs", "included"),
+    [([], "Missed"), ([run(status="Failed")], "Failed"), ([run(status="Failed", Reason="ClusterRecovered")], "Failed")],
+)
+def test_time_before_a_restore_runs_only_if_unknown_ones_are_included(make, facts, runs, included):
+    assert open_times(plan(runs=runs, make=make, **facts)) == [Doubt.MAY_HAVE_RUN]
+    assert open_times(plan(runs=runs, make=partial(make, includes_unknown=True), **facts)) == [included]
+
+
+def test_time_that_somebody_has_run_in_vain_since_the_restore_has_failed():
+    failed = run(status="Failed", InQueueTimestamp=LATER, FinishTimestamp=LATER)
+    assert open_times(plan(runs=[failed], schedules=[WITH_KEY], restores=[LATER - HOUR])) == ["Failed"]
+
+
+@pytest.mark.parametrize("make", [plan_job, plan_schedule])
+@pytest.mark.parametrize("shift", [-HOUR, HOUR])
+@pytest.mark.parametrize(("status", "expected"), [("Succeeded", []), ("Failed", ["Failed"])])
+def test_run_from_other_zone_data_counts_for_its_recorded_day(make, shift, status, expected):
+    shifted = run(status=status, ScheduledTimestamp=DUE + shift, ScheduledDate="2030-01-01")
+    assert open_times(plan(runs=[shifted], schedules=[schedule(TimeZone="Africa/Abidjan")], make=make)) == expected
+
+
+@pytest.mark.parametrize(("owed", "left_out"), [([DUE], []), ([], [LeftOut.SKIPPED_BY_FORBID])])
+def test_time_that_forbid_has_skipped_needs_a_run_if_it_is_missing(owed, left_out):
+    skips = [{"Schedule": "own", "Instant": DUE, "Until": DUE, "Reason": "Overlap"}]
+    planned = plan(schedules=[WITH_KEY | {"ConcurrencyPolicy": "Forbid"}], owed=owed, skips=skips)
+    assert open_times(planned) == ["Missed"] * len(owed)
+    assert list(planned.left_out.elements()) == left_out

@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from slimjobs.eventlog.storage.files import sync_directory
+from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE, sync_directory
 
 BIRTH_TIME_FILE: Final = re.compile(r"birth-time-\d+")
 
@@ -50,7 +50,7 @@ def noticing_copy(witness: Path) -> Iterator[bool]:
         sync_directory(directory)
     elif not own.exists():
         with contextlib.suppress(OSError):  # a node must start on a full disk, and its next start tries again
-            own.touch()
+            own.touch(PRIVATE_FILE_MODE)
             sync_directory(directory)
 
 

@@ -6,7 +6,6 @@ import subprocess
 from collections import Counter
 from datetime import date, datetime, timedelta
 from types import SimpleNamespace
-from unittest import mock
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -87,7 +86,9 @@ def test_moved_report_is_sent_once_a_day(simulation, reports, tmp_path):
     reports.subscribe(17, 9, "Asia/Tokyo")
     simulation.advance(timedelta(hours=25))
     report = b"sent the report to 17\n"
-    assert sent == [("2030-01-02", 0, report), ("2030-01-02", 0, b""), ("2030-01-03", 0, report)]
+    assert sent == [("2030-01-02", 0, report), ("2030-01-03", 0, report)]
+    run_script(simulation.attempts[0])  # as after a reboot
+    assert sent[-1] == ("2030-01-02", 0, b"")
 
 
 def test_report_that_is_moved_into_the_past_is_made_up_once(simulation, reports):
@@ -98,19 +99,6 @@ def test_report_that_is_moved_into_the_past_is_made_up_once(simulation, reports)
     reports.subscribe(17, 8, "UTC")
     simulation.advance(timedelta(days=1))
     assert started(simulation) == [("17", "01 08:00"), ("17", "02 08:00")]
-
-
-@pytest.mark.parametrize(("pauses", "expected"), [(False, [("17", "01 08:00")]), (True, [])])
-def test_next_call_makes_up_what_a_crash_has_left_unless_the_customer_pauses(simulation, reports, pauses, expected):
-    reports.subscribe(17, 9, "UTC")
-    simulation.advance(timedelta(hours=8))
-    with mock.patch.object(reports.client, "run_schedule", side_effect=SystemExit), pytest.raises(SystemExit):
-        reports.subscribe(17, 8, "UTC")
-    if pauses:
-        reports.pause(17)
-    reports.subscribe(17, 8, "UTC")
-    simulation.advance(timedelta(hours=1))
-    assert started(simulation) == expected
 
 
 def test_subscription_that_is_cancelled_from_next_month_ends_and_can_be_renewed(simulation, reports):

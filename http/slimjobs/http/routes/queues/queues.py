@@ -148,7 +148,7 @@ async def remove_limit(api: ApiContext, context: RequestContext, arguments: Rout
 class DismissalJson(msgspec.Struct, frozen=True, rename="pascal"):
     """`Intended` has the day-old notices of the job that alerts no longer send.
 
-    `DroppedTimes` counts the skipped times that the leader was still to make up (`CatchUpSeconds`).
+    `DroppedTimes` counts the times that were still to be made up (`CatchUpSeconds`). Their queued runs are cancelled.
     """
 
     name: str
@@ -186,7 +186,7 @@ dismissal_group: Final = RouteGroup(
     refusals=REFUSALS,
     parameters=(JOB, PREFERS_BODY),
     body=DISMISSAL_BODY,
-    description="No run is stopped or changed. A run that hangs, and `JobOverdue`, stay in `GET /attention`. "
+    description="No running run is stopped. A run that hangs, and `JobOverdue`, stay in `GET /attention`. "
     "So do the notices, but alerts no longer send them.",
 )
 async def dismiss_job(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:

@@ -3,9 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from slimjobs.core.decide.recovery import hold_back, hold_back_catch_up, recover
+from slimjobs.core.decide.recovery import end_active_runs, hold_back, hold_back_catch_up, recover
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.eventlog.events.runs import RunFailed
 from slimjobs.projections.fold import apply_events
 from slimjobs.projections.schedules.listing import listed_row, owed_times
 from slimjobs.projections.snapshot import restore, snapshot_frames
@@ -19,7 +18,7 @@ def restored(scene, day, hold=hold_back, is_copy=False):
     state = restore(snapshot_frames(scene.state))
     state.at = at(day, 12)
     held = tuple(hold(state, TimetableCache(), state.at))
-    ended = [each for each in recover(state, "c2", "a", 1) if isinstance(each, RunFailed) or not is_copy]
+    ended = end_active_runs(state) if is_copy else recover(state, "c2", "a", 1)
     apply_events(state, (*held, *ended))
     return state
 

@@ -208,3 +208,12 @@ def test_usual_duration_is_not_cut_off(page):
         for width in (1440, 1000, 390):
             page.set_viewport_size({"width": width, "height": 900})
             assert text.evaluate("(line) => line.scrollWidth <= line.clientWidth"), width
+
+
+def test_next_runs_leave_out_the_day_that_was_done_before_a_move(page):
+    with reports(page) as simulation:
+        simulation.client.set_schedule("report", "acme", "0 2 * * *", time_zone=ZONE)
+        simulation.advance(timedelta(hours=3))
+        simulation.client.set_schedule("report", "acme", "0 4 * * *", time_zone=ZONE)
+        visit_at_its_time(page, simulation, "#/report/schedules/acme")
+        expect(card(page, "Next runs").get_by_role("listitem").first).to_contain_text(re.compile(r"8 Jan|Jan 8|01-08"))

@@ -291,7 +291,8 @@ def test_day_that_may_have_run_before_a_restore_runs_only_on_request_and_its_suc
         command = in_process(lost.url, monkeypatch, capfd)
         schedule = add(lost, "report", "0 0 29 2 *", Paused=False)
         line = f"schedule run {schedule} -y --json --from 2024-02-29 --to 2024-02-29"
-        lost.until_status("report", json.loads(command(line).out)["QueuedAs"], "Running")
+        run = json.loads(command(line).out)["QueuedAs"]
+        lost.until_status("report", run, "Running")
         command(f"cluster backup {tmp_path}/backup")
     command(f"cluster recover --from {tmp_path}/backup --directory {tmp_path}/new --node-name a")
     jobs = {"report": {"Command": ["true"], "CatchUpSeconds": 86_400}}
@@ -301,6 +302,7 @@ def test_day_that_may_have_run_before_a_restore_runs_only_on_request_and_its_suc
         assert "1 may have run before a restore" in status
         assert "slimjobs retry" not in status
         assert "--from" not in status
+        assert "it may have finished before the restore; if not: slimjobs retry" in command(f"show {run}").out
         printed = command(line, code=1)
         assert states(printed) == [("Unknown", False)]
         assert "add --include-unknown" in printed.err

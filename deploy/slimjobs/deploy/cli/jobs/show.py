@@ -89,7 +89,8 @@ def _next_steps(run: JobRun, recorded: Row) -> list[str]:
         return [f"to see its next try: slimjobs show {run.job}/{run.requeued_as}"]
     if retries := recorded.get("Retries"):
         return [f"to see its retry: slimjobs show {run.job}/{retries[-1]}"]
-    again = f"to run it again: slimjobs retry {run.ref}"
+    lead = "it may have finished before the restore; if not" if run.reason == "ClusterRecovered" else "to run it again"
+    again = f"{lead}: slimjobs retry {run.ref}"
     if recorded.get("Dismissal"):
         return [again]
     return [again, f"if you do not need the work: slimjobs dismiss {run.ref}"]

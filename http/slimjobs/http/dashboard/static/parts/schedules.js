@@ -103,7 +103,8 @@ export const schedulesTable = (schedules, emptyText, hasJob) =>
 
 /** The next instants of a schedule, and its latest ones with the runs that they started. */
 export async function loadInstants(schedule, nextCount) {
-  const [next, fires] = await Promise.all([nextInstants(schedule, nextCount), loadFires(schedule)]);
+  const [instants, fires] = await Promise.all([nextInstants(schedule, nextCount), loadFires(schedule)]);
+  const next = instants.filter((each) => each >= schedule.NextExecutionTimestamp); // a move can leave today's out
   await addRuns(fires);
   const failed = fires.filter(({ run }) => run && statusOf(run) === "Failed");
   return { schedule, next, fires, errors: await loadErrors(failed.map(({ run }) => run.Id)) };

@@ -7,10 +7,12 @@ from slimjobs.core.decide import commands
 from slimjobs.core.decide.errors import HALF_FULL
 from slimjobs.core.decide.schedules.room import FEW_DUE_RUNS
 from slimjobs.core.machine import memory_gauge
-from slimjobs.core.machine.inputs import MemoryMeasured
+from slimjobs.core.machine.inputs import MemoryMeasured, Tick
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import ScheduleSkipped
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
+from tests.core.machine.support.cluster_steps import followers, leader_of, three_nodes
+from tests.core.machine.support.requests import trigger
 from tests.core.machine.support.subscriptions import deploy, events, subscribe
 from tests.core.machine.support.work_scene import JOB
 
@@ -93,3 +95,14 @@ def test_requested_make_ups_leave_room_in_the_queue_and_among_the_keys():
         scene.work_off()
     assert scene.queued_days() == ALL_DAYS
     assert len(scene.state.keys) == MINIMUM // 2
+
+
+def test_follower_with_tight_memory_holds_make_ups_back():
+    world = three_nodes()
+    leader, follower = leader_of(world), followers(world)[0]
+    world.deliver(follower.name, TIGHT, Tick())
+    world.run_for(1)
+    blocked = trigger(*range(1, 1 + MINIMUM // 2), overrides=Overrides(depends_on=("absent",)))
+    assert isinstance(world.request(leader.name, blocked), commands.RunsAccepted)
+    assert world.request(leader.name, replace(trigger(99), leaves_room=True)) == HALF_FULL
+    assert isinstance(world.request(leader.name, trigger(99)), commands.RunsAccepted)

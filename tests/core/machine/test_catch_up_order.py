@@ -189,6 +189,7 @@ def test_what_if_reproduces_the_order(fields):
 
 @pytest.mark.parametrize("zone", ["UTC", "Africa/Abidjan"])
 @pytest.mark.parametrize("count", [3, scheduler.MAX_FIRES_PER_BATCH, 300])
+@pytest.mark.slow
 def test_what_if_with_a_new_key_makes_up_in_order(count, zone):
     plans = [replace(each, time_zone=zone) for each in spread(count)]
     scene = CatchUpScene((), plans, job=replace(CATCHING_UP, catch_up_seconds=None), webhooks=())

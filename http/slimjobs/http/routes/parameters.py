@@ -318,7 +318,11 @@ KEY: Final[Parameter[bytes | None]] = Parameter(
     lambda text: text.encode("latin-1"),  # checked with the body, so that all errors are reported together
     None,
 )
-LEAVE_ROOM: Final = switch("leaveRoom", "Refuse with 429 as soon as a limit of the queue is half used.")
+LEAVE_ROOM: Final = switch(
+    "leaveRoom",
+    "Refuse with 429 as soon as a limit of the queue is half used, or earlier if memory is tight. "
+    "A paused job may use its whole `MaxQueuedJobs`.",
+)
 STALE: Final[Parameter[bool]] = Parameter(
     name="consistency",
     location="query",

@@ -17,7 +17,7 @@ The growth of the state is limited by the pure `machine.memory_gauge`, which get
 #   are decoded once, when they are accepted, and views share them. While any member is short of memory, `MemoryGauge`
 #   applies much lower limits to new work. They are not zero, because CPython frees an arena only when all its objects
 #   are free, so usage can stay high after the load has gone. The gauge also limits the views that one turn of the
-#   machine builds.
+#   machine builds. Make-ups can wait, so they stop long before a shortage (`decide.schedules.room`).
 # - Passing work decodes data: requests, forwarded requests, reads, exports, pages of events, effects and reloads. It
 #   first reserves the data's cost (`json.memory_cost`). If that does not fit, a request waits and then gets 503, a page
 #   gets fewer rows, and a reload leaves the previous configuration in force. A forwarded request gets 503 at once.

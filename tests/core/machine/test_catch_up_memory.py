@@ -105,4 +105,4 @@ def test_follower_with_tight_memory_holds_make_ups_back():
     blocked = trigger(*range(1, 1 + MINIMUM // 2), overrides=Overrides(depends_on=("absent",)))
     assert isinstance(world.request(leader.name, blocked), commands.RunsAccepted)
     assert world.request(leader.name, replace(trigger(99), leaves_room=True)) == HALF_FULL
-    assert isinstance(world.request(leader.name, trigger(99)), commands.RunsAccepted)
+    assert isinstance(world.request(leader.name, trigger(98)), commands.RunsAccepted)

@@ -213,3 +213,9 @@ def test_what_if_with_a_new_key_makes_up_in_order(count, zone):
     times = [each.scheduled_at for each in decided if type(each) is RunEnqueued and each.scheduled_at]
     assert len(times) == count + (count + 9) // 10
     assert times == sorted(times)
+
+
+def test_time_within_its_starting_deadline_stays_behind_the_jobs_earlier_times_of_the_outage():
+    scene = CatchUpScene((), [daily("collect", "0 8 * * *"), daily("total", "50 23 * * *")])
+    scene.down_until(15, 23.85)
+    assert [each.overrides.args for each in events(scene, RunEnqueued)] == [("collect",), ("total",)]

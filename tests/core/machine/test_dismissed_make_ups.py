@@ -9,7 +9,7 @@ from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at
 from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.subscriptions import ACME, events
-from tests.core.machine.support.work_scene import JOB
+from tests.core.machine.support.work_scene import JOB, plan
 
 
 def dismiss(scene):
@@ -78,3 +78,15 @@ def test_without_the_key_no_run_is_cancelled():
     dismiss(scene)
     scene.work_off()
     assert len(events(scene, RunSucceeded)) == 2
+
+
+def test_group_that_has_a_slot_is_cancelled_unless_an_item_has_started():
+    groups = replace(CATCHING_UP, command=(), group_of=("part",), number_parallel_job=10)
+    scene = CatchUpScene((), job=JOB)
+    scene.jobs = {"dump": groups, "part": JOB}
+    scene.declare([plan("0 9 * * *")])
+    scene.down_until(18)
+    assert dismiss(scene).dropped_times == 3
+    scene.wait(5)
+    assert len(scene.state.groups) == 1
+    assert not scene.state.queued

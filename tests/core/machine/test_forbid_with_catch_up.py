@@ -77,3 +77,11 @@ def test_cron_job_does_not_make_up_a_dismissed_time():
     scene.send(commands.DismissJob("dump", internal=True))
     scene.work_off()
     assert hours(scene) == [9]
+
+
+def test_new_time_is_not_blocked_by_the_waiting_time_that_it_takes_over():
+    scene = CatchUpScene((), [daily(concurrency=ConcurrencyPolicy.FORBID)])
+    scene.outage((at(15, 10) - scene.world.now.wall_ms) // 1000)
+    scene.declare([daily("acme", "0 11 * * *", concurrency=ConcurrencyPolicy.FORBID)])
+    scene.until(15, 11.5)
+    assert hours(scene) == [11]

@@ -193,6 +193,36 @@ def test_time_that_is_passed_over_stays_behind_the_waiting_days():
     assert scene.faults() == []
 
 
+def test_move_after_a_clock_reset_ignores_the_times_of_the_wrong_clock():
+    scene = after_nine()
+    scene.work_off()
+    right = scene.world.now.wall_ms
+    scene.down_until(415)
+    scene.world.now = replace(scene.world.now, wall_ms=right + 60_000)
+    scene.wait(5)
+    scene.send(commands.ResetClock())
+    scene.until(16, 9.5)
+    assert moved(scene, "0 10 * * *").next_due == at(17, 10)
+
+
+def test_day_that_was_made_up_before_many_older_ones_does_not_run_again():
+    scene = CatchUpScene()
+    scene.down_until(15, 10)
+    for day in range(-19, 15):
+        scene.send(commands.RunSchedule("dump", ACME, scene.new_id(), internal=True, instant=at(day)))
+    scene.work_off()
+    assert moved(scene, "0 11 * * *").next_due == at(16, 11)
+
+
+def test_request_that_resumes_and_moves_runs_the_time_that_it_passes_over():
+    scene = CatchUpScene()
+    scene.until(15, 8.5)
+    scene.send(commands.PauseSchedule("dump", ACME, True, internal=True))
+    subscribe(scene, daily("acme", "0 7 * * *"), paused=False)
+    scene.wait(10)
+    assert scene.queued_days() == [15]
+
+
 def test_without_the_key_a_move_adds_a_run():
     scene = CatchUpScene(job=JOB)
     scene.until(15, 9.5)

@@ -11,7 +11,7 @@ from tests.core.machine.support.subscriptions import events
 from tests.core.machine.support.work_scene import JOB
 
 TWO = [daily("acme", "0 6 * * *"), daily("acme", "0 10 * * *")]
-TWO_OTHERS = [daily("acme", "0 5 * * *"), daily("acme", "0 11 * * *")]
+OTHERS = [daily("acme", f"0 {hour} * * *") for hour in (5, 11, 17)]
 
 
 def edited_during_outage(schedules, job=CATCHING_UP):
@@ -38,7 +38,16 @@ def test_schedules_that_both_get_a_zone_make_up_their_days():
     assert scene.faults() == []
 
 
-@pytest.mark.parametrize("schedules", [TWO_OTHERS, []])
+@pytest.mark.parametrize("hour", [5.5, 10.5])
+def test_schedules_that_both_move_keep_two_runs_a_day(hour):
+    scene = CatchUpScene((), TWO)
+    scene.until(15, hour)
+    scene.declare([daily("acme", "0 11 * * *"), daily("acme", "0 5 * * *")])
+    scene.until(16, 12)
+    assert scene.queued_days() == [15, 15, 16, 16]
+
+
+@pytest.mark.parametrize("schedules", [OTHERS, []])
 def test_times_without_a_successor_stay_a_fault_until_the_job_is_dismissed(schedules):
     scene = edited_during_outage(schedules)
     scene.trigger("acme")

@@ -5,13 +5,14 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide.recovery import end_active_runs, hold_back, hold_back_catch_up, recover
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.eventlog.events.schedules import JobDismissed
 from slimjobs.projections.fold import apply_events
-from slimjobs.projections.schedules.listing import listed_row, owed_times
-from slimjobs.projections.snapshot import restore, snapshot_frames
+from slimjobs.projections.schedules.listing import listed_row
+from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
 from slimjobs.projections.work import owed
 from slimjobs.projections.work.unmet import Cause
-from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at
-from tests.core.machine.support.subscriptions import ACME
+from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
+from tests.core.machine.support.subscriptions import ACME, subscribe
 
 
 def restored(scene, day, hold=hold_back, is_copy=False):
@@ -33,7 +34,6 @@ def test_failed_running_and_skipped_times_are_listed_as_unknown(hold, is_copy):
     unmet = state.owed.by_id[ACME].unmet()
     assert [(each.instant, each.cause) for each in unmet] == [(at(day), Cause.UNKNOWN) for day in (15, 16, 17)]
     schedule = state.schedules.by_id[ACME]
-    assert owed_times(state, schedule) == ()
     assert listed_row(state, schedule, ()).unknown_until == at(17, 12)
 
 
@@ -49,3 +49,32 @@ def test_without_the_key_a_restore_leaves_a_failure_as_it_is():
     scene.until(15, 10)
     scene.fail()
     assert [each.cause for each in restored(scene, 17).owed.by_id[ACME].unmet()] == [Cause.FAILED]
+
+
+@pytest.mark.parametrize("hold", [hold_back, hold_back_catch_up])
+def test_queued_time_may_have_run_so_its_queue_is_paused_and_a_dismissal_cancels_it(hold):
+    scene = CatchUpScene()
+    scene.trigger("other")
+    scene.until(15, 10)
+    state = restored(scene, 15, hold)
+    assert state.owed.by_id[ACME].unknown_count == 1
+    assert state.restrictions.pauses.keys() == {"dump"}
+    apply_events(state, (JobDismissed("dump"),))
+    assert state.dismissed_runs.keys() == set(state.queued)
+
+
+@pytest.mark.parametrize("customers", [("acme", "bolt"), ("bolt", "acme")])
+def test_node_that_has_loaded_a_snapshot_gives_the_last_room_to_the_same_schedule(monkeypatch, customers):
+    monkeypatch.setattr(owed, "MAX_ENTRIES", 2 * owed.SURE_ENTRIES + 1)
+    scene = CatchUpScene((), job=replace(CATCHING_UP, number_parallel_job=5))
+    for hour, customer in enumerate(customers, 9):
+        subscribe(scene, daily(customer, f"0 {hour} * * *"))
+    for day in range(15, 24):
+        scene.until(day, 11)
+        scene.work_off(failing=[day])
+    scene.until(24, 11)
+    states = scene.state, restore(snapshot_frames(scene.state))
+    held = tuple(hold_back(scene.state, TimetableCache(), scene.state.at))
+    for state in states:
+        apply_events(state, held)
+    assert state_hash(states[0]) == state_hash(states[1])

@@ -45,7 +45,10 @@ class DueTime(NamedTuple):
 
 
 class DueTimes:
-    """`with_runs` are the instants that have a run. `skip_reason` gives None if the service does not know it."""
+    """`with_runs` are the instants that have a run. `skip_reason` gives None if the service does not know it.
+
+    The `owed` instants count whatever the calendar says. A move may have passed over one that was never due.
+    """
 
     def __init__(
         self,
@@ -54,9 +57,11 @@ class DueTimes:
         skip_reason: Callable[[int], str | None],
         now: int,
         complete_from: int,
+        owed: Collection[int] = (),
     ) -> None:
         self._schedule = schedule
-        self._with_runs = with_runs
+        self._with_runs = {*with_runs, *owed}
+        self._owed = owed
         self._skip_reason = skip_reason
         self._now = now
         self._complete_from = complete_from
@@ -113,6 +118,8 @@ class DueTimes:
         return span.recurrence == time.recurrence and timetable_of(span.recurrence, span.bounds).has(time.instant)
 
     def _counts(self, time: DueTime) -> bool:
+        if time.instant in self._owed and self._has_run(time):
+            return True
         is_wanted = self._is_regular(time) or self._has_run(time)
         return is_wanted and self._reason_to_leave_out(time, self._schedule.span_at(time.instant)) is None
 

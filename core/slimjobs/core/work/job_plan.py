@@ -97,6 +97,9 @@ def plan_job(service: JobService, first: date, last: date, *, includes_unknown: 
     planner = _Planner(service, period, plan, keeps_successes=False, includes_unknown=includes_unknown)
     if not planner.listed:
         return plan
+    # With `CatchUpSeconds`, a move before the period can have left its week or month without a further time.
+    with_key = [each for each in planner.listed if each.catches_up and not each.present.is_paused]
+    plan.since = period.widened(_reach_days(filter(planner.can_read, with_key))).since
     for schedule in planner.read_changes():
         try:
             plan.left_out[LeftOut.REMOVED_SCHEDULE] += any(times for _, times in period.by_span(schedule.spans[:1]))
@@ -106,6 +109,7 @@ def plan_job(service: JobService, first: date, last: date, *, includes_unknown: 
     schedules = [each for each in planner.listed if not each.present.is_paused and planner.can_read(each)]
     total = sum(len(times) for each in schedules for span, times in period.by_span(each.spans) if span.is_added)
     check_size(total, MAX_TIMES, "scheduled times")
+    plan.since = period.widened(_reach_days(each for each in schedules if each.is_moved_with_key)).since
     planner.read_runs(schedules)
     for schedule in schedules:
         due = planner.due_times(schedule)
@@ -117,6 +121,12 @@ def plan_job(service: JobService, first: date, last: date, *, includes_unknown: 
             check_size(len(plan.open_times), MAX_OPEN_TIMES, "times without a success")
     plan.open_times.sort(key=lambda each: each.planned.instant)
     return plan
+
+
+def _reach_days(schedules: Iterable[SchedulePast]) -> int:
+    """How far from a time of these schedules another time of its day, week or month can be, in any zone."""
+    recurrences = {each.present.recurrence for each in schedules}
+    return max((2 + (period_days(timetable_of(each).expression) or -2) for each in recurrences), default=0)
 
 
 def plan_schedule(service: JobService, first: date, last: date, *, includes_unknown: bool = False) -> JobPlan:
@@ -262,10 +272,9 @@ class _Planner:
 
     def due_times(self, schedule: SchedulePast) -> DueTimes:
         with_runs = {*self.runs[schedule].successes, *self.runs[schedule].by_instant}
-        if schedule.catches_up and len(schedule.recurrences()) > 1:
-            with_runs |= self._owed(schedule.id)  # a time that a move has passed over was never due by the calendar
+        owed = self._owed(schedule.id) if schedule.is_moved_with_key else ()
         skip_reason = partial(self._reason_unless_owed, schedule)
-        return DueTimes(schedule, with_runs, skip_reason, self._period.now, self._service.complete_from())
+        return DueTimes(schedule, with_runs, skip_reason, self._period.now, self._service.complete_from(), owed)
 
     @cached_property
     def _skips(self) -> Mapping[str, list[tuple[int, int, str]]]:
@@ -280,7 +289,7 @@ class _Planner:
         reason = self._skip_reason(schedule, instant)
         if reason != "Overlap" or not schedule.catches_up:
             return reason
-        may_be_owed = schedule.id in self._plan.unlisted or instant <= schedule.unknown_until
+        may_be_owed = schedule.id in self._plan.unlisted or self._dismissals.covers(schedule, instant)
         return "Owed" if may_be_owed or instant in self._owed(schedule.id) else reason
 
     def _skip_reason(self, schedule: SchedulePast, instant: int) -> str | None:
@@ -323,11 +332,13 @@ class _Planner:
         if len(times) < 2:
             return None
         runs = self.runs[schedule]
-        if any(each.instant in self._owed(schedule.id) for each in times) and time.instant not in runs.successes:
-            return None  # the service knows that the day is missing
+        owed = next((each for each in times if each.instant in self._owed(schedule.id)), None)
+        if owed is not None:
+            upcoming = (each for each in times if 0 <= schedule.next_due <= each.instant)
+            return owed if owed.instant <= schedule.unknown_until else next(upcoming, owed)
         judged = {each: self._open_time(schedule, each, None) for each in times if each.instant not in runs.successes}
         for each in times:
-            if each not in judged or judged[each].planned.state in (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED):
+            if each not in judged or judged[each].planned.state in MAY_BE_DONE:
                 return each
         is_given_up = (
             each

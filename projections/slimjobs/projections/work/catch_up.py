@@ -124,14 +124,14 @@ def note_change(state: State, schedule: ScheduleId) -> None:
 
 
 def note_lost_events(state: State) -> None:
-    """After a restore or a recovery, each missing or started time may have run. The leader never starts such a time."""
-    for schedule, owed in list(state.owed.by_id.items()):
+    """After a restore or a recovery, each owed time may have run. The leader never starts such a time."""
+    for schedule, owed in sorted(state.owed.by_id.items()):  # they share the room, so all nodes need one order
         if owed.waits_from is not None:
             owed.waits_from = None
             owed.skip_notification = SkipNotification.RELEASED
         if state.level >= EVERY_TIME_LEVEL and keeps_list(state, schedule):
-            started = {each.instant for each in owed.pending() if each.run in state.active and not each.is_settled}
-            if unlisted := [Unmet(each, Cause.UNKNOWN) for each in sorted(started) if owed.unmet_at(each) is None]:
+            pending = {each.instant for each in owed.pending() if not each.is_settled}
+            if unlisted := [Unmet(each, Cause.UNKNOWN) for each in sorted(pending) if owed.unmet_at(each) is None]:
                 list_unmet(state, schedule, unlisted)
             state.owed.mark_unknown(schedule, state.at)
 

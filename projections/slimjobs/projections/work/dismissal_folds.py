@@ -68,7 +68,14 @@ def queued_make_ups(state: State, schedule: Schedule) -> Iterable[RunId]:
     owed = state.owed.by_id.get(schedule.schedule)
     if owed is None or not owed.packed_pending or state.level < EVERY_TIME_LEVEL:
         return ()
-    return owed.queued_make_ups(state.queued) if catch_up.keeps_list(state, schedule.schedule) else ()
+    make_ups = owed.make_ups() if catch_up.keeps_list(state, schedule.schedule) else ()
+    return (run for run in make_ups if _has_not_started(state, run))
+
+
+def _has_not_started(state: State, run: RunId) -> bool:
+    """A group gets its slot before its items get theirs."""
+    group = state.groups.get(run)
+    return run in state.queued if group is None else group.queued == group.total
 
 
 def queued_make_ups_of_run(state: State, event: RunDismissed) -> Iterator[RunId]:
@@ -80,7 +87,7 @@ def queued_make_ups_of_run(state: State, event: RunDismissed) -> Iterator[RunId]
 
 def queued_make_ups_of_removed(state: State, job: str) -> Iterator[RunId]:
     runs = state.removed_times.get(job, RemovedTimes()).runs
-    return (run for run, each in runs.items() if each.is_counted and run in state.queued)
+    return (run for run, each in runs.items() if each.is_counted and _has_not_started(state, run))
 
 
 def drop_owed_times(state: State, schedule: Schedule) -> None:

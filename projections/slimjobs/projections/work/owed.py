@@ -18,7 +18,7 @@ from __future__ import annotations
 import enum
 import struct
 from bisect import bisect_right
-from collections.abc import Collection, Container, Iterator
+from collections.abc import Collection, Iterator
 from itertools import starmap, takewhile
 from typing import Final, NamedTuple
 
@@ -260,10 +260,10 @@ class Owed(msgspec.Struct, array_like=True, gc=False):
         counted = unlisted.total if unlisted is not None and unlisted.first <= self.restored_at else 0
         return counted + entries.causes(self.packed_unmet).count(Cause.UNKNOWN)
 
-    def queued_make_ups(self, queued: Container[RunId]) -> Iterator[RunId]:
-        """Those of these runs that are for a listed missing time."""
+    def make_ups(self) -> Iterator[RunId]:
+        """The unfinished runs of the listed missing times."""
         missing = {instant for instant, cause in entries.instants_and_causes(self.packed_unmet) if cause in MISSING}
-        return (each.run for each in self.pending() if each.instant in missing and each.run in queued)
+        return (each.run for each in self.pending() if each.instant in missing)
 
     def waiting(self) -> Iterator[Unmet]:
         """The listed times that the leader will make up, oldest first."""

@@ -226,7 +226,7 @@ def note_final_failure(state: State, run: Run, failed: RunId, failed_at: int) ->
     owed = state.owed.by_id.get(schedule_id, Owed())
     is_counted = pending.claim != Claim.DUE and owed.is_among_unlisted(pending.instant)  # its repair has failed
     if not (pending.is_settled or is_counted):
-        is_from_backup = 0 < run.admitted_at < owed.restored_at  # the former cluster may have finished it
+        is_from_backup = run.enqueued_at < owed.restored_at  # the former cluster may have finished it
         unmet = _to_unmet(state, schedule_id, pending, Cause.UNKNOWN if is_from_backup else Cause.FAILED, run)
         mark_unmet(state, schedule_id, unmet._replace(run=failed, ended_at=failed_at))
 

@@ -113,6 +113,7 @@ def _list_skipped_times(state: State, event: schedules.ScheduleSkipped) -> list[
         state.owed.by_id[event.schedule].restored_at = state.at
     if event.waiting:
         state.owed.start_waiting(event.schedule, event.instants[-event.waiting])
+        catch_up.note_change(state, event.schedule)
     return given_up
 
 

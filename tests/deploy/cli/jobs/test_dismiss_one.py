@@ -237,9 +237,9 @@ def test_key_counts_as_it_was_at_each_success(start):
     assert faults(app) == []
 
 
-def test_key_does_not_apply_to_forbid(start):
+def test_key_does_not_apply_to_replace(start):
     app = failing(start(CatchUpSeconds=WEEK), "a")
-    app.subscribe("a", ConcurrencyPolicy="Forbid")
+    app.subscribe("a", ConcurrencyPolicy="Replace")
     app.advance(DAY)
     assert unresolved(app) == []
 

@@ -239,3 +239,28 @@ def test_wrong_former_plan_is_refused(start, query, message):
     app.subscribe("acme")
     with pytest.raises(RequestRefused, match=message):
         app.client.request("POST", f"/job-schedules/report/acme/run?{query}")
+
+
+def test_month_that_was_done_before_a_move_and_before_the_period_gets_no_second_run(start):
+    app = start(CatchUpSeconds=7 * DAY)
+    app.subscribe("acme", "0 6 2 * *")
+    app.advance(2 * DAY)
+    for customer in ("acme", "bolt"):
+        app.subscribe(customer, "0 6 20 * *")
+    app.fail("bolt")
+    app.advance(18 * DAY)
+    app.fail()
+    app.command("schedule run --from 2030-01-20 --to 2030-01-20 --yes report")
+    assert app.served() == [("acme", 2), ("bolt", 20)]
+
+
+def test_failed_time_that_a_move_has_passed_over_is_made_up_although_it_is_older_than_the_schedule(start):
+    app = start(CatchUpSeconds=7 * DAY)
+    app.advance(3 * DAY)
+    app.subscribe("acme", "0 6 20 * *")
+    app.fail("acme")
+    app.subscribe("acme", "0 6 2 * *")
+    app.advance(DAY)
+    app.fail()
+    app.command("schedule run --from 2030-01-02 --to 2030-01-02 --yes report")
+    assert app.served() == [("acme", 2)]

@@ -26,6 +26,7 @@ from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.core.decide.schedules.catch_up import completed, is_gap_caught_up
 from slimjobs.core.decide.schedules.management import Calendar, next_instant, run_id_for_instant, skip
+from slimjobs.core.decide.schedules.moves import taken_over
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -71,23 +72,26 @@ def decide_due(
     replaced: tuple[RunId, ...],
 ) -> tuple[Event, ...]:
     """The events for all due instants of a schedule; always at least one."""
-    events = _decide_due(state, schedule, calendar(schedule.plan), context, decide_run, replaced)
+    events = _decide_due(state, schedule, calendar, context, decide_run, replaced)
     return tuple(completed(state, schedule, each, calendar, context.at) for each in events)
 
 
 def _decide_due(
     state: State,
     schedule: Schedule,
-    timetable: Timetable,
+    calendar: Calendar,
     context: FiringContext,
     decide_run: RunFactory,
     replaced: tuple[RunId, ...],
 ) -> tuple[Event, ...]:
+    timetable = calendar(schedule.plan)
     first, latest = schedule.next_due, timetable.latest(context.at, schedule.next_due)
     if is_too_late(schedule, latest, context.at):
         detail = f"seen {(context.at - latest) / 1000:.0f} s after the last of them"
         return (skip(schedule, timetable, context.at, _late_reason(latest, context), detail),)
-    is_behind_others = first < latest or (_was_passed_over(schedule, first) and _has_waiting_time(state, schedule))
+    others_wait = _has_other_waiting_time(state, schedule, calendar)
+    is_passed_over = _passed_over_at(schedule, first) is not None
+    is_behind_others = first < latest or (others_wait and is_passed_over) or _is_in_outage_of_job(state, schedule)
     if is_behind_others and is_gap_caught_up(state, schedule, first, context.at):
         detail = "they are made up in order"
         return (skip(schedule, timetable, context.at, _late_reason(first, context), detail),)
@@ -108,21 +112,37 @@ def _decide_due(
                 job=schedule.job,
             ),
         )
+    if others_wait and schedule.plan.concurrency is schedules.ConcurrencyPolicy.FORBID and not schedule.unfinished:
+        return (skip(schedule, timetable, context.at, schedules.SkipReason.OVERLAP, "earlier times are made up first"),)
     requested = run_request(schedule, timetable, latest, context)
-    return missed + _fire(state, schedule, latest, next_instant(timetable, context.at), requested, decide_run, replaced)
+    return missed + _fire(schedule, latest, next_instant(timetable, context.at), requested, decide_run, replaced)
 
 
-def _was_passed_over(schedule: Schedule, instant: int) -> bool:
-    return schedule.move is not None and instant in schedule.move.passed_over
+def _passed_over_at(schedule: Schedule, instant: int) -> int | None:
+    """When a move has passed over this instant, and so made it due; None if none has."""
+    move = schedule.move
+    return move.at if move is not None and instant in move.passed_over else None
 
 
-def _has_waiting_time(state: State, schedule: Schedule) -> bool:
+def _is_in_outage_of_job(state: State, schedule: Schedule) -> bool:
+    """Whether the next instant fell into an outage for which earlier times of the job are made up."""
+    outage = state.outages[-1] if state.outages else None
+    if outage is None or not outage.since <= schedule.next_due <= outage.until:
+        return False
+    _, waiting = outage.skipped.get(schedule.job, (0, 0))
+    return waiting > 0
+
+
+def _has_other_waiting_time(state: State, schedule: Schedule, calendar: Calendar) -> bool:
+    """Whether a listed time waits, apart from one whose day the next instant takes over."""
     owed = state.owed.by_id.get(schedule.schedule)
-    return owed is not None and owed.waits_from is not None and window_ms(state, schedule) > 0
+    if owed is None or owed.waits_from is None or not window_ms(state, schedule):
+        return False
+    moved = taken_over(state, schedule, schedule.plan, calendar, schedule.next_due, schedule.next_due)
+    return any(each.instant not in moved for each in owed.waiting())
 
 
 def _fire(
-    state: State,
     schedule: Schedule,
     instant: int,
     next_due: int,
@@ -145,11 +165,8 @@ def _fire(
             ),
         )
 
-    forbids = schedule.plan.concurrency is schedules.ConcurrencyPolicy.FORBID
-    if forbids and schedule.unfinished:
+    if schedule.plan.concurrency is schedules.ConcurrencyPolicy.FORBID and schedule.unfinished:
         return skipped(schedules.SkipReason.OVERLAP, f"the run {run_id_text(schedule.unfinished[0])} is still active")
-    if forbids and _has_waiting_time(state, schedule):
-        return skipped(schedules.SkipReason.OVERLAP, "earlier times are made up first")
     decided = decide_run(requested)
     if not isinstance(decided, Decision):
         return skipped(schedules.SkipReason.REFUSED, decided.detail)
@@ -158,7 +175,7 @@ def _fire(
 
 def run_request(schedule: Schedule, timetable: Timetable, instant: int, context: FiringContext) -> RunRequest:
     # A passed-over instant may have had a run for the day before, in another zone.
-    distinct = schedule.move.at if schedule.move and _was_passed_over(schedule, instant) else context.clock_resets
+    distinct = _passed_over_at(schedule, instant) or context.clock_resets
     run = run_id_for_instant(context.cluster, schedule.schedule, instant, distinct)
     return RunRequest(
         run,
@@ -172,7 +189,7 @@ def run_request(schedule: Schedule, timetable: Timetable, instant: int, context:
 
 
 def is_too_late(schedule: Schedule, instant: int, at: int) -> bool:
-    due_since = schedule.move.at if schedule.move and _was_passed_over(schedule, instant) else instant
+    due_since = _passed_over_at(schedule, instant) or instant
     return at - due_since > 1000 * schedule.plan.starting_deadline_seconds
 
 

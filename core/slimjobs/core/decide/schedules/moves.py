@@ -40,9 +40,13 @@ def move_of(former: Schedule, calendar: _Calendar, at: int) -> Move:
     timetable = calendar(Plan(*former.plan.recurrence))
     earlier = former.move
     undecided = LedgerOutcome.PAUSED, LedgerOutcome.PASSED_OVER
-    decided = sorted((row.last for row in former.rows() if row.outcome not in undecided), reverse=True)
-    last = next(filter(timetable.has, decided), NEVER)  # the others are of earlier plans
-    if earlier is None:
+    rows = (row for row in former.rows() if row.outcome not in undecided and row.first <= at)  # the clock may be reset
+    decided = [row.last if row.last <= at else timetable.latest(at, row.first) for row in rows]
+    outcome = former.last_outcome
+    if outcome is not None and outcome.run is not None and outcome.instant <= at:
+        decided.append(outcome.instant)  # many make-ups can push its row out of the ledger
+    last = next(filter(timetable.has, sorted(decided, reverse=True)), NEVER)  # the others are of earlier plans
+    if earlier is None and former.last_fired <= at:
         last = max(last, former.last_fired)
     if not former.is_paused and NEVER != former.next_due <= at:
         last = calendar(former.plan).latest(at, former.next_due)

@@ -9,6 +9,8 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Mapping
 from typing import TypeVar
 
+from slimjobs.core.configuration.cron import parse_cron
+from slimjobs.core.configuration.cron.passed_over import period_days
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.schedules.inputs import encoded_input
 
@@ -23,7 +25,8 @@ def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> 
     Schedules are matched by the same times and input, then by the same input, then by the same times. If one removed
     and one added schedule remain, they are paired too. Schedules with the same times are paired even if there are
     several, so that the run which is due next is not lost. Times that differ only in their bounds come next
-    after equal ones, and then those that differ in their zone.
+    after equal ones, and then those that differ in their zone. At last, equally many schedules with the same input
+    are paired in the order of their times.
     """
     pairs: dict[_New, _Old] = {}
     old, new = dict(removed), dict(added)
@@ -31,7 +34,7 @@ def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> 
         (lambda plan: (plan.timing, encoded_input(plan.overrides)), False),
         (lambda plan: (plan.recurrence, encoded_input(plan.overrides)), False),
         (lambda plan: (plan.expression, encoded_input(plan.overrides)), False),
-        (lambda plan: encoded_input(plan.overrides), True),
+        (_input, True),
         (lambda plan: plan.timing, False),
         (lambda plan: plan.recurrence, False),
         (lambda plan: plan.expression, False),
@@ -44,7 +47,24 @@ def pair_schedules(removed: Mapping[_Old, Plan], added: Mapping[_New, Plan]) -> 
                 for successor, predecessor in zip(successors, candidates[value], strict=False):
                     pairs[successor] = predecessor
                     del old[predecessor], new[successor]
+    candidates = _grouped(old, _input)
+    for value, successors in _grouped(new, _input).items() if old else ():
+        if len(successors) == len(candidates[value]):
+            successors.sort(key=lambda each: _time_of_day(new[each]))
+            predecessors = sorted(candidates[value], key=lambda each: _time_of_day(old[each]))
+            pairs.update(zip(successors, predecessors, strict=True))
     return pairs
+
+
+def _input(plan: Plan) -> bytes:
+    return encoded_input(plan.overrides)
+
+
+def _time_of_day(plan: Plan) -> tuple[object, ...]:
+    """Sorts daily plans by their first time. Weekly and monthly ones follow, by their day."""
+    expression = parse_cron(plan.expression)
+    fields = expression.days, expression.weekdays, expression.hours, expression.minutes
+    return period_days(expression) or 0, *(each.values for each in fields)
 
 
 def _grouped(plans: Mapping[_Id, Plan], key: Callable[[Plan], Hashable]) -> dict[Hashable, list[_Id]]:

@@ -79,7 +79,7 @@ def make_up_command(state: State, job: str, budget: StepBudget) -> Steps[str]:
         if own is not None:
             without_run += own.in_progress + own.unknown < own.total
             listed = own.plus(listed)
-        elif owed is not None and unmet is not None:
+        elif owed is not None and unmet is not None and not owed.unknown_count:
             skipped = skipped_times.of(state, schedule.schedule)  # a later time's run or success does not do these
             without_run += skipped.total > 0 or not has_settling_run(state, schedule, unmet)
             first = (owed.first(MISSING) or unmet).first_time

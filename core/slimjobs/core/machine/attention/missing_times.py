@@ -123,7 +123,7 @@ class MissingTimes(NamedTuple):
 
     def remedy(self, kept_since: int) -> str:
         """`kept_since`: the history, by which the make-up command judges, has the runs that ended since then."""
-        if not self.needs_person:
+        if not (self.needs_person or self.unknown):
             return f"wait, or see their runs: slimjobs list {self.job}"
         command = period_command(self.job, self.first_day, self.last_day)
         if not (self.unlisted or self.unknown) and self.oldest >= kept_since:
@@ -131,7 +131,7 @@ class MissingTimes(NamedTuple):
         target = f"{self.job}/{'SCHEDULE' if self.schedule is None else schedule_id_text(self.schedule.schedule)}"
         dismiss = f"slimjobs dismiss {self.job if self.schedule is None else target}"
         unknown = f"for a time that it lists as unknown: slimjobs schedule run {target} --for TIME"
-        if self.unknown >= self.total - self.in_progress:
+        if self.unknown and self.unknown >= self.total - self.in_progress:
             return check_unknown(target, dismiss)
         if self.unlisted:
             return f"{command}; {unknown}; then, since {self.unlisted} of the times are only counted: {dismiss}"
@@ -215,6 +215,8 @@ def of_skip(state: State, schedule: Schedule) -> MissingTimes | None:
         return None
     if window_ms(state, schedule):
         return of_schedule(state, schedule)
+    if state.owed.by_id.get(schedule.schedule, Owed()).unknown_count:
+        return None  # the key was removed after a restore, and the command for a period would now take such times
     skipped = without_run(state, schedule)
     if skipped is None or skipped.total > 1 or not skipped.is_complete:
         return skipped

@@ -143,7 +143,7 @@ def removed_time_entries(state: State, jobs: Iterable[str]) -> Iterator[Attentio
                 AttentionKind.SCHEDULE_SKIPPED,
                 AttentionSeverity.FAULT,
                 f"a removed schedule has left {times.total} missing {noun}: {period}",
-                f"if you need them, run a present schedule for each with --for; then: slimjobs dismiss {job}",
+                f"check their work; if needed, run a present schedule with --for; then: slimjobs dismiss {job}",
                 job=job,
                 at=times.last,
             )

@@ -104,7 +104,7 @@ def recover_cluster(
     )
     if result.paused:
         click.echo(
-            f"These queues are paused, since their runs may have run after the backup: {', '.join(result.paused)}. "
+            f"These queues are paused, since their runs may have run already: {', '.join(result.paused)}. "
             "Check them, then use 'slimjobs queue resume NAME'."
         )
     click.echo(

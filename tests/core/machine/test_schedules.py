@@ -54,7 +54,7 @@ def test_fires_match_wall_clock_over_two_years(zone: str, expression: str) -> No
     made = world.request(commands.AddSchedule(ID, "fib", plan, internal=True))
     assert isinstance(made, commands.ScheduleCreated)
     expected = list(brute_force_instants(parse_cron(expression), zone, BEGIN, END, every=QUARTER))
-    for at in (*expected, ms(END)):
+    for at in (*expected, ms(END) - 1):
         world.pass_time((at - 1 - world.now.wall_ms) * MILLISECOND)
         world.settle()
         world.pass_time(MILLISECOND)

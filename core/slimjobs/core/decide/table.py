@@ -15,6 +15,7 @@ from slimjobs.core.decide.errors import HALF_FULL, SELECTION_OUTDATED, Refusal
 from slimjobs.core.decide.runs import cancellation, delays, deletion, early_runs, restrictions, trigger
 from slimjobs.core.decide.runs.finishing import IsSpared
 from slimjobs.core.decide.schedules import addition, make_up, management, patches, restore
+from slimjobs.core.decide.schedules.calendar import Calendar
 from slimjobs.core.decide.schedules.room import is_half_full, with_half_of_keys
 from slimjobs.eventlog.events.roles import Rights
 from slimjobs.eventlog.events.runs import RunId
@@ -26,7 +27,7 @@ C = TypeVar("C", bound=commands.Command)
 class LeaderContext(msgspec.Struct, frozen=True):
     """What the leader knows besides the state: its settings, its recent retries, and the condition of the members."""
 
-    calendar: management.Calendar
+    calendar: Calendar
     first_instants: management.KnownInstants
     image_required: bool
     kept_since: Callable[[int], int]

@@ -9,16 +9,15 @@ Take a daily report with a window of three days, whose service is back after fiv
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
 from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.decide.schedules.calendar import Calendar
 from slimjobs.core.decide.schedules.moves import taken_over
 from slimjobs.eventlog.events.schedules import (
     RESTORE_DETAIL,
-    Plan,
     ScheduleFired,
     ScheduleMadeUp,
     ScheduleSkipped,
@@ -35,7 +34,6 @@ MAX_GAP_MS: Final = 31 * DAY_MS
 
 _MINUTE_MS: Final = 60_000
 
-_Calendar = Callable[[Plan], Timetable]
 _Event = TypeVar("_Event")
 
 
@@ -45,7 +43,7 @@ def is_gap_caught_up(state: State, schedule: Schedule, first: int, at: int) -> b
     return window > 0 and at - first <= max(window, MAX_GAP_MS)
 
 
-def completed(state: State, schedule: Schedule, event: _Event, calendar: _Calendar, at: int) -> _Event:
+def completed(state: State, schedule: Schedule, event: _Event, calendar: Calendar, at: int) -> _Event:
     """The event with the fields for `CatchUpSeconds`. Other events, and those of other schedules, are unchanged."""
     if not isinstance(event, ScheduleFired | ScheduleMadeUp | ScheduleSkipped) or not window_ms(state, schedule):
         return event

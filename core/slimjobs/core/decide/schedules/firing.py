@@ -24,8 +24,9 @@ from slimjobs.core.configuration.cron.shifted import with_present_rules
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.schedules.calendar import Calendar, next_instant
 from slimjobs.core.decide.schedules.catch_up import completed, is_gap_caught_up
-from slimjobs.core.decide.schedules.management import Calendar, next_instant, run_id_for_instant, skip
+from slimjobs.core.decide.schedules.management import run_id_for_instant, skip
 from slimjobs.core.decide.schedules.moves import taken_over
 from slimjobs.eventlog.events import schedules
 from slimjobs.eventlog.events.record import Event

@@ -28,8 +28,9 @@ from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import FieldError, Forbidden, Invalid, NotPossible, Refusal
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.core.decide.runs.trigger import previous_outcome
+from slimjobs.core.decide.schedules.calendar import Calendar
 from slimjobs.core.decide.schedules.catch_up import completed
-from slimjobs.core.decide.schedules.management import Calendar, run_id_for_instant, trigger_of
+from slimjobs.core.decide.schedules.management import run_id_for_instant, trigger_of
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleMadeUp

@@ -12,10 +12,8 @@ The make-up command has the same rule (`core.work.due_times`).
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
-from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.configuration.cron.passed_over import (
     counterpart,
     is_in_later_period,
@@ -23,6 +21,7 @@ from slimjobs.core.configuration.cron.passed_over import (
     period_days,
 )
 from slimjobs.core.configuration.cron.shifted import with_present_rules
+from slimjobs.core.decide.schedules.calendar import Calendar, next_instant
 from slimjobs.eventlog.events.schedules import Move, Plan
 from slimjobs.eventlog.utc import DAY_MS
 from slimjobs.projections.schedules.ledger import LedgerOutcome
@@ -32,10 +31,8 @@ from slimjobs.projections.work.unmet import Cause
 
 _MAX_ZONE_DIFFERENCE_DAYS: Final = 2
 
-_Calendar = Callable[[Plan], Timetable]
 
-
-def move_of(former: Schedule, calendar: _Calendar, at: int) -> Move:
+def move_of(former: Schedule, calendar: Calendar, at: int) -> Move:
     """What the schedule has decided when it is edited at the time `at`. The edit skips its overdue instants."""
     timetable = calendar(Plan(*former.plan.recurrence))
     earlier = former.move
@@ -55,7 +52,7 @@ def move_of(former: Schedule, calendar: _Calendar, at: int) -> Move:
     return Move(at, None if last == NEVER else last, *former.plan.recurrence)
 
 
-def was_decided(move: Move | None, plan: Plan, calendar: _Calendar, instant: int) -> bool:
+def was_decided(move: Move | None, plan: Plan, calendar: Calendar, instant: int) -> bool:
     """Whether an earlier plan has decided the day of this instant of the present plan."""
     if move is None or move.last_decided is None:
         return False
@@ -63,14 +60,14 @@ def was_decided(move: Move | None, plan: Plan, calendar: _Calendar, instant: int
     return not is_in_later_period(instant, calendar(plan), move.last_decided, earlier)
 
 
-def passed_over_by(move: Move, former: Schedule, plan: Plan, calendar: _Calendar) -> tuple[int, ...]:
+def passed_over_by(move: Move, former: Schedule, plan: Plan, calendar: Calendar) -> tuple[int, ...]:
     """The instants of the new plan that have passed, although their days have not been decided."""
     old = calendar(former.plan)
     passed = passed_over_times(old, calendar(plan), move.at, last_run_for=None, passed_before=former.passed_over)
     return tuple(sorted(each for each in passed if not was_decided(move, plan, calendar, each)))
 
 
-def first_to_fire(state: State, schedule: Schedule, owing: Schedule, calendar: _Calendar, at: int) -> int:
+def first_to_fire(state: State, schedule: Schedule, owing: Schedule, calendar: Calendar, at: int) -> int:
     """The schedule's next instant, without those whose days need no further run.
 
     `owing` is the schedule as the state has it, which differs during an edit.
@@ -78,7 +75,7 @@ def first_to_fire(state: State, schedule: Schedule, owing: Schedule, calendar: _
     timetable = calendar(schedule.plan)
     first = instant = schedule.next_due
     while instant != NEVER and was_decided(schedule.move, schedule.plan, calendar, instant):
-        following = timetable.next_after(instant) or NEVER
+        following = next_instant(timetable, instant)
         if not _is_day_missing(state, owing, schedule.plan, calendar, instant):
             first = following  # a skip cannot leave this one out, so a missing day before it keeps its old time
         elif following > at:
@@ -87,7 +84,7 @@ def first_to_fire(state: State, schedule: Schedule, owing: Schedule, calendar: _
     return first
 
 
-def _is_day_missing(state: State, owing: Schedule, plan: Plan, calendar: _Calendar, instant: int) -> bool:
+def _is_day_missing(state: State, owing: Schedule, plan: Plan, calendar: Calendar, instant: int) -> bool:
     moved = taken_over(state, owing, plan, calendar, instant, instant)
     if not moved:
         return False
@@ -96,7 +93,7 @@ def _is_day_missing(state: State, owing: Schedule, plan: Plan, calendar: _Calend
     return not any(map(owed.runs_for, moved)) and all(each.cause is not Cause.UNKNOWN for each in unmet)
 
 
-def moved_to(owing: Schedule, plan: Plan, calendar: _Calendar, owed_instant: int) -> int | None:
+def moved_to(owing: Schedule, plan: Plan, calendar: Calendar, owed_instant: int) -> int | None:
     """The other instant that a plan has for the day of an owed time, after a move or with new time zone data."""
     former = owing.plan_of(owed_instant)
     instant = with_present_rules(calendar(former), owed_instant)
@@ -105,9 +102,7 @@ def moved_to(owing: Schedule, plan: Plan, calendar: _Calendar, owed_instant: int
     return None if instant == owed_instant else instant
 
 
-def taken_over(
-    state: State, owing: Schedule, plan: Plan, calendar: _Calendar, first: int, last: int
-) -> tuple[int, ...]:
+def taken_over(state: State, owing: Schedule, plan: Plan, calendar: Calendar, first: int, last: int) -> tuple[int, ...]:
     """The owed times that have moved to one of the plan's instants from `first` to `last`."""
     owed = state.owed.by_id.get(owing.schedule)
     days = None if owed is None else period_days(calendar(plan).expression)

@@ -20,7 +20,7 @@ from slimjobs.core.decide.commands import EditSchedule, PlanPatch, RunRequest, S
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.runs.group_items import forbid_items
 from slimjobs.core.decide.schedules import addition
-from slimjobs.core.decide.schedules.management import Calendar
+from slimjobs.core.decide.schedules.calendar import Calendar
 from slimjobs.core.decide.schedules.validity import refuse_left_behind
 from slimjobs.eventlog.events.definitions import Overrides, ParameterValue, Resources, Source
 from slimjobs.eventlog.events.roles import Right, Rights

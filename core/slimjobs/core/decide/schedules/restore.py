@@ -19,8 +19,9 @@ from slimjobs.core.decide import validation
 from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.restrictions import validate_restriction
+from slimjobs.core.decide.schedules.calendar import Calendar, next_instant
 from slimjobs.core.decide.schedules.catch_up import completed
-from slimjobs.core.decide.schedules.management import Calendar, next_instant, skip
+from slimjobs.core.decide.schedules.management import skip
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import PoolPaused, QueuePaused
 from slimjobs.eventlog.events.record import Event

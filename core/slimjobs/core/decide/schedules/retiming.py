@@ -7,29 +7,19 @@ the day was decided before a move      that instant is left out (see `moves`)
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from msgspec.structs import replace
 
-from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.configuration.cron.passed_over import period_days
 from slimjobs.core.configuration.cron.shifted import with_present_rules
+from slimjobs.core.decide.schedules.calendar import Calendar, next_instant
 from slimjobs.core.decide.schedules.moves import first_to_fire
-from slimjobs.eventlog.events.schedules import Plan, ScheduleRetimed
+from slimjobs.eventlog.events.schedules import ScheduleRetimed
 from slimjobs.projections.schedules.tables import NEVER, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import window_ms
 
-_Calendar = Callable[[Plan], Timetable]
 
-
-def next_instant(timetable: Timetable, at: int) -> int:
-    """The first instant after this time, as events contain it; NEVER if there is none."""
-    due = timetable.next_after(at)
-    return NEVER if due is None else due
-
-
-def retimed(state: State, schedule: Schedule, calendar: _Calendar, at: int) -> Schedule:
+def retimed(state: State, schedule: Schedule, calendar: Calendar, at: int) -> Schedule:
     """The schedule with its right next instant at the time `at`. It is the same object if nothing changes."""
     timetable = calendar(schedule.plan)
     due = schedule.next_due
@@ -48,7 +38,7 @@ def retimed(state: State, schedule: Schedule, calendar: _Calendar, at: int) -> S
     return replace(schedule, next_due=due, needs_retiming=False)
 
 
-def retiming(state: State, schedule: Schedule, calendar: _Calendar, at: int) -> tuple[ScheduleRetimed, ...]:
+def retiming(state: State, schedule: Schedule, calendar: Calendar, at: int) -> tuple[ScheduleRetimed, ...]:
     """The event that gives the schedule its right next instant; none if it has that."""
     right = retimed(state, schedule, calendar, at)
     return () if right is schedule else (ScheduleRetimed(schedule.schedule, right.next_due, schedule.job),)
@@ -56,7 +46,7 @@ def retiming(state: State, schedule: Schedule, calendar: _Calendar, at: int) -> 
 
 # Time zone rules change at short notice, so the node that wrote the next instant may have used older ones.
 def retiming_by_new_leader(
-    state: State, schedule: Schedule, calendar: _Calendar, at: int
+    state: State, schedule: Schedule, calendar: Calendar, at: int
 ) -> tuple[ScheduleRetimed, ...]:
     """If a schedule is due several times a day, new rules can also shift one of its times onto the recorded one."""
     if schedule.is_paused or schedule.needs_retiming:

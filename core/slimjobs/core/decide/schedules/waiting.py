@@ -18,8 +18,8 @@ from __future__ import annotations
 from itertools import takewhile
 from typing import NamedTuple
 
+from slimjobs.core.decide.schedules.calendar import Calendar
 from slimjobs.core.decide.schedules.firing import is_too_late
-from slimjobs.core.decide.schedules.management import Calendar
 from slimjobs.core.decide.schedules.moves import moved_to
 from slimjobs.eventlog.events.schedules import MakeUpGivenUp
 from slimjobs.projections.schedules.tables import NEVER, Schedule

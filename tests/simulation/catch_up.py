@@ -20,9 +20,9 @@ from slimjobs.core.machine.inputs import WebhooksLoaded
 from slimjobs.core.work.job_plan import plan_job
 from slimjobs.deploy.simulation.timeline import MILLISECOND
 from slimjobs.projections.work import owed
-from tests.simulation.checkers.customer_catch_up import CASE_PREFIX
+from slimjobs.projections.work.unmet import END_OF_TIME
 from tests.simulation.checkers.customer_checker import Request
-from tests.simulation.checkers.customer_model import DAY_MS, MINUTE_MS, OFFSETS_MS, day_of, time_text
+from tests.simulation.checkers.customer_model import DAY_MS, LONGEST_PERIOD_MS, MINUTE_MS, OFFSETS_MS, day_of, time_text
 from tests.simulation.customers import EDITED, JOB, SKIPS_TO_OPS, Customers
 from tests.simulation.engine import chaos
 from tests.simulation.engine.cluster_world import EPOCH_MS
@@ -86,8 +86,10 @@ class CatchUp(Incidents):
     With `has_short_lists`, the key applies throughout and there are no bounds, so that the model knows every entry.
     """
 
-    def __init__(self, seed):
-        super().__init__(seed, DailyCustomers)
+    keeps_key = False
+
+    def __init__(self, seed, customers=DailyCustomers):
+        super().__init__(seed, customers)
         random = Random(f"{seed} catch-up")
         self.has_operator = random.random() < 1 / 3
         self.has_short_lists = random.random() < 0.25
@@ -147,13 +149,17 @@ class CatchUp(Incidents):
         self._judge()
 
     def _draw_incident(self):
+        weights = self._incidents()
+        return self.random.choices(list(weights), list(weights.values()))[0]
+
+    def _incidents(self):
         random = self.random
         weights = {
             self.customers.act: 10,
             partial(self._deploy, max_queued_jobs=random.choice([None, None, 2, 4])): 1.5,
             partial(self._deploy, requires_format=random.random() < 0.4): 1.5,
             partial(self._deploy, catch_up_seconds=random.choice(WINDOWS_SECONDS)): 1.5,
-            partial(self._deploy, catch_up_seconds=None): 0 if self.has_short_lists else 0.3,
+            partial(self._deploy, catch_up_seconds=None): 0 if self.has_short_lists or self.keeps_key else 0.3,
             partial(setattr, self.world, "moves_ms", random.choice([FAST_MOVES_MS, FAST_MOVES_MS, (2000, 9000)])): 1,
             partial(setattr, self.world, "success_share", random.choice([1.0, 1.0, SUCCESS_SHARE, 0.4])): 1.5,
             partial(chaos.crash, self): 1.5,
@@ -161,7 +167,7 @@ class CatchUp(Incidents):
         }
         if self.has_operator:
             weights |= {self._cancel: 1.5, self._dismiss: 0.7, self._send_by_hand: 1}
-        return random.choices(list(weights), list(weights.values()))[0]
+        return weights
 
     def _outage(self):
         seconds = self.random.choices([HOUR, DAY, 4 * DAY, 10 * DAY, 33 * DAY], [3, 8, 5, 1, 0.3])[0]
@@ -185,10 +191,14 @@ class CatchUp(Incidents):
         world.run_for(seconds)
         for host in world.hosts.values():
             host.clock.correct(world.timeline.now_ns)  # after days of drift, the nodes would refuse each other
+        self._while_down()
         world.boot_all()
         if self.random.random() < 0.3:
             self.customers.act()
         world.run_until(lambda: world.leader is not None, within_seconds=120)
+
+    def _while_down(self):
+        """What happens at the end of an outage."""
 
     def _judge(self):
         world = self.world
@@ -198,7 +208,17 @@ class CatchUp(Incidents):
         leader, index, at = before
         is_whole = leader is not None and leader is world.leader and len(world.live) == len(world.hosts)
         if is_whole and leader.raft.commit == leader.raft.last_index == index:
-            self._catch_up.check_at_rest(at + leader.clock.now(world.timeline.now_ns).wall_ms - self._now_ms)
+            at += leader.clock.now(world.timeline.now_ns).wall_ms - self._now_ms
+            self._catch_up.check_at_rest(at)
+            self._judge_periods(at)
+
+    def _judge_periods(self, at):
+        """By what the service holds to be missing."""
+        table = self.world.consistency.state.owed.by_id
+        rows = {each: table.get(each.schedule, owed.Owed()) for each in self._checker.customers}
+        missing = {customer: set(row.instants_between(0, END_OF_TIME)) for customer, row in rows.items()}
+        counted = {customer: row.unlisted_total for customer, row in rows.items()}
+        self._checker.periods.check(missing, counted, self.customers.gauge, at)
 
     # The end ----------------------------------------------------------------------------------------------------------
 
@@ -225,7 +245,7 @@ class CatchUp(Incidents):
         return plan_job(job, date.fromisoformat(days[0]), date.fromisoformat(days[-1])), None
 
     def _repair(self):
-        days = day_of(EPOCH_MS - DAY_MS, "UTC"), day_of(self._now_ms + DAY_MS, "UTC")
+        days = day_of(EPOCH_MS - LONGEST_PERIOD_MS, "UTC"), day_of(self._now_ms + DAY_MS, "UTC")
         for _ in range(MAX_COMMANDS):
             if not self._command(days, people=1) or not self._left_over():
                 break
@@ -241,12 +261,12 @@ class CatchUp(Incidents):
             (name, instant, why)
             for name, backlog in backlogs.items()
             for instant, why in backlog.missing.items()
-            if instant not in backlog.counted and (backlog.new_time_of(instant) or 0) <= self._now_ms
+            if instant not in backlog.counted and not backlog.awaits_new_time(instant, self._now_ms)
         ]
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
+def main(scenario_type=CatchUp):
+    parser = argparse.ArgumentParser(description=sys.modules[scenario_type.__module__].__doc__)
     parser.add_argument("--first", type=int, default=0)
     parser.add_argument("--seeds", type=int, default=10)
     arguments = parser.parse_args()
@@ -254,12 +274,11 @@ def main():
     for seed in range(arguments.first, arguments.first + arguments.seeds):
         sys.stdout.write(f"seed {seed}\n")
         sys.stdout.flush()
-        scenario = CatchUp(seed)
+        scenario = scenario_type(seed)
         scenario.run()
         cases.update(scenario.cases)
     for name, count in sorted(cases.items()):
-        if name.startswith(CASE_PREFIX):
-            sys.stdout.write(f"{count:>8,}  {name.removeprefix(CASE_PREFIX)}\n")
+        sys.stdout.write(f"{count:>8,}  {name}\n")
     sys.stdout.write(f"{arguments.seeds} seeds have passed\n")
 
 

@@ -86,6 +86,8 @@ class Customers:
         """What the next deployment of `report` says about `CatchUpSeconds`."""
         self._customers = [Customer(job, alias) for job, alias in self.aliases]
         self._wanted = {}
+        self.gauge = None
+        """The missing times of `report` at the last look; None if there was no response, or the job has no key."""
         self._edits = 0
         self.checker = CustomerChecker(self._customers, self._world.consistency.checked, self._count_case)
 
@@ -121,10 +123,12 @@ class Customers:
 
     def _look(self):
         faults = self.checker.faults
+        self.gauge = None
         gauges = yield from self._ask(ShowGauges(True))
         for row in () if gauges is None else gauges.definitions:
             if row.definition == JOB:
                 has_key = self.checker.waits.key_seconds(self._customers[-1]) is not None
+                self.gauge = row.missing_times
                 faults.check_gauge(JOB, row.missing_times, has_key=has_key)
         attention = yield from self._ask(ShowAttention((), (), **ADMINISTRATOR.as_fields()))
         if attention is not None:
@@ -304,14 +308,21 @@ class Customers:
 def _command(request):
     """The command that the route makes of a request."""
     job, alias, report = request.customer.job, request.customer.alias, request.report
-    schedule = id_of_alias(job, alias)
+    schedule = schedule_of(request.customer)
     if request.action == "remove":
         return RemoveSchedule(job, schedule, internal=True)
     if request.action != "set":
         return PauseSchedule(job, schedule, paused=request.action == "pause", internal=True)
+    return SetSchedule(schedule, job, plan_of(report), internal=True, alias=alias, paused=request.paused)
+
+
+def schedule_of(customer):
+    return customer.schedule if customer.is_declared else id_of_alias(customer.job, customer.alias)
+
+
+def plan_of(report):
     overrides = Overrides(args=report.arguments)
     if report.has_format:
         overrides = replace(overrides, parameters=(ParameterValue("FORMAT", "pdf"),))
     plan = Plan(report.times, report.zone, overrides, ConcurrencyPolicy(report.policy), report.deadline_seconds)
-    plan = replace(plan, not_before=report.not_before, not_after=report.not_after)
-    return SetSchedule(schedule, job, plan, internal=True, alias=alias, paused=request.paused)
+    return replace(plan, not_before=report.not_before, not_after=report.not_after)

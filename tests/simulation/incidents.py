@@ -21,12 +21,11 @@ from slimjobs.core.decide.commands import CancelRun, DismissJob, RunSchedule
 from slimjobs.core.work.job_make_up import make_up_job
 from slimjobs.core.work.job_plan import plan_job
 from slimjobs.deploy.simulation.timeline import SECOND
-from slimjobs.eventlog.events.aliases import id_of_alias
 from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.runs import parse_run_id
 from tests.simulation.checkers.customer_checker import Request
 from tests.simulation.checkers.customer_reports import check_all_done, check_plan, last_outcome
-from tests.simulation.customers import CASE_PREFIX, EDITED, JOB, Customers, report_job
+from tests.simulation.customers import CASE_PREFIX, EDITED, JOB, Customers, report_job, schedule_of
 from tests.simulation.engine import chaos
 from tests.simulation.engine.cluster_world import ClusterWorld
 from tests.simulation.engine.committed_history import CommittedHistory
@@ -209,8 +208,11 @@ class Incidents(chaos.Chaos):
         self.later((60_000, 180_000), lambda: self.faults_active and setattr(self.world, setting, usual))
 
     def _cancel(self):
-        if unfinished := [run for customer in self._checker.customers for run in customer.unfinished]:
-            self._send(CancelRun(self.random.choice(unfinished), True))
+        unfinished = [(customer, run) for customer in self._checker.customers for run in customer.unfinished.values()]
+        if unfinished:
+            customer, run = self.random.choice(unfinished)
+            self._checker.periods.give_up(customer, run.time.instant, run.time.day)
+            self._send(CancelRun(run.id, True))
 
     def _dismiss(self):
         """With `CatchUpSeconds`, a plan leaves out dismissed times. The model of plans does not know that rule."""
@@ -220,7 +222,7 @@ class Incidents(chaos.Chaos):
     def _send_by_hand(self):
         customers = self._checker.customers
         customer = self.random.choice([each for each in customers if each.waiting is not None] or customers)
-        self._send(RunSchedule(JOB, id_of_alias(JOB, customer.alias), self._job.new_run(), True))
+        self._send(RunSchedule(JOB, schedule_of(customer), self._job.new_run(), True))
 
     def _send(self, command):
         if self.world.live:

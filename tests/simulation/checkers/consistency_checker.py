@@ -10,6 +10,7 @@ from bisect import bisect_right
 from collections.abc import Callable
 
 from slimjobs.core.machine.machine import Machine
+from slimjobs.eventlog.events import causes
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import CHAIN_START, Record, decode_record, runs_of
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunId, RunsExpired
@@ -113,7 +114,8 @@ class ConsistencyChecker:
         self.audit_checker.read(record)
         self.on_read(record)
         apply(self.state, entry.index, entry.payload, record)
-        self.log_checker.assert_no_idle_slot(self.state)
+        if record.cause != causes.RECOVER:  # no leader has written it
+            self.log_checker.assert_no_idle_slot(self.state)
         self.log_checker.assert_groups_match(self.state)
         self._chains[entry.index] = self.state.chain
         for event in record.events:

@@ -1,5 +1,7 @@
 """Checks that the audit of schedules and a replay of the log agree with the model of the customers."""
 
+from collections import Counter, defaultdict
+
 from slimjobs.core.audit.schedules import InstantOutcome, ScheduleAudit
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.projections.fold import apply
@@ -25,13 +27,30 @@ def check_audit(checker, records):
         if line.outcome is InstantOutcome.MADE_UP:
             made_up[customer].append((line.instant, line.run))
             continue
+        left_out = [each for each in customer.ever_left_out if line.instant <= each <= line.until]
+        if line.reason == "Moved":
+            assert len(left_out) == line.count, f"{line} differs from the times that {customer} has left out"
+            continue
         assert line.outcome in (InstantOutcome.FIRED, InstantOutcome.LATE, InstantOutcome.SKIPPED), line
-        instants = [each for each in customer.outcomes if line.instant <= each <= line.until]
-        assert len(instants) == line.count, f"{line} differs from the times of {customer}: {instants}"
+        instants = _instants_of(customer, line)
+        count = len({*instants, *left_out}) if line.reason == "Paused" else len(instants)
+        assert count == line.count, f"{line} differs from the times of {customer}: {instants}"
         found[customer] += [(each, line.run or line.reason) for each in instants]
     for customer, audited in found.items():
-        assert sorted(audited) == sorted(customer.outcomes.items()), f"the audit of {customer} has {audited}"
+        differences = Counter(audited)
+        differences.subtract((time.instant, outcome) for time, outcome in customer.decisions)
+        assert not any(differences.values()), f"the audit of {customer} adds {+differences}, and lacks {-differences}"
         assert sorted(made_up[customer]) == sorted(customer.made_up), f"the audit has the make-ups {made_up[customer]}"
+
+
+def _instants_of(customer, line):
+    """A time that a move has passed over can lie among those of a former plan."""
+    times = [time for time, _ in customer.decisions if line.instant <= time.instant <= line.until]
+    by_version = defaultdict(list)
+    for time in times if any(time.due_since > time.instant for time in times) else ():
+        by_version[time.version].append(time.instant)
+    fitting = (each for each in by_version.values() if (each[0], each[-1]) == (line.instant, line.until))
+    return next(fitting, [time.instant for time in times])
 
 
 def check_replay(checker, records):
@@ -39,8 +58,9 @@ def check_replay(checker, records):
     state = State()
     for index, record in records:
         apply(state, index, b"", record)
-        aliased = (each for each in state.schedules.by_id.values() if each.alias)
-        replayed = {(each.job, each.alias): (Report.of(each.plan), each.is_paused) for each in aliased}
+        aliases = {schedule: each.alias for schedule, each in checker.by_schedule.items() if each.is_declared}
+        named = ((each.alias or aliases.get(each.schedule), each) for each in state.schedules.by_id.values())
+        replayed = {(each.job, alias): (Report.of(each.plan), each.is_paused) for alias, each in named if alias}
         expected = {
             (each.job, each.alias): found for each in checker.customers if (found := each.subscription_at(index))
         }

@@ -28,7 +28,7 @@ class Backlog:
         self.window_ms = 0
         """0 while the key does not apply."""
         self.missing = {}
-        """Why each time is missing: Skipped, Failed or Stopped."""
+        """Why each time is missing: Skipped, Failed, Stopped, or Unknown if it may have run before a restore."""
         self.doubtful = set()
         self.waiting = set()
         self.counted = set()
@@ -36,13 +36,17 @@ class Backlog:
         self.perhaps_counted = set()
         """The same for doubtful times."""
         self._has_kept_list = False
+        self.out_of_bounds = set()
+        """The periods that bounds have dropped. A command runs them if the bounds include them again."""
+        self.left_with_job = set()
+        """Each missing `DueTime` that the removals of its declared schedule have left with the job."""
         self.given_up = 0
         """How many skipped times have never waited, or have stopped waiting, since the checker last took this."""
 
     def follow_key(self, key_seconds):
         """Call it whenever the job or the subscription may have changed."""
         subscription = self._customer.subscription
-        if key_seconds and subscription is not None and subscription.report.policy == "Allow":
+        if key_seconds and subscription is not None and subscription.report.policy != "Replace":
             self.window_ms = 1000 * max(key_seconds, subscription.report.deadline_seconds)
             return
         if self.window_ms:
@@ -74,21 +78,53 @@ class Backlog:
         too_old = {each for each in instants if is_long_gap or at - each > self.window_ms}
         self.waiting.update(set(instants) - self._retried_in_advance())
         if too_old:
-            self.give_up(too_old | self.expired(at), "after a long gap" if is_long_gap else "beyond the window")
+            too_old |= {each for each in self.expired(at) if each < instants[0]}
+            self.give_up(too_old, "after a long gap" if is_long_gap else "beyond the window")
         self._fit_list()
+
+    def skip_until_restore(self, instants):
+        for instant in instants:
+            self.take_over(instant)
+            self.missing[instant] = "Unknown"
+        self.give_up({*instants, *(each for each in self.waiting if each < instants[0])}, "by a restore")
+        self._fit_list()
+
+    def owes(self, instant):
+        """Whether the service has an entry or an unfinished run for this time."""
+        with_run = {run.time.instant for run in self._customer.unfinished.values() if run.is_awaited}
+        return instant in with_run or instant in self.missing.keys() - self.counted
+
+    def count_other_day(self, instant, at):
+        """A move passes over an instant that is owed for another day. The model keeps it a millisecond later."""
+        self._customer.add_due_time(instant + 1, at)
+        del self._customer.due[instant + 1]
+        self.missing[instant + 1] = "Skipped"
+        self.counted.add(instant + 1)
+        self._count_case("passed-over times that are only counted")
+        self._fit_list()
+
+    def restore(self):
+        """The lost cluster may have made up each missing time, and finished each run."""
+        self._count_each(self.missing, "missing times that may have run")
+        self.waiting.clear()
+        runs = [run for run in self._customer.unfinished.values() if run.is_awaited and run.need == "Needed"]
+        self.missing = dict.fromkeys([*self.missing, *(run.time.instant for run in runs)], "Unknown")
+        self._fit_list()
+        for run in runs:
+            run.is_from_backup = True
 
     def _retried_in_advance(self):
         """These times have a run already. After a clock reset, a caller can retry the run of a later time."""
         return {run.time.instant for run in self._customer.unfinished.values() if run.is_in_advance}
 
     def take_over(self, instant):
-        """This time has fired, was skipped or is made up. It stands for the other times of its day."""
+        """This time has fired, was skipped or is made up. It stands for the other times of its period."""
         customer = self._customer
         with_run = {run.time.instant for run in customer.unfinished.values()}
         for former in sorted({*self.missing, *self.doubtful, *with_run} - self.counted) if self.window_ms else ():
             if self.new_time_of(former) != instant:
                 continue
-            if customer.times[instant].day != customer.times[former].day:
+            if customer.times[instant].period != customer.times[former].period:
                 continue  # it was due in a former zone too, and has kept the date that it had there
             if former in self.doubtful:
                 self.doubtful.add(instant)
@@ -99,13 +135,22 @@ class Backlog:
             self._drop([former])
 
     def new_time_of(self, instant):
-        """The other time that the present plan has for this time's day; None if it has none."""
+        """The other time that the present plan has for this time's period; None if it has none."""
         time = self._customer.times.get(instant)
         present = self._customer.subscription.report
-        if time is None or not (time.subscription.report.is_daily and present.is_daily):
+        if time is None or present.period is None or time.subscription.report.period != present.period:
             return None
-        new = present.instant_on(time.day)
+        new = present.instant_in(time.period)
         return new if new != instant and present.includes(new) else None
+
+    def waiting_besides(self, instant):
+        """The waiting times that this one does not take over."""
+        return sorted(each for each in self.waiting if self.new_time_of(each) != instant)
+
+    def awaits_new_time(self, instant, at):
+        """Whether a time that is still to come will stand for this one."""
+        new = self.new_time_of(instant)
+        return new is not None and new > at and new not in self._customer.left_out
 
     def may_be_missing(self, instant):
         """Whether a fault may count this time under the key."""
@@ -157,10 +202,13 @@ class Backlog:
         instant = run.time.instant
         if run.need == "Dropped" or instant in self.counted:
             return
-        if run.need == "Doubtful" and instant not in self.missing:
+        if run.need == "Left":
+            self.left_with_job.add(run.time)
+            self._count_case("failures after the removal of a declared schedule")
+        elif run.need == "Doubtful" and instant not in self.missing:
             self.doubtful.add(instant)
             self._fit_kept_list()
-        elif why == "Failed" or instant not in self.missing:
+        elif why != "Stopped" or instant not in self.missing:
             self.doubtful.discard(instant)
             self.missing[instant] = why
             self._count_case(f"times missing as {why}")
@@ -169,7 +217,9 @@ class Backlog:
     def cancel(self, run):
         """An operator does not want this run, nor its time."""
         instant = run.time.instant
-        if run.need != "Dropped" and instant not in self.counted:
+        if run.need == "Left":
+            self.left_with_job.discard(run.time)
+        elif run.need != "Dropped" and instant not in self.counted:
             self.missing.pop(instant, None)
             self.doubtful.discard(instant)
         run.need = "Dropped"
@@ -185,13 +235,25 @@ class Backlog:
         """Call it after each change of the subscription."""
         customer = self._customer
         if customer.subscription is None:
-            self._count_each(self.missing, "missing times dropped by a removal")
+            awaited = [run for run in customer.unfinished.values() if run.is_awaited and run.need != "Dropped"]
+            lacking = list(self.missing)
+            if not customer.is_declared:
+                self._count_each(self.missing, "missing times dropped by a removal")
             self._drop_between(-inf, inf)
+            if customer.is_declared:
+                self._leave_with_job(lacking, awaited)
             self.perhaps_counted.clear()
             return
         unwanted = {each for each in self._known() if not self._is_wanted(each)}
         self._count_each(unwanted & self.missing.keys(), "missing times dropped by new bounds")
+        self.out_of_bounds |= {customer.times[each].period for each in unwanted if each in customer.times}
         self._drop(unwanted)
+
+    def _leave_with_job(self, instants, runs):
+        self._count_each(instants, "missing times left with the job")
+        self.left_with_job.update(self._customer.times[each] for each in instants)
+        for run in runs:
+            run.need = "Left"
 
     def _is_wanted(self, instant):
         time = self._customer.times.get(instant)
@@ -202,6 +264,16 @@ class Backlog:
         self._count_each(self.missing, "missing times dropped by a dismissal")
         for times in (self.missing, self.doubtful, self.waiting, self.counted, self.perhaps_counted):
             times.clear()
+
+    def dismiss_time(self, time):
+        """After a move, another time may have taken over its failure."""
+        times = self._customer.times
+        others = [each for each in self.missing if time.period and times[each].period == time.period]
+        for instant in {time.instant, *others} - self.counted:
+            if instant == time.instant or self.missing[instant] != "Skipped":
+                self._count_each({instant} & self.missing.keys(), "missing times dropped by the dismissal of a run")
+                self.missing.pop(instant, None)
+                self.doubtful.discard(instant)
 
     def reset_clock(self, at):
         self._drop_between(at + 1, inf)
@@ -221,7 +293,7 @@ class Backlog:
         for times in (self.doubtful, self.waiting, self.counted):
             times.difference_update(instants)
         for run in self._customer.unfinished.values():
-            if run.time.instant in instants:
+            if run.time.instant in instants and run.need != "Left":
                 run.need = "Dropped"
 
     def _doubt(self, instants):

@@ -10,6 +10,8 @@ from tests.simulation.checkers.invariants import Invariant
 COUNT = re.compile(
     r"; (?:at least )?(\d+) times? since (\S+) (?:is|are) missing(?:, and slimjobs is making (?:up (\d+)|(\w+) up))?"
 )
+UNKNOWN = re.compile(r"; (\d+) may have run before a restore")
+LEFT = re.compile(r"a removed schedule has left (\d+) missing")
 KINDS_ABOUT_WORK = ("RunFailed", "ScheduleSkipped", "WorkLate")
 
 
@@ -24,6 +26,9 @@ class FaultChecker:
 
     def _counting(self, customers):
         return [each for each in customers if self._catch_up.of(each).window_ms and not each.subscription.is_paused]
+
+    def _left_with(self, job):
+        return sum(len(self._catch_up.of(each).left_with_job) for each in self._customers if each.job == job)
 
     def _concerned(self, kind, job, subject):
         if kind != "ScheduleSkipped":
@@ -44,17 +49,23 @@ class FaultChecker:
     def check_gauge(self, job, count, *, has_key):
         assert (count is not None) == has_key, f"the gauge of {job} is {count}"
         customers = self._counting(each for each in self._customers if each.job == job)
-        if self._check_count(customers, count or 0, "the gauge") and count:
+        left = self._left_with(job) if has_key else 0
+        if self._check_count(customers, (count or 0) - left, "the gauge") and count:
             self._catch_up.count_case("gauges compared exactly")
 
     def check_entries(self, job, entries):
         """`entries` are all of `GET /attention`."""
         covered = set()
+        left = 0
         for entry in entries:
-            if entry.job == job and entry.is_fault and entry.kind in KINDS_ABOUT_WORK:
+            if entry.job == job and entry.is_fault and entry.kind == "ScheduleSkipped" and not entry.subject:
+                left += int(LEFT.match(entry.text)[1])
+                self._catch_up.count_case("faults about removed schedules")
+            elif entry.job == job and entry.is_fault and entry.kind in KINDS_ABOUT_WORK:
                 customers = self._counting(self._concerned(entry.kind, job, entry.subject))
                 self._check_text(customers, entry.text)
                 covered.update(customers)
+        assert left == self._left_with(job), f"removed schedules have left {self._left_with(job)} times, not {left}"
         for customer in self._counting(each for each in self._customers if each.job == job):
             for instant, why in self._catch_up.of(customer).missing.items():
                 is_repeated = why == "Failed" and _has_unfinished_run(customer, instant)
@@ -72,6 +83,11 @@ class FaultChecker:
         in_progress = sum(self._is_in_progress(each, instant) for each, instant in times)
         told = count if found[4] else int(found[3] or 0)
         assert told == in_progress, f"{text!r}, but {in_progress} times wait or have a run"
+        found = UNKNOWN.search(text)
+        told = 0 if found is None else int(found[1])
+        unknown = sum(self._catch_up.of(each).missing[instant] == "Unknown" for each, instant in times)
+        counted = sum(len(self._catch_up.of(each).counted) for each in customers)
+        assert unknown <= told <= unknown + counted, f"{text!r}, but {unknown} times may have run"
 
     def _is_in_progress(self, customer, instant):
         backlog = self._catch_up.of(customer)
@@ -82,6 +98,8 @@ class FaultChecker:
         for fault in message.ended.listed:
             if fault.kind not in KINDS_ABOUT_WORK:
                 continue
+            if fault.key == f"ScheduleSkipped/{fault.job}":
+                assert not self._left_with(fault.job), f"{fault} ends, but removed schedules have left times"
             for customer in self._concerned(fault.kind, fault.job, fault.key.rpartition("/")[2]):
                 self._checked.count(Invariant.MISSING_TIMES)
                 missing = self._catch_up.of(customer).missing

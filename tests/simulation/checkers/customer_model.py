@@ -5,11 +5,12 @@ This imports nothing from slimjobs. Its calendar knows a few expressions, and so
 
 from bisect import bisect_right
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, timedelta
 from typing import NamedTuple
 
 MINUTE_MS = 60_000
 DAY_MS = 1440 * MINUTE_MS
+LONGEST_PERIOD_MS = 33 * DAY_MS
 TIMES = {
     "* * * * *": (1, 0),
     "*/2 * * * *": (2, 0),
@@ -20,8 +21,24 @@ TIMES = {
     "30 0 * * *": (1440, 30),
     "0 9 * * *": (1440, 540),
     "30 23 * * *": (1440, 1410),
+    "30 0 * * 1": (1440, 30),
+    "0 9 * * 4": (1440, 540),
+    "30 23 * * 0": (1440, 1410),
+    "30 0 1 * *": (1440, 30),
+    "0 9 16 * *": (1440, 540),
+    "30 23 28 * *": (1440, 1410),
 }
 """For each expression: a divisor, and the remainder of the local minutes at which it is due."""
+
+DAYS = {
+    "30 0 * * 1": ("week", 0),
+    "0 9 * * 4": ("week", 3),
+    "30 23 * * 0": ("week", 6),
+    "30 0 1 * *": ("month", 0),
+    "0 9 16 * *": ("month", 15),
+    "30 23 28 * *": ("month", 27),
+}
+"""For those that are not due every day: the period, and how many of its days come first. A week begins on Monday."""
 
 OFFSETS_MS = {
     "UTC": 0,
@@ -68,20 +85,43 @@ class Report(NamedTuple):
         """The times that match in this period, whatever the bounds."""
         step = TIMES[self.times][0] * MINUTE_MS
         phase = TIMES[self.times][1] * MINUTE_MS - OFFSETS_MS[self.zone]
-        return range(((after - phase) // step + 1) * step + phase, until + 1, step)
+        instants = range(((after - phase) // step + 1) * step + phase, until + 1, step)
+        return list(filter(self.matches, instants)) if self.times in DAYS else instants
 
     def matches(self, instant):
+        if self.period is not None:
+            return instant == self.instant_in(self.period_of(instant))
         divisor, remainder = TIMES[self.times]
         return (instant + OFFSETS_MS[self.zone]) // MINUTE_MS % divisor == remainder
 
     @property
-    def is_daily(self):
-        return TIMES[self.times][0] * MINUTE_MS == DAY_MS
+    def period(self):
+        """`day`, `week` or `month`; None if it is due several times a day."""
+        if self.times in DAYS:
+            return DAYS[self.times][0]
+        return "day" if TIMES[self.times][0] * MINUTE_MS == DAY_MS else None
 
-    def instant_on(self, day):
-        """The time of a daily report on this day."""
-        midnight = 1000 * int(datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp()) - OFFSETS_MS[self.zone]
-        return midnight + TIMES[self.times][1] * MINUTE_MS
+    def period_of(self, instant):
+        """The kind and the first day of the period that has this instant; None if it has no periods."""
+        if self.period is None:
+            return None
+        day = date.fromisoformat(day_of(instant, self.zone))
+        earlier_days = {"day": 0, "week": day.weekday(), "month": day.day - 1}[self.period]
+        return self.period, str(day - timedelta(days=earlier_days))
+
+    def instant_in(self, period):
+        """Its time in a period of its own kind, whatever the bounds."""
+        start = 1000 * int(datetime.fromisoformat(period[1]).replace(tzinfo=UTC).timestamp()) - OFFSETS_MS[self.zone]
+        _, earlier_days = DAYS.get(self.times, ("day", 0))
+        return start + earlier_days * DAY_MS + TIMES[self.times][1] * MINUTE_MS
+
+    def passed_over(self, former, at, unfired=None):
+        """Its past times in the periods for which the former report was still to come, or had an `unfired` time."""
+        if self.period is None or self.period != former.period:
+            return []
+        awaited = [*filter(None, [unfired]), *filter(former.includes, former.instants(at, at + LONGEST_PERIOD_MS))]
+        instants = (self.instant_in(former.period_of(each)) for each in awaited)
+        return [each for each in instants if each <= at and self.includes(each)]
 
     def includes(self, instant):
         """Whether the instant is within the bounds. Days and times in UTC both sort as text."""
@@ -109,12 +149,20 @@ class DueTime:
     """The one that was in force then."""
     version: int
     """The position of that subscription in the customer's `history`."""
+    due_since: int
+    """Later than the instant if a move has passed over it."""
     runs: list = field(default_factory=list)
     """Oldest first, with tries and retries."""
+    is_dropped_by_forbid: bool = False
+    """It overlapped with an earlier run while the key did not apply."""
 
     @property
     def day(self):
         return day_of(self.instant, self.subscription.report.zone)
+
+    @property
+    def period(self):
+        return self.subscription.report.period_of(self.instant)
 
     @property
     def deciding_run(self):
@@ -141,11 +189,20 @@ class Run:
     is_by_schedule: bool
     """No caller has requested it, so the schedule's policy counts it."""
     need: str = "Needed"
-    """Whether its failure leaves its time missing (see `customer_backlog`): Needed, Doubtful or Dropped."""
+    """Whether its failure leaves its time missing (see `customer_backlog`): Needed, Doubtful, Dropped or Left."""
     state: str = "Unfinished"
+    is_queued: bool = True
     is_stopping: bool = False
+    is_from_backup: bool = False
+    holds_back: bool = False
+    """A caller has requested it under `Forbid` with the key, so that the schedule's times wait for it too."""
     is_in_advance: bool = False
     """It was accepted after a clock reset had voided its time, so it counts for that time when it is due again."""
+
+    @property
+    def is_awaited(self):
+        """Whether the service still expects its success."""
+        return self.state == "Unfinished" and not self.is_stopping
 
 
 @dataclass(eq=False)
@@ -154,6 +211,10 @@ class Customer:
 
     job: str
     alias: str
+    is_declared: bool = False
+    """The configuration has its schedule, so the alias is only a name in the model."""
+    schedule: bytes | None = field(default=None, repr=False)
+    """The id that its schedule had last."""
     history: list = field(default_factory=lambda: [(0, None)], repr=False)
     """Its `Subscription`, or None, from each index of the log on."""
     seen_until: int = 0
@@ -161,10 +222,16 @@ class Customer:
     """Each `DueTime` by its instant, including those during a pause."""
     outside_bounds: set = field(default_factory=set, repr=False)
     """The times that only the bounds kept from being due."""
+    left_out: set = field(default_factory=set, repr=False)
+    """The times of the present plan that are not due, since a former plan has decided their periods."""
+    ever_left_out: dict = field(default_factory=dict, repr=False)
+    """The same for all plans, each as a `DueTime`. A command may run one instead of its period's missing time."""
     due: dict = field(default_factory=dict, repr=False)
     """The times without an outcome yet, each with the `Subscription` that was in force then."""
     outcomes: dict = field(default_factory=dict, repr=False)
     """For each time, the run with which it fired, or the reason why it was skipped."""
+    decisions: list = field(default_factory=list, repr=False)
+    """Each `DueTime` with its outcome. After a move, two of them may have the same instant."""
     made_up: list = field(default_factory=list, repr=False)
     """The instant and the run of each make-up."""
     unfinished: dict = field(default_factory=dict, repr=False)
@@ -195,17 +262,21 @@ class Customer:
         if self.subscription is not None:
             report = self.subscription.report
             for instant in report.instants(self.seen_until, at):
-                if report.includes(instant):
-                    self.due[instant] = self.subscription
-                    self.times[instant] = DueTime(instant, self.subscription, len(self.history) - 1)
-                else:
+                if not report.includes(instant):
                     self.outside_bounds.add(instant)
+                elif instant not in self.left_out:
+                    self.add_due_time(instant, instant)
         self.seen_until = at
+
+    def add_due_time(self, instant, since):
+        self.due[instant] = self.subscription
+        self.times[instant] = DueTime(instant, self.subscription, len(self.history) - 1, since)
 
     def decide(self, instant, outcome):
         """A due time has fired or was skipped."""
         del self.due[instant]
         self.outcomes[instant] = outcome
+        self.decisions.append((self.times[instant], outcome))
         self.waiting = instant if outcome == "Refused" else None
 
     def change(self, index, after, at):
@@ -214,6 +285,8 @@ class Customer:
         self.history.append((index, after))
         if before is None or after is None or after.is_paused or before.report.timing != after.report.timing:
             self.waiting = None
+        if before is None or after is None or before.report.timing != after.report.timing:
+            self.left_out = set()
         if before is not None and after is not None and before.report.input != after.report.input:
             self.input_changed_at = at
 
@@ -223,6 +296,7 @@ class Customer:
         self.due = {instant: each for instant, each in self.due.items() if instant <= at}
         self.times = {instant: each for instant, each in self.times.items() if instant <= at}
         self.outcomes = {instant: each for instant, each in self.outcomes.items() if instant <= at}
+        self.decisions = [(time, outcome) for time, outcome in self.decisions if time.instant <= at]
         self.made_up = [(instant, run) for instant, run in self.made_up if instant <= at]
         if self.waiting not in self.times:
             self.waiting = None

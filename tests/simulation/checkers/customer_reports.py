@@ -11,7 +11,7 @@ def reason_to_leave_out(customer, time):
         return "outside the present bounds"
     if time.subscription.is_paused:
         return "during a pause"
-    return "skipped by Forbid" if customer.outcomes.get(time.instant) == "Overlap" else ""
+    return "skipped by Forbid" if time.is_dropped_by_forbid else ""
 
 
 def planned_states(customer, time, backlog):

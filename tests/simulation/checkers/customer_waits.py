@@ -7,7 +7,7 @@ has no earlier run to wait for.
 
 from collections import Counter
 
-from slimjobs.eventlog.events import cluster, runs, schedules
+from slimjobs.eventlog.events import cluster, queues, runs, schedules
 from tests.simulation.checkers.invariants import Invariant
 
 PATIENCE_SECONDS = 3
@@ -27,6 +27,7 @@ class WaitChecker:
         self._unscheduled = {}
         """For each run without a scheduled time: its event, and when it was enqueued."""
         self._seconds_waited = Counter()
+        self.paused_jobs = set()
 
     def read(self, customers, record):
         """Call it after the customers have read the record."""
@@ -45,6 +46,10 @@ class WaitChecker:
                     self._read_success(customers, *self._unscheduled.pop(run))
                 case runs.RunAdmitted() | runs.RunFailed() | runs.RunDeleted():
                     self._queued.pop(event.run, None)
+                case queues.QueuePaused(job):
+                    self.paused_jobs.add(job)
+                case queues.QueueResumed(job):
+                    self.paused_jobs.discard(job)
                 case schedules.JobDismissed(job):
                     self._end_waits((each for each in customers if each.job == job), "a dismissal")
         for customer in list(self._seconds_waited):
@@ -94,10 +99,7 @@ class WaitChecker:
             assert self._seconds_waited[customer] <= PATIENCE_SECONDS, f"{customer} gets no run for {customer.waiting}"
 
     def _obstacle(self, customer, at, *, is_certain=False):
-        """Why the customer's time gets no run now; empty if it should get one.
-
-        A policy may not count the runs from before it was chosen. With `is_certain`, these are no obstacle.
-        """
+        """Why the customer's time gets no run now; empty if it should get one."""
         if customer.waiting is None:
             return "no waiting time"
         report = customer.subscription.report
@@ -107,10 +109,7 @@ class WaitChecker:
             return "the deadline"
         if refusal := self.refusal(customer):
             return refusal
-        earlier = [run for run in customer.unfinished.values() if run.is_by_schedule]
-        if is_certain:
-            earlier = [run for run in earlier if _was_always_forbid(customer, run)]
-        return "an earlier run" if report.policy == "Forbid" and earlier else ""
+        return "an earlier run" if runs_in_the_way(customer, is_certain=is_certain) else ""
 
     def refusal(self, customer):
         """Why the job would not accept a make-up by the leader now; empty if it would."""
@@ -127,6 +126,14 @@ class WaitChecker:
         """The `CatchUpSeconds` of the customer's job, or None."""
         definition = self._definitions.get(customer.job)
         return None if definition is None else definition.catch_up_seconds
+
+
+def runs_in_the_way(customer, *, is_certain):
+    """The runs for which `Forbid` waits. It may not count those from before it was chosen; `is_certain` omits them."""
+    if customer.subscription.report.policy != "Forbid":
+        return []
+    earlier = [run for run in customer.unfinished.values() if run.is_by_schedule or run.holds_back]
+    return [run for run in earlier if not is_certain or _was_always_forbid(customer, run)]
 
 
 def _has_input_of(customer, event):

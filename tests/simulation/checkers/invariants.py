@@ -39,6 +39,8 @@ class Invariant(enum.StrEnum):
     CUSTOMER_MAKE_UPS = "only a due time without a success or an unfinished run is made up for, within the bounds"
     CUSTOMER_WAITS = "the leader makes up a refused time while it waits and would be accepted, and only then"
     CATCH_UP = "with CatchUpSeconds, each skipped time gets one run, oldest first, or is given up after its window"
+    MOVES = "with CatchUpSeconds, a move fires the time that it passes over, and leaves out one that is not needed"
+    PERIODS = "no day, week or month has two successes unless it was named, and one without is missing or given up"
     MISSING_TIMES = "faults and the gauge count each missing time, and no fault is resolved while one is missing"
     CUSTOMERS_APART = "nothing that is done for one customer changes another's schedule or runs"
     CUSTOMERS_AUDITED = "the audit of schedules and a replay agree with the model of the customers"

@@ -1,6 +1,8 @@
 """Checks from the log that every instant of a schedule fires or is skipped exactly once, and in order.
 
-The checker calculates the instants itself, independently of the machine.
+The checker calculates the instants itself, independently of the machine. With `CatchUpSeconds`, a move of a daily,
+weekly or monthly schedule can bring an instant back or leave one out. Only customers have those, and `MoveChecker`
+judges which ones.
 """
 
 from __future__ import annotations
@@ -34,6 +36,7 @@ class Expected(msgspec.Struct):
 
     With `Replace`, a run whose job has exited with 0 moves to `exited`: the schedule may fire beside it.
     `not_awaited`: runs from its time with `Allow` that it may have forgotten, since it no longer needs their success.
+    `moved_at`: when it was last edited with `CatchUpSeconds`, if it is due at most once a day.
     """
 
     plan: schedules.Plan
@@ -43,6 +46,7 @@ class Expected(msgspec.Struct):
     runs: set[RunId]
     exited: set[RunId] = set()
     not_awaited: set[RunId] = set()
+    moved_at: int = 0
 
 
 class ScheduleChecker:
@@ -60,18 +64,23 @@ class ScheduleChecker:
         self._not_awaited: set[RunId] = set()
         self._added_as: dict[schedules.ScheduleId, schedules.ScheduleAdded] = {}
         self._catch_up_seconds: dict[str, int | None] = {}
+        self._outage_ends: dict[str, int] = defaultdict(int)  # when a new leader last left times of a job waiting
+        self._have_had_key: set[str] = set()
         self._checked = checked
 
     def read(self, record: Record) -> None:
         """Check the schedule events of a record."""
         enqueued = {event.run for event in record.events if isinstance(event, RunEnqueued)}
         attempts = [event for event in record.events if _is_attempt(event)]
-        restores = any(isinstance(event, schedules.BackupRestored) for event in record.events)
+        restores = record.cause == causes.RECOVER or any(
+            type(each) is schedules.BackupRestored for each in record.events
+        )
         ends = {event.schedule for event in record.events if isinstance(event, schedules.ScheduleRemoved)}
         pauses = {event.schedule for event in record.events if isinstance(event, schedules.SchedulePaused)}
         for event in record.events:
             self._note_not_awaited(event)
             self._note_window(event)
+            self._note_passed_over(event)
             match event:
                 case schedules.ScheduleAdded(replaces=True):
                     self._edited(event, record.at)
@@ -89,6 +98,8 @@ class ScheduleChecker:
                     self.schedules[schedule].paused = True
                 case schedules.ScheduleResumed(schedule, next_due):
                     self._resumed(self.schedules[schedule], next_due, record.at)
+                case schedules.ScheduleRetimed(schedule, next_due) if self.schedules[schedule].moved_at:
+                    _leave_out(self.schedules[schedule], next_due)
                 case schedules.ScheduleRetimed(schedule, next_due):
                     assert self.resets, "it is due at another time, and the rules of no time zone have changed"
                     assert next_due == self.schedules[schedule].due, f"{event} is not the first instant after the reset"
@@ -142,16 +153,25 @@ class ScheduleChecker:
         match event:
             case DefinitionDeclared(name=job, definition=definition):
                 self._catch_up_seconds[job] = definition.catch_up_seconds
+                if definition.catch_up_seconds is not None:
+                    self._have_had_key.add(job)
             case DefinitionRemoved(name=job):
                 del self._catch_up_seconds[job]
             case schedules.ScheduleAdded(schedule):
                 self._added_as[schedule] = event
 
+    def _note_passed_over(self, event: object) -> None:
+        """In another zone, an instant that has had its run can be due again, for the next day."""
+        if isinstance(event, schedules.ScheduleAdded) and event.move and event.next_due in event.move.passed_over:
+            for instant in event.move.passed_over:
+                self.fired.discard((event.schedule, instant))
+                self.made_up.discard((event.schedule, instant))
+
     def window_ms(self, schedule: schedules.ScheduleId) -> int:
         """How late `CatchUpSeconds` lets the leader make up a time; 0 if the key does not apply."""
         added = self._added_as[schedule]
         seconds = self._catch_up_seconds.get(added.job)
-        drops_times = added.plan.concurrency is not schedules.ConcurrencyPolicy.ALLOW
+        drops_times = added.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE
         if seconds is None or drops_times or added.author is schedules.Author.EXTERNAL:
             return 0
         return 1000 * max(seconds, added.plan.starting_deadline_seconds)
@@ -174,23 +194,35 @@ class ScheduleChecker:
                 expected.due = _next(expected.timetable, at)
 
     def _is_not_due(self, schedule: schedules.ScheduleId, at: int) -> None:
-        due = self.schedules[schedule].due
+        expected = self.schedules[schedule]
+        _leave_out(expected, _next(expected.timetable, at))
+        due = expected.due
         assert due == NEVER or due > at, "what was due when it ended or was paused is not accounted for"
 
     def _added(self, event: schedules.ScheduleAdded, at: int, *, has_past: bool) -> None:
         timetable = _timetable(event.plan)
         after = min(at, event.next_due - 1) if has_past and event.next_due != NEVER else at
-        after = max(after, event.last_fired)  # a backup may come from a clock that was ahead
-        assert event.next_due == _next(timetable, after), "it begins with the first instant that is not accounted for"
+        moved_at = _moved_at(event)
+        if moved_at and event.next_due != NEVER:
+            after = event.next_due - 1
+        else:
+            after = max(after, event.last_fired)  # a backup may come from a clock that was ahead
+        is_first = event.next_due == _next(timetable, after) or (moved_at and event.next_due == NEVER)
+        assert is_first, "it begins with the first instant that is not accounted for"
         paused = event.paused_since != NEVER
-        self.schedules[event.schedule] = Expected(event.plan, timetable, event.next_due, paused, set(event.unfinished))
+        runs = set(event.unfinished)
+        self.schedules[event.schedule] = Expected(
+            event.plan, timetable, event.next_due, paused, runs, moved_at=moved_at
+        )
 
     def _edited(self, event: schedules.ScheduleAdded, at: int) -> None:
         """A replacement keeps the pause. Its policy also applies to the unfinished runs."""
         self._checked.count(Invariant.INSTANTS)
         self._is_not_due(event.schedule, at)
         former, timetable = self.schedules[event.schedule], _timetable(event.plan)
-        assert event.next_due == _next(timetable, at), "its new times must count from the replacement"
+        moved_at = _moved_at(event)
+        is_next = event.next_due == _next(timetable, at) or (moved_at and _may_be_next(timetable, event.next_due))
+        assert is_next, "its new times must count from the replacement"
         assert (event.paused_since != NEVER) == former.paused, "a replacement changes the pause"
         kept = former.runs | (former.exited & self._finishing)
         not_awaited = former.not_awaited
@@ -198,12 +230,16 @@ class ScheduleChecker:
             kept, not_awaited = kept - self._not_awaited, not_awaited | (kept & self._not_awaited)
         exited = kept & self._finishing if event.plan.concurrency is schedules.ConcurrencyPolicy.REPLACE else set()
         self.schedules[event.schedule] = Expected(
-            event.plan, timetable, event.next_due, former.paused, kept - exited, exited, not_awaited
+            event.plan, timetable, event.next_due, former.paused, kept - exited, exited, not_awaited, moved_at
         )
 
     def _resumed(self, expected: Expected, next_due: int, at: int) -> None:
         assert expected.paused, "it was not paused"
-        assert next_due == _next(expected.timetable, at), "it must resume with the next instant"
+        following = _next(expected.timetable, at)
+        is_moved = expected.moved_at and _may_be_next(expected.timetable, next_due)
+        assert next_due == following or is_moved, "it must resume with the next instant"
+        if expected.moved_at:
+            expected.due = next_due
         assert expected.due in (next_due, NEVER), "what was due while it was paused is not accounted for"
         expected.due, expected.paused = next_due, False
 
@@ -213,7 +249,7 @@ class ScheduleChecker:
         assert not expected.paused, "it fires while it is paused"
         assert event.instant == expected.due, f"{event} is not what is due ({expected.due})"
         assert event.instant <= at, "it fires before its time"
-        late_ms = at - event.instant
+        late_ms = at - max(event.instant, expected.moved_at)
         assert late_ms <= 1000 * expected.plan.starting_deadline_seconds, f"{event} fires {late_ms} ms late"
         assert (event.schedule, event.instant) not in self.fired, "an instant fires twice"
         assert (event.schedule, event.instant) not in self.made_up, "an instant fires that was made up for"
@@ -280,26 +316,38 @@ class ScheduleChecker:
     def _skipped(self, event: schedules.ScheduleSkipped, at: int, *, fires: bool, may_fire: bool, pauses: bool) -> None:
         self._checked.count(Invariant.INSTANTS)
         expected = self.schedules[event.schedule]
+        _leave_out(expected, event.first)
         assert event.first == expected.due, f"{event} does not begin with what is due ({expected.due})"
         assert event.last <= at, "it is skipped before its time"
         instants = list(expected.timetable.upto(event.first - 1, event.last))
         assert (instants[-1], len(instants)) == (event.last, event.count), f"{event} is miscounted"
         if not expected.paused:  # a pause also skips what was due just before it
             self._were_due[event.schedule].update(instants)
-        late_ms = at - event.last
+        late_ms = at - max(event.last, expected.moved_at)
         window_ms = self.window_ms(event.schedule)
         if event.reason in (schedules.SkipReason.DEADLINE, schedules.SkipReason.NO_LEADER):
             too_late = late_ms > 1000 * expected.plan.starting_deadline_seconds
-            stays_behind = window_ms and event.count > 1 and at - event.first <= max(window_ms, MAX_GAP_MS)
+            is_behind = event.count > 1 or event.first <= max(expected.moved_at, self._outage_ends[event.job])
+            stays_behind = window_ms and is_behind and at - event.first <= max(window_ms, MAX_GAP_MS)
             is_excused = too_late or fires or not may_fire or stays_behind or (window_ms and pauses)
             assert is_excused, f"{event} could have fired ({late_ms} ms late)"
+        if event.reason is schedules.SkipReason.NO_LEADER and event.waiting:
+            self._outage_ends[event.job] = at
         if event.reason is schedules.SkipReason.OVERLAP:
             self._checked.count(Invariant.OVERLAP)
             assert expected.plan.concurrency is schedules.ConcurrencyPolicy.FORBID, f"{event}: it may overlap"
-            assert expected.runs or expected.not_awaited, f"{event}: no earlier run is in the way"
+            is_blocked = expected.runs or expected.not_awaited or self._may_wait(event.schedule)
+            assert is_blocked, f"{event}: no earlier run is in the way"
         paused = expected.paused or (pauses and not window_ms)
         assert paused == (event.reason is schedules.SkipReason.PAUSED), f"{event}: paused is {paused}"
         self._advance(expected, event.last, event.next_due, at, fires=fires)
+
+    def _may_wait(self, schedule: schedules.ScheduleId) -> bool:
+        """With the key, `Forbid` also waits for earlier times, and for requested runs even if the key has gone since.
+
+        Only customers have the key, and `CustomerChecker` knows these times and runs.
+        """
+        return self._added_as[schedule].job in self._have_had_key
 
     def _advance(self, expected: Expected, last: int, next_due: int, at: int, *, fires: bool = False) -> None:
         following = _next(expected.timetable, last)
@@ -315,6 +363,22 @@ def _is_attempt(event: object) -> bool:
         schedules.SkipReason.REFUSED,
     )
     return is_blocked or isinstance(event, schedules.ScheduleFired)
+
+
+def _moved_at(event: schedules.ScheduleAdded) -> int:
+    is_at_most_daily = all(map(str.isdigit, event.plan.expression.split()[:2]))
+    return event.move.at if event.move is not None and is_at_most_daily else 0
+
+
+def _may_be_next(timetable: Timetable, instant: int) -> bool:
+    return instant == NEVER or _next(timetable, instant - 1) == instant
+
+
+def _leave_out(expected: Expected, next_due: int) -> None:
+    """After a move, the instants before this one may go without an event."""
+    if expected.moved_at and expected.due != NEVER and (next_due == NEVER or next_due > expected.due):
+        assert _may_be_next(expected.timetable, next_due), f"{next_due} is no instant"
+        expected.due = next_due
 
 
 def _timetable(plan: schedules.Plan) -> Timetable:

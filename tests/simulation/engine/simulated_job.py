@@ -53,7 +53,7 @@ class SimulatedJob:
         return self._listed_at
 
     def changes(self, since, page_rows):
-        return _pages(self._history.reader().changes, ChangeFilter(self._job, ChangeTopic.SCHEDULE, since), page_rows)
+        return _pages(self._history.reader().changes, ChangeFilter(self._job, from_ms=since), page_rows)
 
     def runs(self, since, page_rows):
         return _pages(self._history.reader().runs, RunFilter(self._job, from_ms=since), page_rows)
@@ -62,7 +62,8 @@ class SimulatedJob:
         return 0
 
     def restores(self):
-        return []
+        changes = _pages(self._history.reader().changes, ChangeFilter(kind=ChangeTopic.CLUSTER), 100)
+        return [row["At"] for row in changes if row["Action"] == "Restored"]
 
     def fires(self, schedule):
         state = self._world.consistency.state

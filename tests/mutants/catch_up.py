@@ -42,7 +42,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "moved-day-is-owed-twice",
-        "core/decide/schedules/catch_up.py",
+        "core/decide/schedules/moves.py",
         "    if owed is None or days is None:",
         "    if True:",
         WEEKS,

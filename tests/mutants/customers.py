@@ -192,7 +192,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "make-ups-fill-the-queue",
-        "core/decide/schedules/waiting.py",
+        "core/decide/schedules/room.py",
         "2 * used >= limit",
         "used >= limit",
         ("core/machine/test_refused_times.py::test_make_ups_stop_at_half_of_a_limit_until_all_are_done",),

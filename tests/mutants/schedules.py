@@ -37,7 +37,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "starting-deadline-is-ignored",
         "core/decide/schedules/firing.py",
-        "    return at - instant > 1000 * schedule.plan.starting_deadline_seconds",
+        "    return at - due_since > 1000 * schedule.plan.starting_deadline_seconds",
         "    return False",
         (f"{FIRING}::test_instant_past_deadline_is_skipped",),
     ),

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from slimjobs.core.audit.schedules import InstantOutcome, ScheduleAudit
 from slimjobs.core.decide import commands
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.schedules.tables import Schedules
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
@@ -221,6 +222,36 @@ def test_request_that_resumes_and_moves_runs_the_time_that_it_passes_over():
     subscribe(scene, daily("acme", "0 7 * * *"), paused=False)
     scene.wait(10)
     assert scene.queued_days() == [15]
+
+
+def test_second_move_does_not_take_a_fire_of_the_first_plan_for_one_of_the_second():
+    scene = CatchUpScene(())
+    moved(scene, "30 23 * * 0")
+    scene.until(22, 12)
+    scene.work_off()
+    subscribe(scene, replace(daily("acme", "30 0 * * 1"), time_zone="Europe/Paris"), paused=True)
+    scene.send(commands.PauseSchedule("dump", ACME, False, internal=True))
+    assert moved(scene, "30 23 * * 0", "Europe/Paris").next_due == at(26, 22.5)
+
+
+def test_make_up_in_the_former_zone_takes_over_no_other_day():
+    scene = CatchUpScene(())
+    moved(scene, "30 0 * * *", "Europe/Paris")
+    scene.until(17, 12)
+    scene.work_off(failing=[16, 17])
+    subscribe(scene, replace(daily("acme", "30 23 * * *"), overrides=Overrides(("acme", "edited"))))
+    scene.send(commands.RunSchedule("dump", ACME, scene.new_id(), internal=True, instant=at(16, 23.5)))
+    scene.work_off()
+    assert scene.queued_days()[-1] == 17
+    assert scene.gauge() == 1
+
+
+def test_audit_keeps_the_last_fire_of_a_declared_schedule_whose_successor_has_an_earlier_instant():
+    scene = CatchUpScene((), [replace(daily("acme", "30 23 * * 0"), time_zone="Pacific/Honolulu")])
+    scene.until(22, 12)
+    scene.declare([replace(daily("acme", "30 0 * * 1"), time_zone="Europe/Paris")])
+    scene.wait(10)
+    assert sorted(instant for instant, _, _ in audited(scene)) == [at(19, 23.5), at(20, 9.5)]
 
 
 def test_without_the_key_a_move_adds_a_run():

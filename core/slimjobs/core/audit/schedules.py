@@ -324,6 +324,7 @@ def _handovers(
     decides them again under the new one. Only that second outcome counts.
     """
     added = (each for each in record.events if type(each) is schedules.ScheduleAdded)
+    added = (each for each in added if each.move is None or each.next_due not in each.move.passed_over)
     overdue = {each.schedule: each for each in added if NEVER != each.next_due <= record.at}
     if not overdue:
         return {}

@@ -130,7 +130,9 @@ class DueTimes:
         """The times of the schedule's other plans that count for the same day, week or month, or have a run."""
         for recurrence in self._recurrences:
             if recurrence != time.recurrence:
-                instant = counterpart(time.instant, timetable_of(time.recurrence), self._timetable(recurrence))
+                # With `CatchUpSeconds`, a run has done its day even if new bounds exclude its time.
+                timetable = timetable_of(recurrence) if self._schedule.catches_up else self._timetable(recurrence)
+                instant = counterpart(time.instant, timetable_of(time.recurrence), timetable)
                 other = None if instant is None else DueTime(instant, recurrence)
                 if other is not None and (self._has_run(other) or self._counts(other)):
                     yield other

@@ -254,6 +254,18 @@ def test_month_that_was_done_before_a_move_and_before_the_period_gets_no_second_
     assert app.served() == [("acme", 2), ("bolt", 20)]
 
 
+def test_day_that_was_done_before_a_new_start_gets_no_second_run_and_the_change_shows_only_settings(start):
+    app = start(CatchUpSeconds=7 * DAY)
+    app.subscribe("acme")
+    app.advance(7 * HOUR)
+    app.subscribe("acme", "0 9 * * *", NotBefore="2030-01-01T07:00Z")
+    app.advance(5 * HOUR)
+    app.make_up()
+    assert app.served() == [("acme", 1)]
+    change, _ = app.client.request("GET", "/changes?kind=Schedule").body
+    assert {each["Field"] for each in change["Fields"]} == {"Expression", "NotBefore"}
+
+
 def test_failed_time_that_a_move_has_passed_over_is_made_up_although_it_is_older_than_the_schedule(start):
     app = start(CatchUpSeconds=7 * DAY)
     app.advance(3 * DAY)

@@ -92,7 +92,7 @@ def _decide_due(
         return (skip(schedule, timetable, context.at, _late_reason(latest, context), detail),)
     others_wait = _has_other_waiting_time(state, schedule, calendar)
     is_passed_over = _passed_over_at(schedule, first) is not None
-    is_behind_others = first < latest or (others_wait and is_passed_over) or _is_in_outage_of_job(state, schedule)
+    is_behind_others = first < latest or (others_wait if is_passed_over else _is_in_outage_of_job(state, schedule))
     if is_behind_others and is_gap_caught_up(state, schedule, first, context.at):
         detail = "they are made up in order"
         return (skip(schedule, timetable, context.at, _late_reason(first, context), detail),)

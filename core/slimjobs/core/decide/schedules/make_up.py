@@ -87,7 +87,9 @@ def decide_make_up(
         return decision
     after_failure = command.instead_of is not None or (unmet is not None and unmet.run is not None)
     made_up = ScheduleMadeUp(command.schedule, instant, command.run, command.job, after_failure=after_failure)
-    events: tuple[Event, ...] = (*decision.events, completed(state, schedule, made_up, calendar, at))
+    if plan.recurrence == schedule.plan.recurrence:  # in the present plan, a former instant may be for another day
+        made_up = completed(state, schedule, made_up, calendar, at)
+    events: tuple[Event, ...] = (*decision.events, made_up)
     definition = command.job if command.job in state.current else DEFAULT_DEFINITION
     if command.key is None and too_many_keys(state, key, definition, limits, wall_ms) is None:
         events += (key_used(key, command.run, definition, limits),)

@@ -12,8 +12,10 @@ The make-up command has the same rule (`core.work.due_times`).
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
+from slimjobs.core.configuration.cron import Timetable
 from slimjobs.core.configuration.cron.passed_over import (
     counterpart,
     is_in_later_period,
@@ -34,22 +36,36 @@ _MAX_ZONE_DIFFERENCE_DAYS: Final = 2
 
 def move_of(former: Schedule, calendar: Calendar, at: int) -> Move:
     """What the schedule has decided when it is edited at the time `at`. The edit skips its overdue instants."""
-    timetable = calendar(Plan(*former.plan.recurrence))
     earlier = former.move
-    undecided = LedgerOutcome.PAUSED, LedgerOutcome.PASSED_OVER
-    rows = (row for row in former.rows() if row.outcome not in undecided and row.first <= at)  # the clock may be reset
-    decided = [row.last if row.last <= at else timetable.latest(at, row.first) for row in rows]
-    outcome = former.last_outcome
-    if outcome is not None and outcome.run is not None and outcome.instant <= at:
-        decided.append(outcome.instant)  # many make-ups can push its row out of the ledger
-    last = next(filter(timetable.has, sorted(decided, reverse=True)), NEVER)  # the others are of earlier plans
-    if earlier is None and former.last_fired <= at:
-        last = max(last, former.last_fired)
+    last = max(_decided_instants(former, calendar(Plan(*former.plan.recurrence)), at), default=NEVER)
     if not former.is_paused and NEVER != former.next_due <= at:
         last = calendar(former.plan).latest(at, former.next_due)
     if earlier is not None and (last == NEVER or was_decided(earlier, former.plan, calendar, last)):
         return Move(at, earlier.last_decided, earlier.expression, earlier.time_zone)
     return Move(at, None if last == NEVER else last, *former.plan.recurrence)
+
+
+def _decided_instants(schedule: Schedule, timetable: Timetable, at: int) -> Iterator[int]:
+    """Among the latest instants of the present plan, those that have had a run, or were skipped outside a pause."""
+    move = schedule.move
+    outcome = schedule.last_outcome
+    instants = [schedule.last_fired]
+    if outcome is not None and outcome.run is not None:
+        instants.append(outcome.instant)  # many make-ups can push its row out of the ledger
+    made_up_since_move = set()
+    for row in schedule.rows():
+        if row.outcome not in (LedgerOutcome.PAUSED, LedgerOutcome.PASSED_OVER):
+            instants.append(timetable.latest(at, row.first) if row.first <= at < row.last else row.last)
+        if move is not None and row.outcome is LedgerOutcome.MADE_UP and row.first + row.late_ms >= move.at:
+            made_up_since_move.add(row.first)
+    for instant in set(instants):
+        if move is None:
+            is_own = instant == schedule.last_fired or timetable.has(instant)  # the zone data may have changed
+        else:
+            is_new = instant > move.at or instant in move.passed_over or instant in made_up_since_move
+            is_own = is_new and timetable.has(instant)
+        if is_own and NEVER != instant <= at:  # a later one is from before a reset of the clock
+            yield instant
 
 
 def was_decided(move: Move | None, plan: Plan, calendar: Calendar, instant: int) -> bool:

@@ -1,11 +1,13 @@
 """A store changes its schema in place, once no earlier release can start on its directory."""
 
+import sqlite3
 from contextlib import closing
 
 import pytest
 
 from slimjobs.core.node.history.store import migrations
 from slimjobs.core.node.history.store.migrations import FIRST_VERSION, Migration, Migrator
+from slimjobs.core.node.history.store.schema import open_for_writing
 from slimjobs.core.node.history.store.writer import StoreUnusable
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.projections.history.views import HistoryStart
@@ -96,3 +98,10 @@ def test_store_of_an_unknown_schema_is_left_as_it_is(log, version):
     with pytest.raises(StoreUnusable, match=f"schema version {version}"):
         log.store.advance(log.write())
     assert log.store.path.read_bytes() == before
+
+
+def test_store_whose_creation_was_interrupted_is_completed(tmp_path):
+    with closing(sqlite3.connect(tmp_path / "history.db")) as interrupted:
+        interrupted.execute("PRAGMA auto_vacuum = INCREMENTAL")
+    with closing(open_for_writing(tmp_path / "history.db")) as connection:
+        assert connection.execute("PRAGMA user_version").fetchone() == (FIRST_VERSION,)

@@ -154,7 +154,7 @@ def open_for_writing(path: Path) -> sqlite3.Connection:
     try:
         # A power failure may lose the last transactions, which are then read from the log again.
         connection.execute("PRAGMA synchronous = NORMAL")
-        if not connection.execute("PRAGMA page_count").fetchone()[0]:
+        if not connection.execute("PRAGMA schema_version").fetchone()[0]:  # also after a crash before the tables
             connection.executescript(
                 f"PRAGMA page_size = {PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;"
                 f"BEGIN; {_TABLES} {_ADDED_TABLES} PRAGMA user_version = {FIRST_VERSION}; COMMIT;"

@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from slimjobs.core.decide import commands
 from slimjobs.core.decide.commands import MAX_RUNS_TO_END
+from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.runs import RunFailed, RunSucceeded
 from tests.core.audit.what_if.support.reproduction import check_reproduced
 from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at
@@ -90,3 +91,13 @@ def test_group_that_has_a_slot_is_cancelled_unless_an_item_has_started():
     scene.wait(5)
     assert len(scene.state.groups) == 1
     assert not scene.state.queued
+
+
+def test_dismissal_of_a_failed_try_of_a_make_up_cancels_the_next_try():
+    scene = CatchUpScene(job=replace(CATCHING_UP, requeue=Requeue(times=2, delay_seconds=600)))
+    scene.down_until(15)
+    failed = scene.fail()
+    scene.send(commands.DismissRun("dump", failed, internal=True, schedule=ACME, instant=at(15)))
+    scene.wait(2)
+    assert not scene.state.queued
+    assert scene.faults() == []

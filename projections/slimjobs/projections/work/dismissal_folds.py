@@ -80,7 +80,7 @@ def _has_not_started(state: State, run: RunId) -> bool:
 
 def queued_make_ups_of_run(state: State, event: RunDismissed) -> Iterator[RunId]:
     """The runs that the dismissal of one run cancels."""
-    for schedule, unmet in unmet_times_of(state, event.job, _parsed((event.run_id, *event.run_ids))):
+    for schedule, unmet in _dismissed_times(state, event):
         of_time = state.owed.by_id[schedule.schedule].runs_for(unmet.instant)
         yield from filter(of_time.__contains__, queued_make_ups(state, schedule))
 
@@ -107,7 +107,7 @@ def apply_to_run(state: State, event: RunDismissed) -> None:
     runs = _parsed((event.run_id, *event.run_ids))
     state.dismissed_runs.update(dict.fromkeys(queued_make_ups_of_run(state, event)))
     times = {(event.schedule, event.instant)} if event.schedule else set()
-    for schedule, unmet in unmet_times_of(state, event.job, runs):
+    for schedule, unmet in _dismissed_times(state, event):
         times.add((schedule.schedule, unmet.instant))  # an edit may have changed both since the run
         give_up_time(state, schedule, unmet.instant, GivenUp.DISMISSED)
         other = event.neighbour
@@ -116,6 +116,17 @@ def apply_to_run(state: State, event: RunDismissed) -> None:
             failed = Unmet(other.instant, Cause.FAILED, parse_run_id(other.run_id), other.ended_at, is_outdated=True)
             mark_unmet(state, schedule.schedule, failed)
     _drop_failures(state, event, runs, lambda schedule, instant: (schedule, instant) in times)
+
+
+def _dismissed_times(state: State, event: RunDismissed) -> list[tuple[Schedule, Unmet]]:
+    times = unmet_times_of(state, event.job, _parsed((event.run_id, *event.run_ids)))
+    if times or event.schedule not in state.owed.by_id or state.level < EVERY_TIME_LEVEL:
+        return times
+    # A skipped time gets its last run only at the final failure. The dismissed run may be an earlier try.
+    unmet = state.owed.by_id[event.schedule].unmet_at(event.instant or 0)
+    if unmet is None or unmet.run is not None or not catch_up.keeps_list(state, event.schedule):
+        return []
+    return [(state.schedules.by_id[event.schedule], unmet)]
 
 
 def unmet_times_of(state: State, job: str, runs: Collection[RunId]) -> list[tuple[Schedule, Unmet]]:

@@ -32,7 +32,7 @@ def test_failure_has_its_cause_remedy_links_and_output():
         "Fault: dump: last run failed",
         "Cause: exit code 3",
         f"What to do: slimjobs show {ID}",
-        "If you do not need this work: slimjobs dismiss dump",
+        f"If you do not need this work: slimjobs dismiss dump/{ID}",
         f"https://jobs.test/#/dump/{ID}",
         f"Logs: https://logs.test/?q={ID}",
         "Its last output:",

@@ -128,7 +128,7 @@ def test_run_by_hand_settles_no_time_that_was_given_up(tmp_path):
     assert failures[cancelled].settled_by is None
 
 
-@pytest.mark.parametrize(("policy", "settles"), [(ConcurrencyPolicy.ALLOW, False), (ConcurrencyPolicy.FORBID, True)])
+@pytest.mark.parametrize(("policy", "settles"), [(ConcurrencyPolicy.ALLOW, False), (ConcurrencyPolicy.REPLACE, True)])
 def test_extra_run_settles_nothing_if_the_schedule_catches_up(tmp_path, policy, settles):
     scene = Scene([plan(HOURLY, "a", concurrency=policy)], {"dump": CATCHING_UP})
     failed = scene.fail(next_time(scene))

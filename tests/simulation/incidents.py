@@ -272,7 +272,7 @@ class Incidents(chaos.Chaos):
             plan, listed = self._plan(self._job, DAYS)
             if not any(each.planned.needs_run for each in plan.open_times if each.planned.instant <= until):
                 break
-        check_all_done(self._checker.customers, listed, until, self._count_case)
+        check_all_done(self._checker.customers, self._checker.catch_up.of, listed, until, self._count_case)
 
 
 def main():

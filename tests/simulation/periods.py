@@ -170,9 +170,9 @@ class Periods(CatchUp):
 
     # The end ----------------------------------------------------------------------------------------------------------
 
-    def _work_off(self):
+    def _end_faults(self):
         self._resume_queue()
-        super()._work_off()
+        super()._end_faults()
 
     def _repair(self):
         """The advised command comes first. Then the operator has found out that the other times did not run."""

@@ -95,7 +95,10 @@ class Backlog:
         return instant in with_run or instant in self.missing.keys() - self.counted
 
     def count_other_day(self, instant, at):
-        """A move passes over an instant that is owed for another day. The model keeps it a millisecond later."""
+        """A move passes over an instant that is owed for another day. The model keeps it a millisecond later.
+
+        The service only counts it, and a fault gives it the other day's date.
+        """
         self._customer.add_due_time(instant + 1, at)
         del self._customer.due[instant + 1]
         self.missing[instant + 1] = "Skipped"
@@ -151,6 +154,11 @@ class Backlog:
         """Whether a time that is still to come will stand for this one."""
         new = self.new_time_of(instant)
         return new is not None and new > at and new not in self._customer.left_out
+
+    def lacks(self, period):
+        """Whether a command may run a time of this period."""
+        times = (self._customer.times[each] for each in (*self.missing, *self.doubtful))
+        return period in self.out_of_bounds or any(each.period == period for each in times)
 
     def may_be_missing(self, instant):
         """Whether a fault may count this time under the key."""

@@ -136,8 +136,7 @@ class CatchUpChecker:
         period = customer.subscription.report._replace(times=times, zone=zone).period_of(instant)
         causes = [why for each, why in backlog.missing.items() if customer.times[each].period == period]
         is_overdue = instant > customer.seen_until or instant in customer.due
-        is_needed = causes or is_overdue or period in backlog.out_of_bounds or instant in backlog.doubtful
-        assert is_needed, f"the plan runs {instant} for {customer}, which is not missing"
+        assert backlog.lacks(period) or is_overdue, f"the plan runs {instant} for {customer}, which is not missing"
         assert includes_unknown or "Unknown" not in causes, (
             f"the plan runs {instant} for {customer}, which may have run"
         )

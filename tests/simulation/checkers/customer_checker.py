@@ -272,13 +272,15 @@ class CustomerChecker:
 
     def _made_up(self, customer, event, record):
         self._checked.count(Invariant.CUSTOMER_MAKE_UPS)
-        if event.instead_of and event.instant in customer.ever_left_out:
-            customer.times.setdefault(event.instant, customer.ever_left_out[event.instant])
+        backlog = self.catch_up.of(customer)
+        if event.instant in customer.ever_left_out.keys() - customer.times.keys():
+            left_out = customer.times[event.instant] = customer.ever_left_out[event.instant]
+            is_needed = backlog.lacks(left_out.period) or not backlog.window_ms
+            assert is_needed, f"{event} is for a time that was left out"
         time = customer.times.get(event.instant)
         assert time is not None, f"{event} was never due for {customer}"
         assert not time.subscription.is_paused, f"{event} is for a time during a pause of {customer}"
         assert not time.is_dropped_by_forbid, f"{event} is for a time that Forbid skipped"
-        backlog = self.catch_up.of(customer)
         is_stopped_but_missing = time.state == "Cancelled" and backlog.may_be_missing(time.instant)
         assert time.state in ("Missed", "Failed") or is_stopped_but_missing, (
             f"{event} is for a time that is {time.state}"

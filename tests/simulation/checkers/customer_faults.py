@@ -78,7 +78,7 @@ class FaultChecker:
             return
         self._catch_up.count_case("faults compared exactly")
         times = [(each, instant) for each in customers for instant in self._catch_up.of(each).missing]
-        first_day = min(each.times[instant].day for each, instant in times)
+        first_day = min(each.times[instant - instant % 1000].day for each, instant in times)  # see `count_other_day`
         assert found[2] == first_day, f"{text!r} does not begin with {first_day}"
         in_progress = sum(self._is_in_progress(each, instant) for each, instant in times)
         told = count if found[4] else int(found[3] or 0)

@@ -23,7 +23,7 @@ class MoveChecker:
         self._decided = {}
         """For each customer, the latest period that has fired, or was skipped outside a pause."""
         self._certain = set()
-        """The customers to whom the key has applied ever since. The service may have forgotten the others' periods."""
+        """The customers who have kept the key and their kind of period since. The service may forget the others'."""
         self._unfired = {}
         """For each customer, the time that an edit without the key has passed over."""
 
@@ -50,6 +50,8 @@ class MoveChecker:
         """The customer has the new subscription already. `event` adds the schedule, or its successor."""
         after = customer.subscription
         report = after.report
+        if before is not None and before.report.period != report.period:
+            self._certain.discard(customer)
         passed = [] if event.next_due == NEVER else list(report.instants(event.next_due - 1, at))
         self._checked.count(Invariant.MOVES)
         expected = []

@@ -14,10 +14,17 @@ def reason_to_leave_out(customer, time):
     return "skipped by Forbid" if time.is_dropped_by_forbid else ""
 
 
+def _may_be_left_to_forbid(customer, time, backlog):
+    """It overlapped under the key, but is no longer certain to be missing: the key or the bounds have changed since."""
+    return customer.outcomes.get(time.instant) == "Overlap" and not time.runs and time.instant not in backlog.missing
+
+
 def planned_states(customer, time, backlog):
     """The states that a plan may give this time. None stands for not listing it."""
     if reason_to_leave_out(customer, time) or time.state == "Succeeded":
         return {None}
+    if _may_be_left_to_forbid(customer, time, backlog):
+        return {None, "Missed"}
     is_stopped_but_missing = time.state == "Cancelled" and backlog.may_be_missing(time.instant)
     if time.state != "Failed" and not is_stopped_but_missing:
         return {time.state}
@@ -38,18 +45,21 @@ def check_plan(customers, backlog_of, listed, succeeded, days, count_case):
             assert state in expected, f"the plan has {time} of {customer} as {state}, not {expected}"
             reason = reason_to_leave_out(customer, time)
             successes += not reason and time.state == "Succeeded"
-            count_case(f"planned as {state or 'Succeeded'}" if state or not reason else f"left out: {reason}")
+            if state or reason or time.runs:
+                count_case(f"planned as {state or 'Succeeded'}" if state or not reason else f"left out: {reason}")
     assert not unexpected, f"the plan has times that were never due: {unexpected}"
     assert succeeded == successes, f"the plan counts {succeeded} successes instead of {successes}"
 
 
-def check_all_done(customers, listed, until, count_case):
+def check_all_done(customers, backlog_of, listed, until, count_case):
     """Each due time that is not left out has exactly one success, or the last plan lists it as cancelled."""
     for customer in customers:
         for time in customer.times.values():
             successes = [run for run in time.runs if run.state == "Succeeded"]
             assert len(successes) <= 1, f"{time} of {customer} was done twice"
             if time.instant > until or reason_to_leave_out(customer, time):
+                continue
+            if _may_be_left_to_forbid(customer, time, backlog_of(customer)):
                 continue
             state = listed.get((customer.alias, time.instant))
             assert successes or state == "Cancelled", f"{time} of {customer} is {state}"

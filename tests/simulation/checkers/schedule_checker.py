@@ -99,7 +99,7 @@ class ScheduleChecker:
                 case schedules.ScheduleResumed(schedule, next_due):
                     self._resumed(self.schedules[schedule], next_due, record.at)
                 case schedules.ScheduleRetimed(schedule, next_due) if self.schedules[schedule].moved_at:
-                    _leave_out(self.schedules[schedule], next_due)
+                    self._leave_out(schedule, next_due)
                 case schedules.ScheduleRetimed(schedule, next_due):
                     assert self.resets, "it is due at another time, and the rules of no time zone have changed"
                     assert next_due == self.schedules[schedule].due, f"{event} is not the first instant after the reset"
@@ -193,9 +193,16 @@ class ScheduleChecker:
             if expected.due == NEVER or expected.due > at:
                 expected.due = _next(expected.timetable, at)
 
+    def _leave_out(self, schedule: schedules.ScheduleId, next_due: int) -> None:
+        """After a move, the instants before this one may go without an event."""
+        expected = self.schedules[schedule]
+        if expected.moved_at and expected.due != NEVER and (next_due == NEVER or next_due > expected.due):
+            assert _may_be_next(expected.timetable, next_due), f"{next_due} is no instant"
+            expected.due = next_due
+
     def _is_not_due(self, schedule: schedules.ScheduleId, at: int) -> None:
         expected = self.schedules[schedule]
-        _leave_out(expected, _next(expected.timetable, at))
+        self._leave_out(schedule, _next(expected.timetable, at))
         due = expected.due
         assert due == NEVER or due > at, "what was due when it ended or was paused is not accounted for"
 
@@ -275,7 +282,7 @@ class ScheduleChecker:
     def _made_up(self, event: schedules.ScheduleMadeUp, record: Record) -> None:
         self._knows_instant(event, record)
         is_instant = _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant
-        may_be_owed = event.instant in self._were_due[event.schedule]
+        may_be_owed = event.instant in self._were_due[event.schedule] or self.schedules[event.schedule].moved_at
         assert is_instant or may_be_owed, f"{event} is for a time that was never due"
         assert event.instant <= record.at, f"{event} is for a time in the future"
         has_run = (event.schedule, event.instant) in self.fired | self.made_up
@@ -316,7 +323,7 @@ class ScheduleChecker:
     def _skipped(self, event: schedules.ScheduleSkipped, at: int, *, fires: bool, may_fire: bool, pauses: bool) -> None:
         self._checked.count(Invariant.INSTANTS)
         expected = self.schedules[event.schedule]
-        _leave_out(expected, event.first)
+        self._leave_out(event.schedule, event.first)
         assert event.first == expected.due, f"{event} does not begin with what is due ({expected.due})"
         assert event.last <= at, "it is skipped before its time"
         instants = list(expected.timetable.upto(event.first - 1, event.last))
@@ -372,13 +379,6 @@ def _moved_at(event: schedules.ScheduleAdded) -> int:
 
 def _may_be_next(timetable: Timetable, instant: int) -> bool:
     return instant == NEVER or _next(timetable, instant - 1) == instant
-
-
-def _leave_out(expected: Expected, next_due: int) -> None:
-    """After a move, the instants before this one may go without an event."""
-    if expected.moved_at and expected.due != NEVER and (next_due == NEVER or next_due > expected.due):
-        assert _may_be_next(expected.timetable, next_due), f"{next_due} is no instant"
-        expected.due = next_due
 
 
 def _timetable(plan: schedules.Plan) -> Timetable:

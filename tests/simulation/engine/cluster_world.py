@@ -30,7 +30,7 @@ from slimjobs.deploy.simulation.timeline import MILLISECOND, SECOND, Timeline
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.schedules import Plan
-from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
+from slimjobs.eventlog.raft import Entry, Index, NodeId, Raft, Role
 from slimjobs.eventlog.storage.requests import InstallSnapshot, PublishSnapshot, SnapshotRefused
 from slimjobs.eventlog.transport.hello import NO_BACKUP, Hello
 from slimjobs.projections.queues.restrictions import needed_now
@@ -138,6 +138,8 @@ class ClusterWorld:
     response is lost, they arrive late, they get one of `refusals`, or they are held back until `release_held`.
     `fault_counts` counts them.
 
+    `recoveries`: each recovered cluster's id, with the entry that founds it.
+
     `on_delivery` gets each request to a webhook, and a function for its result.
     """
 
@@ -166,6 +168,7 @@ class ClusterWorld:
         self._held: list[Callable[[], None]] = []
         self.in_flight = 0
         self.may_stop = False
+        self.recoveries: list[tuple[str, Entry]] = []
         self.on_delivery: Callable[[machine_outputs.StartDelivery, Callable[[machine_inputs.Input], None]], None]
         self.messages: list[PeerMessage] = []
         self.transcript: deque[str] = deque(maxlen=400)
@@ -230,8 +233,16 @@ class ClusterWorld:
         host.last_token = 0
         start, state, blank = host.disk.start(self.random.getrandbits(64))
         founding_id = f"{name}-{host.generation}"
+        in_log = (cluster for cluster, entry in self.recoveries[::-1] if host.disk.log.get(entry.index) == entry)
         host.process = Machine(
-            start, state, host.disk.writable_bytes, founding_id, host.settings, blank, backup=host.backup
+            start,
+            state,
+            host.disk.writable_bytes,
+            founding_id,
+            host.settings,
+            blank,
+            cluster=next(in_log, ""),
+            backup=host.backup,
         )
         host.inbox.clear()
         host.turn_due = host.disk_busy = False

@@ -40,6 +40,8 @@ def restore(world, kind):
     disk.hard_state = HardState(term, disk.node)
     for index, (entry_kind, payload) in enumerate(payloads, start.last_index + 1):
         disk.log[index] = disk.view[index] = Entry(index, term, entry_kind, payload)
+    if kind != "copy":
+        world.recoveries.append((cluster, disk.log[max(disk.log)]))
     world.record_line(host.name, "is restored:", kind)
 
 

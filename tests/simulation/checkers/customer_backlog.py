@@ -38,6 +38,8 @@ class Backlog:
         self._has_kept_list = False
         self.out_of_bounds = set()
         """The periods that bounds have dropped. A command runs them if the bounds include them again."""
+        self.never_due = set()
+        """Undecided periods that a move to the west has brought back. A command may run them too."""
         self.left_with_job = set()
         """Each missing `DueTime` that the removals of its declared schedule have left with the job."""
         self.given_up = 0
@@ -158,7 +160,7 @@ class Backlog:
     def lacks(self, period):
         """Whether a command may run a time of this period."""
         times = (self._customer.times[each] for each in (*self.missing, *self.doubtful))
-        return period in self.out_of_bounds or any(each.period == period for each in times)
+        return period in self.out_of_bounds | self.never_due or any(each.period == period for each in times)
 
     def may_be_missing(self, instant):
         """Whether a fault may count this time under the key."""

@@ -101,6 +101,8 @@ class MoveChecker:
             assert self._is_decided(customer, period), f"{customer} loses {instant}, although {period} is not decided"
             is_needed = self._needs_new_time(customer, period) and not is_overdue
             assert not is_needed, f"{customer} loses {instant}, although {period} is missing"
+        if not any(time.period == period and outcome != "Paused" for time, outcome in customer.decisions):
+            backlog.never_due.add(period)
         customer.ever_left_out[instant] = DueTime(instant, customer.subscription, len(customer.history) - 1, instant)
         self._catch_up.count_case(f"{period[0]}s whose new time is left out")
 

@@ -65,6 +65,7 @@ class ScheduleChecker:
         self._added_as: dict[schedules.ScheduleId, schedules.ScheduleAdded] = {}
         self._catch_up_seconds: dict[str, int | None] = {}
         self._outage_ends: dict[str, int] = defaultdict(int)  # when a new leader last left times of a job waiting
+        self._have_moved: set[schedules.ScheduleId] = set()  # a command may make up an instant that they left out
         self._have_had_key: set[str] = set()
         self._checked = checked
 
@@ -80,7 +81,7 @@ class ScheduleChecker:
         for event in record.events:
             self._note_not_awaited(event)
             self._note_window(event)
-            self._note_passed_over(event)
+            self._note_move(event)
             match event:
                 case schedules.ScheduleAdded(replaces=True):
                     self._edited(event, record.at)
@@ -160,8 +161,10 @@ class ScheduleChecker:
             case schedules.ScheduleAdded(schedule):
                 self._added_as[schedule] = event
 
-    def _note_passed_over(self, event: object) -> None:
+    def _note_move(self, event: object) -> None:
         """In another zone, an instant that has had its run can be due again, for the next day."""
+        if isinstance(event, schedules.ScheduleAdded) and _moved_at(event):
+            self._have_moved.add(event.schedule)
         if isinstance(event, schedules.ScheduleAdded) and event.move and event.next_due in event.move.passed_over:
             for instant in event.move.passed_over:
                 self.fired.discard((event.schedule, instant))
@@ -282,7 +285,7 @@ class ScheduleChecker:
     def _made_up(self, event: schedules.ScheduleMadeUp, record: Record) -> None:
         self._knows_instant(event, record)
         is_instant = _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant
-        may_be_owed = event.instant in self._were_due[event.schedule] or self.schedules[event.schedule].moved_at
+        may_be_owed = event.instant in self._were_due[event.schedule] or event.schedule in self._have_moved
         assert is_instant or may_be_owed, f"{event} is for a time that was never due"
         assert event.instant <= record.at, f"{event} is for a time in the future"
         has_run = (event.schedule, event.instant) in self.fired | self.made_up

@@ -152,9 +152,10 @@ class Periods(CatchUp):
             self._count_case("times named")
 
     def _follow_advice(self):
-        """The command waits while the queue is full, so it is not used with a paused one."""
-        is_ready = self.world.leader is not None and JOB not in self.world.consistency.state.restrictions.pauses
-        if is_ready:
+        """As on a node, its reads wait for the whole log. It would wait for ever for room in a paused queue."""
+        leader = self.world.leader
+        is_committed = leader is not None and leader.raft.last_index == self.world.consistency.last_index
+        if is_committed and JOB not in self.world.consistency.state.restrictions.pauses:
             self._command((day_of(EPOCH_MS - LONGEST_PERIOD_MS, "UTC"), day_of(self._now_ms + DAY_MS, "UTC")), people=1)
 
     def _plan(self, job, days):

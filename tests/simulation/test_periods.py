@@ -1,0 +1,53 @@
+"""Fixed seeds in which each day, week and month of the customers must get one success."""
+
+from collections import Counter
+from functools import cache
+
+import pytest
+
+from tests.simulation.periods import Periods
+
+SEEDS = (1900000, 1900008, 1900024, 1900035, 1900044, 1900064, 1900088)
+"""1900035 has three nodes."""
+
+PERIODS = ("days", "weeks", "months")
+CASES = {
+    *(f"periods: moved {period} with one success" for period in PERIODS),
+    *(f"periods: missing {period}" for period in PERIODS),
+    "periods: missing after a removal",
+    "periods: missing after a restore",
+    *(f"catch-up: {period} passed over by a move" for period in PERIODS),
+    *(f"catch-up: {period} that get their new time" for period in PERIODS),
+    *(f"catch-up: {period} whose new time is left out" for period in PERIODS),
+    "catch-up: times made up after an overlap",
+    "catch-up: waits because of an earlier run",
+    "catch-up: missing times left with the job",
+    "catch-up: faults about removed schedules",
+    "catch-up: missing times that may have run",
+    "catch-up: successes of missing times that had Unknown",
+    "catch-up: missing times dropped by the dismissal of a run",
+    "catch-up: queued runs cancelled by a dismissal",
+    *(f"restores by {kind}" for kind in ("backup", "recovery", "copy")),
+    *("JobDismissed", "ScheduleDismissed", "RunDismissed"),
+    "declared otherwise",
+    "times named",
+}
+
+pytestmark = pytest.mark.slow
+
+
+@cache
+def cases_of(seed):
+    """How often each case has occurred in a seed that has passed all its checks."""
+    scenario = Periods(seed)
+    scenario.run()
+    return Counter(scenario.cases)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_each_period_has_one_success_or_is_missing_or_given_up(seed):
+    assert cases_of(seed)["periods: days with one success"] > 0
+
+
+def test_seeds_reach_their_cases():
+    assert CASES - {name for seed in SEEDS for name in cases_of(seed)} == set()

@@ -12,8 +12,8 @@ from tests.simulation.incidents import Incidents
 from tests.simulation.scenario import Scenario
 from tests.simulation.simulation import play
 
-SEEDS = (1360001, 1360002, 1360007, 1360010, 1360018, 1360066)
-"""The first has three nodes, the next two short lists, the fifth an operator, and the last a long gap."""
+SEEDS = (1360001, 1360002, 1360007, 1360010, 1360018, 1360066, 1900060)
+"""The first has three nodes, the next two short lists, the fifth an operator, and the sixth a long gap."""
 
 CASES = {
     "times skipped as NoLeader",

@@ -246,7 +246,7 @@ class Backlog:
         customer = self._customer
         if customer.subscription is None:
             awaited = [run for run in customer.unfinished.values() if run.is_awaited and run.need != "Dropped"]
-            lacking = list(self.missing)
+            lacking = [each if each in self.counted else customer.times[each] for each in self.missing]
             if not customer.is_declared:
                 self._count_each(self.missing, "missing times dropped by a removal")
             self._drop_between(-inf, inf)
@@ -259,9 +259,10 @@ class Backlog:
         self.out_of_bounds |= {customer.times[each].period for each in unwanted if each in customer.times}
         self._drop(unwanted)
 
-    def _leave_with_job(self, instants, runs):
-        self._count_each(instants, "missing times left with the job")
-        self.left_with_job.update(self._customer.times[each] for each in instants)
+    def _leave_with_job(self, times, runs):
+        """A time that was only counted is given as its instant, so that no run of it ends it."""
+        self._count_each(times, "missing times left with the job")
+        self.left_with_job.update(times)
         for run in runs:
             run.need = "Left"
 

@@ -61,3 +61,10 @@ def test_time_that_forbid_has_skipped_needs_a_run_if_it_is_missing(owed, left_ou
     planned = plan(schedules=[WITH_KEY | {"ConcurrencyPolicy": "Forbid"}], owed=owed, skips=skips)
     assert open_times(planned) == ["Missed"] * len(owed)
     assert list(planned.left_out.elements()) == left_out
+
+
+def test_missing_time_that_a_move_has_passed_over_counts_although_its_instant_lay_in_a_pause():
+    fields = [{"Field": "TimeZone", "From": "UTC", "To": "Africa/Abidjan"}]
+    changes = [change("Changed", DUE + 2 * HOUR, index=6) | {"Fields": fields}, change("Resumed", DUE + HOUR)]
+    moved = WITH_KEY | {"TimeZone": "Africa/Abidjan"}
+    assert open_times(plan(changes, schedules=[moved], owed=[DUE])) == ["Missed"]

@@ -97,6 +97,8 @@ class DueTimes:
         return next((DueTime(instant, each) for each in candidates if timetable_of(each).has(instant)), None)
 
     def _reason_to_leave_out(self, time: DueTime, span: Span) -> LeftOut | None:
+        if time.instant in self._owed:
+            return None
         timetable = self._timetable(time.recurrence)
         if not span.is_added:
             return LeftOut.BEFORE_ADDITION
@@ -118,8 +120,6 @@ class DueTimes:
         return span.recurrence == time.recurrence and timetable_of(span.recurrence, span.bounds).has(time.instant)
 
     def _counts(self, time: DueTime) -> bool:
-        if time.instant in self._owed and self._has_run(time):
-            return True
         is_wanted = self._is_regular(time) or self._has_run(time)
         return is_wanted and self._reason_to_leave_out(time, self._schedule.span_at(time.instant)) is None
 

@@ -18,7 +18,7 @@ from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.skip_folds import notify_of_listed_times
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_of
-from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, FORMER_PLANS_LEVEL, FormerPlan, Schedule
+from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, FORMER_PLANS_LEVEL, NEVER, FormerPlan, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, removed_time_folds, skipped_times
 from slimjobs.projections.work.incidents import note_incident
@@ -174,16 +174,21 @@ def note_edit(state: State, former: Schedule, event: schedules.ScheduleAdded) ->
         if event.owed_until is not None:
             state.owed.settle_after(event.schedule, event.owed_until, state.level, lists_all_times=lists_all_times)
     owed = state.owed.by_id.get(event.schedule)
-    if owed is None:
-        return
+    if owed is not None:
+        _keep_owed_times(state, former, event, owed)
+    if event.move is not None and event.move != former.move:
+        _note_passed_over(state, schedule, event.move.passed_over)
+
+
+def _keep_owed_times(state: State, former: Schedule, event: schedules.ScheduleAdded, owed: Owed) -> None:
+    schedule = state.schedules.by_id[event.schedule]
+    lists_all_times = catch_up.counts_every_time(state, event.schedule)
     has_other_zone = former.plan.time_zone != event.plan.time_zone
     if has_other_zone:
         note_incident(state, former, owed.oldest, owed.newest)
     needs_former_plan = has_other_zone or (lists_all_times and former.plan.expression != event.plan.expression)
     if needs_former_plan and state.level >= FORMER_PLANS_LEVEL:
         schedule.former_plans = _former_plans(former, owed)
-    if event.move is not None and event.move != former.move:
-        _note_passed_over(state, schedule, event.move.passed_over)
     if input_of(former.plan.overrides) != input_of(event.plan.overrides):
         state.owed.mark_outdated(event.schedule)
         state.undone.mark_outdated(event.job, event.schedule)
@@ -205,7 +210,8 @@ def _former_plans(former: Schedule, owed: Owed) -> tuple[FormerPlan, ...]:
 def _note_passed_over(state: State, schedule: Schedule, instants: Iterable[int]) -> None:
     """After a change of zone, these instants of the new plan can lie among the owed ones of the former plans."""
     for instant in instants:
-        if state.owed.by_id[schedule.schedule].instants_between(instant, instant):  # owed for another day already
+        is_owed = state.owed.by_id.get(schedule.schedule, Owed()).instants_between(instant, instant)
+        if is_owed or not NEVER < schedule.next_due <= instant:  # it cannot fire, since it was owed for another day
             _count_unmet(state, schedule.schedule, Unlisted(instant, instant, 1))
             continue
         before = [each for each in schedule.former_plans if each[0] < instant]

@@ -45,7 +45,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/decide/schedules/moves.py",
         "    if owed is None or days is None:",
         "    if True:",
-        WEEKS,
+        (f"{TEST}[1360018]",),
     ),
     Mutant(
         "waiting-time-is-notified-as-skipped",

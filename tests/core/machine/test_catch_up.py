@@ -395,6 +395,17 @@ def short_lists(monkeypatch):
 
 
 @pytest.mark.usefixtures("short_lists")
+def test_time_whose_entry_must_count_the_earlier_ones_is_notified():
+    scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=30 * DAY))
+    scene.until(15, 10)
+    scene.fail()
+    scene.down_until(24)
+    scene.work_off()
+    assert scene.queued_days() == [15, *range(17, 25)]
+    assert scene.skip_notifications() == [(at(16), at(16), 1)]
+
+
+@pytest.mark.usefixtures("short_lists")
 def test_times_beyond_the_list_are_counted_and_do_not_start():
     scene = CatchUpScene(job=replace(CATCHING_UP, catch_up_seconds=30 * DAY))
     scene.down_until(26)

@@ -7,7 +7,7 @@ from slimjobs.core.decide.commands import MAX_RUNS_TO_END
 from slimjobs.eventlog.events.definitions import Requeue
 from slimjobs.eventlog.events.runs import RunFailed, RunSucceeded
 from tests.core.audit.what_if.support.reproduction import check_reproduced
-from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at
+from tests.core.machine.support.catch_up_scene import CATCHING_UP, CatchUpScene, at, daily
 from tests.core.machine.support.requests import records_of
 from tests.core.machine.support.subscriptions import ACME, events
 from tests.core.machine.support.work_scene import JOB, plan
@@ -94,10 +94,12 @@ def test_group_that_has_a_slot_is_cancelled_unless_an_item_has_started():
 
 
 def test_dismissal_of_a_failed_try_of_a_make_up_cancels_the_next_try():
-    scene = CatchUpScene(job=replace(CATCHING_UP, requeue=Requeue(times=2, delay_seconds=600)))
+    scene = CatchUpScene((), [daily()], job=replace(CATCHING_UP, requeue=Requeue(times=2, delay_seconds=600)))
     scene.down_until(15)
     failed = scene.fail()
-    scene.send(commands.DismissRun("dump", failed, internal=True, schedule=ACME, instant=at(15)))
+    former_id = scene.schedule()
+    scene.declare([daily("edited")])
+    scene.send(commands.DismissRun("dump", failed, internal=True, schedule=former_id, instant=at(15)))
     scene.wait(2)
     assert not scene.state.queued
     assert scene.faults() == []

@@ -16,6 +16,7 @@ from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.schedules import OpenFailure, RunDismissed, ScheduleDismissed, ScheduleId
 from slimjobs.projections.notifications.undone import GivenUp, Undone
 from slimjobs.projections.notifications.undone_folds import is_unfinished
+from slimjobs.projections.runs.follow_ups import next_try_id
 from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, Schedule
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 from slimjobs.projections.work import catch_up
@@ -119,14 +120,18 @@ def apply_to_run(state: State, event: RunDismissed) -> None:
 
 
 def _dismissed_times(state: State, event: RunDismissed) -> list[tuple[Schedule, Unmet]]:
-    times = unmet_times_of(state, event.job, _parsed((event.run_id, *event.run_ids)))
-    if times or event.schedule not in state.owed.by_id or state.level < EVERY_TIME_LEVEL:
+    runs = _parsed((event.run_id, *event.run_ids))
+    times = unmet_times_of(state, event.job, runs)
+    if times or state.level < EVERY_TIME_LEVEL:
         return times
-    # A skipped time gets its last run only at the final failure. The dismissed run may be an earlier try.
-    unmet = state.owed.by_id[event.schedule].unmet_at(event.instant or 0)
-    if unmet is None or unmet.run is not None or not catch_up.keeps_list(state, event.schedule):
+    # A skipped time gets its last run only at the final failure, so look for the next try. An edit may have changed
+    # the schedule's id since the run.
+    of_next_tries = (state.owed.schedule_of(next_try_id(state.cluster, run)) for run in runs)
+    schedule = next(filter(None, of_next_tries), event.schedule)
+    if schedule not in state.owed.by_id or not catch_up.keeps_list(state, schedule):
         return []
-    return [(state.schedules.by_id[event.schedule], unmet)]
+    unmet = state.owed.by_id[schedule].unmet_at(event.instant or 0)
+    return [] if unmet is None or unmet.run is not None else [(state.schedules.by_id[schedule], unmet)]
 
 
 def unmet_times_of(state: State, job: str, runs: Collection[RunId]) -> list[tuple[Schedule, Unmet]]:

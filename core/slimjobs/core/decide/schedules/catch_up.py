@@ -27,7 +27,7 @@ from slimjobs.eventlog.utc import DAY_MS
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work.catch_up import count_schedules, room_for, window_ms
-from slimjobs.projections.work.owed import MAX_ENTRIES, SURE_ENTRIES
+from slimjobs.projections.work.owed import MAX_ENTRIES, SURE_ENTRIES, Owed
 
 MAX_GAP_MS: Final = 31 * DAY_MS
 """After a gap that is longer than both this and the window, no time waits: the clock may be wrong."""
@@ -60,6 +60,8 @@ def completed(state: State, schedule: Schedule, event: _Event, calendar: Calenda
     listed = instants if len(instants) == event.count else instants[1:]
     oldest_in_window = at - window_ms(state, schedule)
     waiting = sum(each >= oldest_in_window for each in listed)
+    if state.owed.by_id.get(schedule.schedule, Owed()).entry_count:
+        waiting = min(waiting, room - 1)  # if these times fill the list, one entry must count the earlier ones
     return replace(
         event,
         instants=instants,

@@ -172,14 +172,15 @@ def test_same_instant_in_another_zone_is_for_the_next_day(failing, days, missing
     assert scene.gauge() == missing
 
 
-def test_day_whose_instant_was_owed_for_a_day_that_new_bounds_drop_stays_missing():
+def test_day_whose_instant_was_owed_for_a_day_that_new_bounds_drop_runs():
     scene = CatchUpScene(())
     moved(scene, "30 23 * * *")
     scene.until(16, 1)
     scene.work_off(failing=[15])
     subscribe(scene, replace(daily("acme", "30 0 * * *", not_before="2023-11-16"), time_zone="Europe/Paris"))
-    scene.wait(10)
-    assert scene.gauge() == 1
+    scene.work_off()
+    assert scene.queued_days() == [15, 16]
+    assert scene.gauge() == 0
 
 
 def test_declared_schedule_keeps_its_day_through_several_edits_and_a_key_that_comes_with_the_move():

@@ -18,7 +18,7 @@ from slimjobs.eventlog.events.schedules import Author, ScheduleId
 from slimjobs.projections.notifications.skip_folds import notify_of_listed_times
 from slimjobs.projections.notifications.undone import GivenUp
 from slimjobs.projections.schedules.inputs import input_of
-from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, FORMER_PLANS_LEVEL, NEVER, FormerPlan, Schedule
+from slimjobs.projections.schedules.tables import EVERY_TIME_LEVEL, FORMER_PLANS_LEVEL, FormerPlan, Schedule
 from slimjobs.projections.state import State
 from slimjobs.projections.work import catch_up, intended, last_outcomes, outage_folds, removed_time_folds, skipped_times
 from slimjobs.projections.work.incidents import note_incident
@@ -210,8 +210,7 @@ def _former_plans(former: Schedule, owed: Owed) -> tuple[FormerPlan, ...]:
 def _note_passed_over(state: State, schedule: Schedule, instants: Iterable[int]) -> None:
     """After a change of zone, these instants of the new plan can lie among the owed ones of the former plans."""
     for instant in instants:
-        is_owed = state.owed.by_id.get(schedule.schedule, Owed()).instants_between(instant, instant)
-        if is_owed or not NEVER < schedule.next_due <= instant:  # it cannot fire, since it was owed for another day
+        if state.owed.by_id.get(schedule.schedule, Owed()).instants_between(instant, instant):  # for another day
             _count_unmet(state, schedule.schedule, Unlisted(instant, instant, 1))
             continue
         before = [each for each in schedule.former_plans if each[0] < instant]

@@ -25,7 +25,7 @@ from slimjobs.http.routes.schedules.references import SCHEDULE, invalid_referenc
 from slimjobs.projections.history.views import HistoryStatus
 
 _UNKNOWN: Final = "It may or may not have been dismissed. Look at /changes."
-_COMMON: Final = "The job's other failures stay. With `CatchUpSeconds`, queued runs of the dismissed times are cancelled."
+_COMMON: Final = "Other failures stay. With `CatchUpSeconds`, queued runs of the dismissed times are cancelled."
 
 
 @schema_name("SingleDismissal")

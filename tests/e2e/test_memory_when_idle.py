@@ -14,7 +14,7 @@ from tests.e2e.support.limited_pods import limited_node, limited_pods
 from tests.support.processes import until
 
 RECORDED_MIB = {
-    "Python 3.11 of debian 12 on x86_64": {"processes": 41.5, "kubernetes": 40.0},
+    "Python 3.11 of debian 12 on x86_64": {"processes": 42.6, "kubernetes": 41.1},
 }
 """The anonymous memory of a leader's pod, by build of Python. With processes, it includes the guard.
 

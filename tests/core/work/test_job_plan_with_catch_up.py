@@ -22,11 +22,12 @@ def open_times(planned):
     ("status", "expected"),
     [("Succeeded", []), ("Queued", ["Unfinished"]), ("Deleted", ["Cancelled"]), ("Failed", ["Missed"])],
 )
-def test_new_time_needs_a_run_only_if_its_day_is_missing(make, status, expected):
+def test_day_whose_new_time_was_left_out_has_the_state_of_its_old_time(make, status, expected):
     fields = [{"Field": "Expression", "From": "0 6 * * *", "To": "0 8 * * *"}]
     move = change("Changed", DUE + HOUR) | {"Fields": fields}
     moved = WITH_KEY | {"Schedule": "0 8 * * *"}
-    assert open_times(plan([move], [run(status=status)], [moved], make=make)) == expected
+    owed = [DUE] if status == "Failed" else []
+    assert open_times(plan([move], [run(status=status)], [moved], make=make, owed=owed)) == expected
 
 
 @pytest.mark.parametrize("make", [plan_job, plan_schedule])
@@ -68,3 +69,16 @@ def test_missing_time_that_a_move_has_passed_over_counts_although_its_instant_la
     changes = [change("Changed", DUE + 2 * HOUR, index=6) | {"Fields": fields}, change("Resumed", DUE + HOUR)]
     moved = WITH_KEY | {"TimeZone": "Africa/Abidjan"}
     assert open_times(plan(changes, schedules=[moved], owed=[DUE])) == ["Missed"]
+
+
+def test_try_from_the_backup_that_fails_after_the_restore_may_still_have_run():
+    later_try = run(status="Failed", Id="try", RetryOf="of own", FinishTimestamp=LATER)
+    planned = plan(runs=[later_try, run(status="Failed")], schedules=[WITH_KEY], restores=[LATER - HOUR])
+    assert open_times(planned) == [Doubt.MAY_HAVE_RUN]
+
+
+@pytest.mark.parametrize(("is_skipped", "expected"), [(True, ["Missed"]), (False, [])])
+def test_time_after_a_move_that_was_neither_fired_nor_skipped_needs_no_run(is_skipped, expected):
+    move = change("Changed", DUE - HOUR) | {"Fields": [{"Field": "Expression", "From": "0 7 * * *", "To": "0 6 * * *"}]}
+    skips = [{"Schedule": "own", "Instant": DUE, "Until": DUE, "Reason": "NoLeader"}] if is_skipped else []
+    assert open_times(plan([move], schedules=[WITH_KEY], skips=skips)) == expected

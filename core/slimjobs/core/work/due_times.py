@@ -106,21 +106,25 @@ class DueTimes:
             return LeftOut.OUT_OF_BOUNDS
         if span.is_paused and time.instant >= self._complete_from:  # before a gap, it may have been in any state
             return LeftOut.DURING_PAUSE
-        if self._has_forbidden and self._was_skipped(time.instant) and self._skip_reason(time.instant) == "Overlap":
+        if (
+            self._has_forbidden
+            and self.is_past_without_run(time.instant)
+            and self._skip_reason(time.instant) == "Overlap"
+        ):
             return LeftOut.SKIPPED_BY_FORBID
         return None
 
-    def _was_skipped(self, instant: int) -> bool:
+    def is_past_without_run(self, instant: int) -> bool:
         is_undecided = instant > self._now or 0 <= self._schedule.next_due <= instant
         return instant not in self._with_runs and not is_undecided
 
-    def _is_regular(self, time: DueTime) -> bool:
+    def is_regular(self, time: DueTime) -> bool:
         """Whether the schedule had this time in its plan then."""
         span = self._schedule.span_at(time.instant)
         return span.recurrence == time.recurrence and timetable_of(span.recurrence, span.bounds).has(time.instant)
 
     def _counts(self, time: DueTime) -> bool:
-        is_wanted = self._is_regular(time) or self._has_run(time)
+        is_wanted = self.is_regular(time) or self._has_run(time)
         return is_wanted and self._reason_to_leave_out(time, self._schedule.span_at(time.instant)) is None
 
     def _has_run(self, time: DueTime) -> bool:
@@ -146,7 +150,7 @@ class DueTimes:
 
     def _wanted_since(self, time: DueTime) -> int:
         """When the time was due. For one that never was, this is when the schedule got its plan."""
-        if self._is_regular(time):
+        if self.is_regular(time):
             return time.instant
         spans = pairwise(self._schedule.spans)
         starts = (earlier.until + 1 for span, earlier in spans if span.recurrence == time.recurrence)
@@ -155,7 +159,7 @@ class DueTimes:
     def doubt(self, time: DueTime) -> Doubt | None:
         """Why it is not certain that this time was due."""
         span = self._schedule.span_at(time.instant)
-        needs_reason = span.forbids and time.instant >= self._complete_from and self._was_skipped(time.instant)
+        needs_reason = span.forbids and time.instant >= self._complete_from and self.is_past_without_run(time.instant)
         if span.doubt is None and needs_reason and self._skip_reason(time.instant) is None:
             return Doubt.FORBID
         return span.doubt

@@ -316,7 +316,11 @@ class _Planner:
                 continue
             doubt = due.doubt(time)
             judged = self._open_time(schedule, time, None if doubt in ignoring else doubt)
-            replacement = self._kept_old_time(schedule, due, time) or due.replacement(time)
+            kept = self._kept_old_time(schedule, due, time)
+            if kept is None and self._was_left_out(schedule, due, time):
+                self._plan.left_out[LeftOut.MOVED] += 1
+                continue
+            replacement = kept or due.replacement(time)
             if replacement == time or judged.planned.state in (PieceOutcome.SUCCEEDED, PieceOutcome.UNFINISHED):
                 yield judged
                 continue
@@ -325,6 +329,14 @@ class _Planner:
             if replacement not in selected and replacement.instant <= self._period.now:
                 selected.add(replacement)
                 waiting.append(replacement)
+
+    def _was_left_out(self, schedule: SchedulePast, due: DueTimes, time: DueTime) -> bool:
+        """Whether the service has neither fired nor skipped this time, which it does only after a move."""
+        span = schedule.span_at(time.instant)
+        is_in_force = span.is_added and not span.is_paused and span.doubt is None and due.is_regular(time)
+        if not (schedule.is_moved_with_key and is_in_force and due.is_past_without_run(time.instant)):
+            return False
+        return time.instant >= self._service.complete_from() and self._skip_reason(schedule, time.instant) is None
 
     def _kept_old_time(self, schedule: SchedulePast, due: DueTimes, time: DueTime) -> DueTime | None:
         """With `CatchUpSeconds`: the time of this one's day that has kept the day's other times from firing."""
@@ -377,8 +389,7 @@ class _Planner:
             return False
         if runs and runs[0].state is PieceOutcome.CANCELLED and instant > schedule.unknown_until:
             return False  # it was given up
-        later = (run for run in runs if run.ended_at > restored_at and run.state is not PieceOutcome.UNKNOWN)
-        return not any(run.is_retry or run.accepted_at > restored_at for run in later)
+        return all(run.queued_at <= restored_at for run in runs)
 
     def _time_to_repeat(self, schedule: SchedulePast, time: DueTime, runs: Sequence[InstantRun]) -> OpenTime:
         runs = [run._replace(state=PieceOutcome.FAILED) if run.state is PieceOutcome.UNKNOWN else run for run in runs]

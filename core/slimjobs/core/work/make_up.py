@@ -38,6 +38,7 @@ class InstantRun(NamedTuple):
     accepted_at: int = 0
     """When its input was taken from the schedule. For a retry, that is the time of the original run."""
     is_retry: bool = False
+    queued_at: int = 0
     recorded_instant: int = 0
     """It differs from `instant` if the run was queued with other time zone data."""
     day: str = ""
@@ -133,6 +134,7 @@ def _scheduled_runs(rows: Iterable[RunRecord]) -> Iterator[InstantRun]:
                 state=state,
                 ended_at=row["FinishTimestamp"],
                 is_retry=bool(row["RetryOf"]),
+                queued_at=row["InQueueTimestamp"],
                 recorded_instant=instant,
                 day=row.get("ScheduledDate") or "",
             )

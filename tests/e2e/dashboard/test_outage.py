@@ -128,7 +128,7 @@ def test_dismissal_of_a_schedule_counts_its_waiting_times_and_spares_the_others(
         assert_accessible(page)
         confirm(page, "Dismiss")
         expect(page.locator(".toast")).to_contain_text(
-            "are dismissed. Given up: 4 due times that the service was going to make up."
+            "are dismissed. Given up: 5 due times that the service was going to make up."
         )
         expect(faults).to_have_count(1)
         expect(state_of(page, "report")).to_contain_text("5 times are being made up")

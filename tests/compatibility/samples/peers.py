@@ -485,6 +485,7 @@ VIEWS = {
     "RunDetail/stored": RunDetail(FAILED, "fib", "", "", Definition(store_output_days=3), (), ()),
     "Status/removed-pool": Status((), (), (PoolStatus("db", 5, 0, 0, None, (), (), removed=True),)),
     "RunDetail/catch-up": RunDetail(FAILED, "fib", "", "", Definition(catch_up_seconds=60), (), ()),
+    "RunDetail/any-success": RunDetail(FAILED, "fib", "", "", Definition(any_success_counts=True), (), ()),
     "Measures/missing-times": Gauges(
         (DefinitionGauges("fib", TALLY, missing_times=5),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
     ),

@@ -57,6 +57,7 @@ SAMPLES = {
     "StopSidecars": True,
     "FinishesOnStop": True,
     "CatchUpSeconds": 604_800,
+    "AnySuccessCounts": True,
     "MaxPriority": 5,
     "MaxDelaySeconds": 60,
     "JobMetadata": {"labels": {"team": "confidential"}},

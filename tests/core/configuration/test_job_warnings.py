@@ -31,6 +31,7 @@ FOR_PODS = {
     "AllowReferenceOverrides": True,
 }
 FOR_BOTH = {
+    "AnySuccessCounts",
     "CatchUpSeconds",
     "Description",
     "Hook",

@@ -110,7 +110,8 @@ def test_definition_keys_are_case_insensitive() -> None:
       "podfailurepolicy": null, "maxpriority": 0, "maxdelayseconds": 0,
       "pool": null, "numberparallelperkey": null, "requeue": null, "replacequeued": null,
       "expectsuccessseconds": null, "workingdirectory": null, "container": null, "groupof": null,
-      "parameters": null, "description": null, "storeoutputdays": null, "hook": null, "catchupseconds": null
+      "parameters": null, "description": null, "storeoutputdays": null, "hook": null, "catchupseconds": null,
+      "anysuccesscounts": null
     }"""
     assert {key.casefold() for key in json.loads(body)} == set(DEFINITION_KEYS)
     assert definition(body) == definitions.Definition(

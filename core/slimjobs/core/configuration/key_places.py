@@ -27,7 +27,7 @@ KEYS_BY_PLACE: Final = {
         KeepSucceededOutputBytes StoreOutputDays KeepResult OnSuccess OnFailure AllowPublicParents Notify
         StartDeadlineSeconds StopSidecars MaxPriority MaxDelaySeconds JobMetadata PodFailurePolicy Pool
         NumberParallelPerKey Requeue ReplaceQueued ExpectSuccessSeconds CatchUpSeconds WorkingDirectory Container
-        GroupOf Description Hook FinishesOnStop""",
+        GroupOf Description Hook FinishesOnStop AnySuccessCounts""",
     _TRIGGER: _OF_RUNS,
     _SCHEDULE: f"{_OF_RUNS} Schedule TimeZone ConcurrencyPolicy StartingDeadlineSeconds NotAfter",
     "an entry of 'Webhooks'": "Url UrlFile UrlVariable Secret SecretFile SecretVariable Format Faults OutputLines Job",

@@ -186,7 +186,8 @@ class Hook(msgspec.Struct, frozen=True, array_like=True):
         "stop_sidecars max_priority max_delay_seconds job_metadata:json pod_failure_policy:json requeue "
         "replace_queued expect_success_seconds working_directory container:json group_of keep_result "
         "keep_succeeded_output_bytes parameters "
-        "pool number_parallel_per_key store_output_days description hook finishes_on_stop catch_up_seconds"
+        "pool number_parallel_per_key store_output_days description hook finishes_on_stop catch_up_seconds "
+        "any_success_counts"
     )
 )
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
@@ -207,6 +208,7 @@ class Hook(msgspec.Struct, frozen=True, array_like=True):
 @added(4, "hook")
 @added(5, "finishes_on_stop")
 @added(10, "catch_up_seconds")
+@added(11, "any_success_counts")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -259,6 +261,7 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     hook: Hook | None = None
     finishes_on_stop: bool = False
     catch_up_seconds: int | None = None
+    any_success_counts: bool = False
 
 
 @event_part(

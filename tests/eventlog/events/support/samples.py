@@ -378,6 +378,7 @@ EVENTS: tuple[Event, ...] = (
         instead_of=(AT - 120_000,),
     ),
     runs.RunSucceeded(RUN, only_own_time=True),
+    cluster.DefinitionDeclared(16, "fib", Source.CONFIGURATION, Definition(any_success_counts=True)),
     schedules.ScheduleDismissed(SCHEDULE, "fib"),
     schedules.ScheduleDismissed(SCHEDULE, "fib", ("a" * 16,), schedules.OpenFailure("b" * 16, AT), "OPS-142"),
     schedules.RunDismissed("a" * 16, "fib"),

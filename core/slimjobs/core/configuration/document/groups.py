@@ -14,6 +14,7 @@ GROUP_KEYS: Final = frozenset(
     {
         "AllowedOverrides",
         "AllowPublicParents",
+        "AnySuccessCounts",
         "CatchUpSeconds",
         "ConcurrencyKey",
         "DependsOn",

@@ -247,6 +247,7 @@ JOB_FIELDS: Final = (
     JobField("ReplaceQueued", readers.read_boolean, "SlimFaas/ReplaceQueued"),
     JobField("ExpectSuccessSeconds", readers.IntegerReader(1), "SlimFaas/ExpectSuccessSeconds"),
     JobField("CatchUpSeconds", readers.IntegerReader(1), "SlimFaas/CatchUpSeconds"),
+    JobField("AnySuccessCounts", readers.read_boolean, "SlimFaas/AnySuccessCounts"),
     JobField("WorkingDirectory", readers.matching_string("/.*", "an absolute path"), redact=lambda _: None),
     JobField("Container", _read_container, redact=lambda _: None),
     JobField("GroupOf", read_group_of, redact=lambda jobs: jobs and ("(hidden)",)),  # no job can have this name

@@ -51,6 +51,10 @@ JOB_KEYS_BY_TOPIC: Final = {
         "CatchUpSeconds": (
             "Every scheduled time needs a success of its own. A time without a run is made up if at most this old."
         ),
+        "AnySuccessCounts": (
+            "Whether a success gives up the job's earlier triggered failures, whatever their input. For deployments, "
+            "not for payments."
+        ),
         "ExpectSuccessSeconds": "The job is late when no run has succeeded for this long.",
         "TtlSecondsAfterFinished": (
             "How long after its end a run expires. Its pod is then removed, and only the history lists it. A run "

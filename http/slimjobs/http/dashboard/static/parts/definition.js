@@ -57,6 +57,7 @@ export function definitionFacts(definition) {
       ["Same key", definition.ReplaceQueued && "replaces the queued run"],
       ["Deadline", seconds(definition.ActiveDeadlineSeconds)],
       ["Makes up", catchUp && `missing times that got no run, within ${catchUp}; every time counts`],
+      ["Any success", definition.AnySuccessCounts && "gives up earlier triggered failures"],
       ["Late after", seconds(definition.ExpectSuccessSeconds)],
       ["Expires after", ttl && `${ttl}; the history and any stored output stay`],
       ["Output stored", definition.StoreOutputDays != null && count(definition.StoreOutputDays, "day")],

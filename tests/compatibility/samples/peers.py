@@ -379,6 +379,7 @@ REQUESTS = {
         "fib", RUN, True, runs=(OTHER_RUN,), schedule=SCHEDULE, instant=AT, neighbours=(OpenFailure("b" * 16, AT, AT),)
     ),
     "DismissRun/note": DismissRun("fib", RUN, True, note="OPS-142", last_failure=OpenFailure("b" * 16, AT)),
+    "DismissJob/notices": DismissJob("fib", internal=True, only_notices=True),
     "DismissJob/note": DismissJob("fib", internal=True, note="OPS-142"),
 }
 

@@ -365,7 +365,13 @@ class Operations(ClientBase):
 
         The job's day-old notices are marked as intended, so alerts no longer send them. Returns those notices.
         """
-        body = arguments.dismissal_body(reason)
+        return self._dismiss_job(job, arguments.dismissal_body(reason))
+
+    def dismiss_notices(self, job: str, *, reason: str | None = None) -> Dismissal:
+        """Mark a job's day-old notices as intended, and return them. No work is given up."""
+        return self._dismiss_job(job, {"Notices": True, **(arguments.dismissal_body(reason) or {})})
+
+    def _dismiss_job(self, job: str, body: dict[str, object] | None) -> Dismissal:
         path = f"/queues/{_job_segment(job)}/dismiss"
         response = self.request("POST", path, body, headers={"Prefer": "return=representation"})
         return Dismissal(map(AttentionItem, response.body["Intended"]), response.body.get("DroppedTimes", 0))

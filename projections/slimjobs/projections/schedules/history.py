@@ -89,6 +89,7 @@ RULES: Final[Rules] = {
     schedules.ScheduleFired: _fire,
     schedules.ScheduleMadeUp: _fire,
     schedules.JobDismissed: operation(ChangeTopic.QUEUE, "Dismissed", name_field="job"),
+    schedules.NoticesDismissed: operation(ChangeTopic.QUEUE, "NoticesDismissed", name_field="job"),
     # Not among the changes of schedules: a dismissal changes no schedule.
     schedules.ScheduleDismissed: operation(ChangeTopic.QUEUE, "ScheduleDismissed", name_field="job"),
     schedules.RunDismissed: operation(ChangeTopic.QUEUE, "RunDismissed", name_field="job"),

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.schedules import JobDismissed, ScheduleAdded
+from slimjobs.eventlog.events.schedules import JobDismissed, NoticesDismissed, ScheduleAdded
 from slimjobs.projections.schedules.tables import NEVER
 from slimjobs.projections.state import State
 from slimjobs.projections.topic import mapping_table
@@ -30,7 +30,7 @@ def is_marked(state: State, job: str, kind: str, since: int) -> bool:
     return marked_at is not None and (kind == _WORKER or since + MIN_AGE_MS <= marked_at)
 
 
-def mark(state: State, event: JobDismissed) -> None:
+def mark(state: State, event: JobDismissed | NoticesDismissed) -> None:
     if event.intended:
         _drop_unused_names(state)
         state.intended.setdefault(event.job, {}).update(dict.fromkeys(event.intended, state.at))

@@ -44,6 +44,25 @@ def test_each_mark_is_printed_on_stderr(service, command):
     assert command("status").err.count("notice: report: its schedule") == 2
 
 
+def test_dismissal_of_notices_gives_up_no_work(service, command):
+    add_paused_schedule(service)
+    assert command("dismiss --notices report").out == "report has no day-old notice to dismiss\n"
+    service.advance(DAY)
+    service.job("report", exit_codes=[1, 1])
+    failed = service.client.trigger("report")
+    service.advance(600)
+    printed = command("dismiss --notices report --reason OPS-1")
+    assert printed.out == "the notices of report are dismissed\n"
+    assert "marked as intended: its schedule '@daily'" in printed.err
+    assert service.client.dismiss_notices("report") == []
+    assert failed.id in command("status", code=1).out
+    assert [run["Dismissal"] for run in service.client.request("GET", "/runs?unresolved=all&results=true").body] == [
+        None
+    ]
+    assert "NoticesDismissed" in command("changes").out
+    assert "without an ID" in command(f"dismiss --notices {failed}", code=2).err
+
+
 def messages_within(service, days):
     """The kinds in each list of each message that the next days bring."""
     known = len(service.notifications)

@@ -379,6 +379,7 @@ EVENTS: tuple[Event, ...] = (
     ),
     runs.RunSucceeded(RUN, only_own_time=True),
     cluster.DefinitionDeclared(16, "fib", Source.CONFIGURATION, Definition(any_success_counts=True)),
+    schedules.NoticesDismissed("fib", ("SchedulePaused",), "OPS-142"),
     schedules.ScheduleDismissed(SCHEDULE, "fib"),
     schedules.ScheduleDismissed(SCHEDULE, "fib", ("a" * 16,), schedules.OpenFailure("b" * 16, AT), "OPS-142"),
     schedules.RunDismissed("a" * 16, "fib"),

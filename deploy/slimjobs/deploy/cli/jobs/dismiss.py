@@ -17,9 +17,10 @@ from slimjobs.deploy.streams import print_stderr, printable
 
 @click.command()
 @click.argument("target", metavar="JOB[/ID]")
+@click.option("--notices", is_flag=True, help="Only mark the job's day-old notices as intended; give up no work.")
 @click.option("--reason", help="Why, such as a ticket's number; shown in `changes` and by `show`.")
 @options.client_options
-def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
+def dismiss(target: str, notices: bool, reason: str | None, url: str, as_json: bool) -> None:
     """Dismiss a job's failures, missing times and day-old notices.
 
     This gives up the work: `slimjobs status` stops listing the failures of JOB so far, and the missing times of its
@@ -30,7 +31,7 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
 
     With JOB alone, alerts also stop sending its notices that are a day old: a run that may be a permanent worker, a
     paused schedule, and a pause or limit with an end. Each is printed. That lasts until the worker's job succeeds, or
-    the pause ends.
+    the pause ends. With --notices, nothing else is dismissed.
 
     No running run is stopped. A run that hangs stays listed until it ends. A job without a success within
     ExpectSuccessSeconds stays listed until it succeeds.
@@ -38,6 +39,8 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
     job, slash, name = target.partition("/")
     if slash and (not job or not name or "/" in name):  # with an unset variable, JOB/ must not dismiss the job
         raise CommandError(ExitCode.USAGE, printable(f"'{target}' is not JOB, JOB/SCHEDULE or JOB/RUN"))
+    if slash and notices:
+        raise CommandError(ExitCode.USAGE, "--notices takes a JOB, without an ID")
     job = job.lower()
     client = connect(url)
     if slash:
@@ -45,10 +48,12 @@ def dismiss(target: str, reason: str | None, url: str, as_json: bool) -> None:
         row = {"Name": job, kind: name, "DroppedTimes": dismissal.dropped_times}
     else:
         kind = "Job"
-        dismissal = _dismiss_job(client, target, reason)
+        dismissal = client.dismiss_notices(job, reason=reason) if notices else _dismiss_job(client, target, reason)
         row = {"Name": job}
     if as_json:
         click.echo(json.dumps(row))
+    elif notices:
+        print_line(f"the notices of {job} are dismissed" if dismissal else f"{job} has no day-old notice to dismiss")
     elif kind == "Run":
         print_line(f"the failure of {job}/{name} is dismissed")
     else:

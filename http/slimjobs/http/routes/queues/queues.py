@@ -7,7 +7,14 @@ from typing import Annotated, Final
 
 import msgspec
 
-from slimjobs.core.configuration.readers import MAX_INTEGER, Field, IntegerReader, checked_string, read_instant
+from slimjobs.core.configuration.readers import (
+    MAX_INTEGER,
+    Field,
+    IntegerReader,
+    checked_string,
+    read_boolean,
+    read_instant,
+)
 from slimjobs.core.decide.commands import Dismissed, DismissJob, QueueRestricted, RestrictQueue
 from slimjobs.core.decide.errors import NotPossible, UnknownQueue
 from slimjobs.core.json.tree import JsonLocation
@@ -67,7 +74,14 @@ LIMIT_BODY: Final = Body(
     inherited=PAUSE_BODY.fields,
     example={"Limit": 1},
 )
-DISMISSAL_BODY: Final = Body("DismissalRequest", "A reason for other operators.", REASON, example={"Reason": "OPS-142"})
+NOTICES: Final = Field("Notices", read_boolean)
+DISMISSAL_BODY: Final = Body(
+    "DismissalRequest",
+    "A reason for other operators. `Notices` is only for a whole job: it marks the notices, and gives up no work.",
+    REASON,
+    NOTICES,
+    example={"Reason": "OPS-142"},
+)
 
 
 @schema_name("Queue")
@@ -190,8 +204,10 @@ dismissal_group: Final = RouteGroup(
     "So do the notices, but alerts no longer send them.",
 )
 async def dismiss_job(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    note = DISMISSAL_BODY.read(arguments.request.body)[REASON] or ""
-    reply = await api.command(DismissJob(arguments[JOB], note=note, **context.rights.as_fields()), context)
+    body = DISMISSAL_BODY.read(arguments.request.body)
+    rights = context.rights.as_fields()
+    command = DismissJob(arguments[JOB], note=body[REASON] or "", only_notices=bool(body[NOTICES]), **rights)
+    reply = await api.command(command, context)
     if isinstance(reply.value, Dismissed):
         if arguments[PREFERS_BODY]:
             intended = [attention_json(each) for each in reply.value.intended]

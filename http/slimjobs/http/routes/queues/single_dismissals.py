@@ -17,9 +17,10 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.responses import HttpResponse, json_response, schema_name
 from slimjobs.http.routes import examples
+from slimjobs.http.routes.bodies import BadBody
 from slimjobs.http.routes.declaration import WRITE, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import JOB, RUN, RouteArguments
-from slimjobs.http.routes.queues.queues import DISMISSAL_BODY, REASON
+from slimjobs.http.routes.queues.queues import DISMISSAL_BODY, NOTICES, REASON
 from slimjobs.http.routes.runs.history import invalid_id, no_such_run
 from slimjobs.http.routes.schedules.references import SCHEDULE, invalid_reference, schedule_refusal
 from slimjobs.projections.history.views import HistoryStatus
@@ -59,7 +60,7 @@ async def dismiss_schedule(api: ApiContext, context: RequestContext, arguments: 
     schedule = parse_schedule(job, arguments[SCHEDULE])
     if schedule is None:
         return await invalid_reference(api, context, job, arguments[SCHEDULE])
-    note = DISMISSAL_BODY.read(arguments.request.body)[REASON] or ""
+    note = _read_note(arguments)
     reply = await _send(api, context, DismissSchedule(job, schedule, note=note, **context.rights.as_fields()))
     if isinstance(reply.value, errors.UnknownSchedule):
         return schedule_refusal(api, context, reply, arguments[SCHEDULE])
@@ -80,7 +81,7 @@ async def dismiss_run(api: ApiContext, context: RequestContext, arguments: Route
     run = parse_run_id(arguments[RUN])
     if run is None:
         return invalid_id(arguments[RUN], context)
-    note = DISMISSAL_BODY.read(arguments.request.body)[REASON] or ""
+    note = _read_note(arguments)
     found = await api.read_history(context, lambda history: history.row(run))
     row = found.value
     if row is None:
@@ -90,6 +91,13 @@ async def dismiss_run(api: ApiContext, context: RequestContext, arguments: Route
         return api.refusal(Reply(Index(found.index), refusal), context)
     reply = await _send(api, context, DismissRun(row.job, run, note=note, **context.rights.as_fields()))
     return _response(api, context, reply, row.job, arguments[RUN])
+
+
+def _read_note(arguments: RouteArguments) -> str:
+    body = DISMISSAL_BODY.read(arguments.request.body)
+    if body[NOTICES]:
+        raise BadBody((errors.FieldError("/Notices", "must not be set: only a whole job has notices"),))
+    return body[REASON] or ""
 
 
 async def _send(api: ApiContext, context: RequestContext, command: DismissRun | DismissSchedule) -> Reply:

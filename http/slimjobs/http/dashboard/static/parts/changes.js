@@ -15,6 +15,7 @@ const SUMMARIES = {
   Overdue: "Job late",
   Recovered: "Job recovered",
   Dismissed: "Faults dismissed",
+  NoticesDismissed: "Notices dismissed",
   ScheduleDismissed: "Schedule dismissed",
   RunDismissed: "Run dismissed",
 };

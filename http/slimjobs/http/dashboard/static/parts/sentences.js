@@ -88,6 +88,7 @@ const SENTENCES = {
   JobRecovered: () => "The job is no longer late",
   ScheduleDismissed: (event) => `A schedule's failures and missing times were dismissed${because(event.Reason)}`,
   RunDismissed: (event) => `The failure of the run ${event.RunId} was dismissed${because(event.Reason)}`,
+  NoticesDismissed: (event) => `The job's notices were marked as intended${because(event.Reason)}`,
   JobDismissed: (event) => `The job's failures and missing times were dismissed${because(event.Reason)}`,
   QueuePaused: (event) => `The queue was paused${terms(event)}`,
   QueueResumed: () => "The queue was resumed",

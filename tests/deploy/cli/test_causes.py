@@ -2,7 +2,7 @@
 
 import pytest
 
-from slimjobs.deploy.cli.printing.causes import cause_text, failure_text, output_has_error, run_reason_for
+from slimjobs.core.failure_words import cause_text, failure_text, output_has_error, run_reason_for
 from slimjobs.projections.metrics.counters import REASONS
 from tests.support.causes import CASES, attempts, timeout, tried
 

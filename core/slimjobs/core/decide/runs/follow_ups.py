@@ -61,41 +61,52 @@ def decide_follow_ups(state: State, events: Sequence[Event], decide: TriggerDeci
     decided: list[Event] = []
     accepted: list[RunRequest] = []
     for due in due_follow_ups(state, events):
-        overrides = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, runs.run_id_text(due.parent)),))
-        request = RunRequest(follow_up_id(state.cluster, due.parent, due.target), due.target, overrides)
         parent = state.with_input(state.active[due.parent])
+        request = RunRequest(follow_up_id(state.cluster, due.parent, due.target), due.target)
         if due.target in state.current:
             target = state.versions[state.current[due.target]].definition
-            request = inherit(request, target, parent, due.definition)
-        if error := _refusal(state, due, (*accepted, request), decide):
+            request = as_follow_up(request, target, parent, due.definition)
+        accepted.append(msgspec.structs.replace(request, owner=""))
+        if error := _refusal(state, due, tuple(accepted), decide):
             decided.append(runs.FollowUpDropped(due.parent, due.target, error[:MAX_DETAIL_LENGTH]))
+            accepted.pop()
             continue
-        accepted.append(request)
-        enqueued = _enqueued(state, due, parent, request)
-        decided += (enqueued, runs.FollowUpEnqueued(due.parent, due.target, request.run))
-        resolved = msgspec.structs.replace(request, owner=enqueued.owner), state.versions[enqueued.definition]
-        items = GroupItems(state, [resolved], (), is_trusted=True)
-        decided += enqueue_items(items, state.at, is_external=bool(parent.external))
+        enqueued, *items = enqueue_follow_up(state, request, is_external=bool(parent.external))
+        decided += (enqueued, runs.FollowUpEnqueued(due.parent, due.target, request.run), *items)
     return tuple(decided)
 
 
-def _enqueued(state: State, due: DueFollowUp, parent: Run, request: RunRequest) -> runs.RunEnqueued:
-    """A follow-up that inherits a caller's values gets that caller as its owner, so that its pod is untrusted."""
-    owner = ""
+def as_follow_up(
+    request: RunRequest, target: Definition, parent: Run | RunRequest, parent_definition: Definition
+) -> RunRequest:
+    """The request with all that it takes from its parent.
+
+    A follow-up that inherits a caller's values gets that caller as its owner, so that its pod is untrusted.
+    """
+    overrides = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, runs.run_id_text(parent.run)),))
+    request = inherit(msgspec.structs.replace(request, overrides=overrides), target, parent, parent_definition)
     given = {each.name for each in parent.overrides.parameters or ()}
-    if not parent.declared and any(each.name in given for each in request.overrides.parameters or ()):
-        owner = parent.owner or (EXTERNAL_OWNER if due.definition.visibility is Visibility.PUBLIC else "")
-    number = state.current[due.target]
-    return runs.RunEnqueued(
+    if parent.declared or not any(each.name in given for each in request.overrides.parameters or ()):
+        return request
+    owner = parent.owner or (EXTERNAL_OWNER if parent_definition.visibility is Visibility.PUBLIC else "")
+    return msgspec.structs.replace(request, owner=owner)
+
+
+def enqueue_follow_up(state: State, request: RunRequest, *, is_external: bool) -> list[Event]:
+    """Its `RunEnqueued`, and then the events of its items if it is a group."""
+    version = state.versions[state.current[request.job]]
+    enqueued = runs.RunEnqueued(
         request.run,
-        due.target,
-        number,
+        request.job,
+        version.number,
         request.overrides,
         scheduled_at=request.scheduled_at,
         scheduled_date=request.scheduled_date,
-        owner=owner,
-        external=recorded_external(state.versions[number], is_external=bool(parent.external)),
+        owner=request.owner,
+        external=recorded_external(version, is_external=is_external),
     )
+    items = GroupItems(state, [(request, version)], (), is_trusted=True)
+    return [enqueued, *enqueue_items(items, state.at, is_external=is_external)]
 
 
 def _refusal(state: State, due: DueFollowUp, requests: tuple[RunRequest, ...], decide: TriggerDecider) -> str:

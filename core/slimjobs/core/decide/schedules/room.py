@@ -20,27 +20,39 @@ FEW_DUE_RUNS: Final = 4
 """A job may queue so many although memory is tight. Otherwise the backlog of another job would stop its catch-up."""
 
 
-def is_half_full(state: State, job: str, limits: Limits, tight: Limits | None, *, fills_paused: bool = False) -> bool:
+def is_half_full(
+    state: State,
+    job: str,
+    limits: Limits,
+    tight: Limits | None,
+    *,
+    fills_paused: bool = False,
+    added_runs: int = 0,
+    added_bytes: int = 0,
+) -> bool:
     """Whether a queue limit that applies to this job's runs is at least half used. Refused times then keep waiting.
 
     `tight`: further limits, while memory is tight. `fills_paused`: a paused job's own `MaxQueuedJobs` does not count,
-    since the caller may resume the job only after its last request.
+    since the caller may resume the job only after its last request. `added_runs` and `added_bytes` are in the same
+    record, and not in the state yet.
     """
     version = state.definition_for(job)
     item_jobs = () if version is None else version.definition.group_of
     queues = [state.queues[each.name] for each in filter(None, map(state.definition_for, (job, *item_jobs)))]
-    if tight is not None and any(queue.order.length - len(queue.delays) >= FEW_DUE_RUNS for queue in queues):
+    due_runs = (queue.order.length + added_runs - len(queue.delays) for queue in queues)
+    if tight is not None and any(due >= FEW_DUE_RUNS for due in due_runs):
         shared = [limits, tight]
     else:
         shared = [limits]
     usages = []
     for each in shared:
-        usages += [(len(state.queued), each.queued_jobs), (state.queued_bytes, each.queued_bytes)]
+        usages.append((len(state.queued) + added_runs, each.queued_jobs))
+        usages.append((state.queued_bytes + added_bytes, each.queued_bytes))
         if item_jobs:
             usages.append((len(state.groups), each.groups))
     for queue in queues:
         if queue.max_queued is not None and not (fills_paused and is_halted(state, queue)):
-            usages.append((queue.order.length, queue.max_queued))
+            usages.append((queue.order.length + added_runs, queue.max_queued))
     return any(2 * used >= limit for used, limit in usages)
 
 

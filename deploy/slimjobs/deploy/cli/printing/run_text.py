@@ -6,8 +6,8 @@ import shlex
 from collections.abc import Iterator
 
 from slimjobs.client import GroupProgress, JobRun
+from slimjobs.core.failure_words import cause_text, failure_text
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.printing.causes import cause_text, failure_text
 from slimjobs.deploy.cli.printing.tables import duration_text, local_time, with_local_times
 from slimjobs.deploy.streams import print_stderr, printable
 

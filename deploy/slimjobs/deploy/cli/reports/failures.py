@@ -11,9 +11,9 @@ from itertools import islice
 from typing import Final
 
 from slimjobs.client import ClientError, JobRun
+from slimjobs.core.failure_words import cause_detail, cause_text, depends_on_attempt, output_has_error
 from slimjobs.core.terminal_text import plain_text, visible_line
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.printing.causes import cause_detail, cause_text, depends_on_attempt, output_has_error
 from slimjobs.deploy.cli.printing.run_text import (
     actor_text,
     failure_words,

@@ -10,9 +10,9 @@ from typing import Final
 import click
 
 from slimjobs.client import JobRun, WaitCause
+from slimjobs.core.failure_words import attempt_words, cause_detail, failure_text, reason_words
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.printing import run_text
-from slimjobs.deploy.cli.printing.causes import attempt_words, cause_detail, failure_text, reason_words
 from slimjobs.deploy.cli.printing.tables import local_time, print_line, truncate, with_local_times
 
 _BOOKKEEPING: Final = ("RunBound", "PodChosen", "RunGone", "GroupEnqueued", "NotificationReleased")

@@ -1,6 +1,6 @@
 // Why a run failed, in the user's words: "exit 1", "timed out after 90 min", "out of memory".
 //
-// The command line has the same words in `cli/printing/causes.py`. One table of cases tests both.
+// The command line has the same words in `core/failure_words.py`. One table of cases tests both.
 
 import { count, HOUR, MINUTE, number, SECOND } from "./format.js";
 

@@ -6,10 +6,13 @@ The dashboard has the same words in `lib/causes.js`. One table of cases tests bo
 from __future__ import annotations
 
 import re
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from slimjobs.core.timeouts import timeout_text
-from slimjobs.deploy.cli.client import Row
+
+Row = Mapping[str, Any]
+"""A run as `GET /runs` gives it."""
 
 _RUN_WORDS: Final = {
     "BackoffLimitExceeded": "no attempts left",

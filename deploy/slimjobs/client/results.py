@@ -379,11 +379,81 @@ class AttentionItem(JsonView):
     failing_schedules = _number("FailingSchedules")
     newest_failing = _optional_text("NewestFailing")
     make_up_command = _optional_text("MakeUpCommand")
+    missing = _number("Missing")
+    dismiss_command = _optional_text("DismissCommand")
 
     @property
     def is_fault(self) -> bool:
         """Whether declared work is not done, or a guarantee does not hold."""
         return self.severity == "Fault"
+
+
+class MissingItem(JsonView):
+    """Work that was not done. `detail` is the cause in words, and `run_id` its last failed run.
+
+    `cause` is Failed, FollowUpDropped, Skipped, Stopped or Unknown. `state` is Missing, UnderWay or Paused.
+    """
+
+    _SHOWN = ("job", "id", "state", "detail")
+
+    id = _text("Id")
+    job = _text("Job")
+    cause = _text("Cause")
+    state = _text("State")
+    detail = _text("Detail")
+    may_have_run = _Field("MayHaveRun", bool)
+    run_id = _optional_text("Run")
+    next_run_id = _optional_text("NextRun")
+    parent_id = _optional_text("Parent")
+    schedule = _optional_text("Schedule")
+    alias = _optional_text("Alias")
+    scheduled_at = _time("ScheduledTimestamp")
+    scheduled_date = _Field("ScheduledDate", lambda text: date.fromisoformat(text) if text else None)
+    since = _time("SinceTimestamp")
+    at = _time("Timestamp")
+    args = _texts("Args")
+    parameters = _object("Parameters")
+
+
+class MissingList(list[MissingItem]):
+    """Items of missing work. It is true as long as any work is missing, even if that is only `counted`."""
+
+    counted: int = 0
+    """Further items of these jobs or this schedule that are beyond the list's bounds. Only a dismissal ends them."""
+
+    def __bool__(self) -> bool:
+        return bool(len(self) or self.counted)
+
+
+class MissingRetry(JsonView):
+    """What became of a job's missing work. `under_way`, `paused`, `unknown` and `counted` items were left alone.
+
+    `refused` has the reason for each further item that got no run, by its id. If the queue was full, `detail` names
+    the limit, and `next` is the `after` with which to go on.
+    """
+
+    _SHOWN = ("started", "under_way", "is_complete")
+
+    started = _number("Started")
+    under_way = _number("UnderWay")
+    paused = _number("Paused")
+    unknown = _number("Unknown")
+    counted = _number("Counted")
+    has_newer_success = _Field("HasNewerSuccess", bool)
+    refused = _Field("Refused", lambda rows: {str(each["Id"]): str(each["Detail"]) for each in rows or ()})
+    is_queue_full = _Field("IsQueueFull", bool)
+    detail = _text("Detail")
+    next = _optional_text("Next")
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether every selected item is done, under way or paused."""
+        return not (self.unknown or self.counted or self.refused or self.next)
+
+    def followed_by(self, later: MissingRetry) -> MissingRetry:
+        """The sum of two parts."""
+        summed = ("Started", "UnderWay", "Paused", "Unknown", "Refused")
+        return MissingRetry({**later.raw, **{key: self.raw[key] + later.raw[key] for key in summed}})
 
 
 class QueueState(JsonView):

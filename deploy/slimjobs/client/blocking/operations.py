@@ -29,6 +29,9 @@ from ..results import (
     GroupProgress,
     JobRun,
     LogEvent,
+    MissingItem,
+    MissingList,
+    MissingRetry,
     Pool,
     QueueState,
     RetryCount,
@@ -357,6 +360,48 @@ class Operations(ClientBase):
         """
         response = self.request("GET", "/attention?outage=true" if outage else "/attention")
         return [AttentionItem(each) for each in response.body]
+
+    def missing(self, **filters: Unpack[RunFilters]) -> MissingList:
+        """The work that was not done: failed runs, dropped follow-ups, and scheduled times without a success.
+
+        `job`, `schedule`, `day`, `parameters`, `since` and `until` apply to all items. The other filters select only
+        items that have a matching failed run.
+        """
+        query = {**arguments.run_query(filters, self._clock), "limit": PAGE_ROWS}
+        page = self.request("GET", transport.with_query("/missing", query)).body
+        items = MissingList(map(MissingItem, page["Items"]))
+        items.counted = page["Counted"]
+        while page["Next"] is not None:
+            page = self.request("GET", transport.with_query("/missing", {**query, "after": page["Next"]})).body
+            items += map(MissingItem, page["Items"])
+        return items
+
+    def retry_missing(
+        self,
+        *,
+        item: str | None = None,
+        include_unknown: bool = False,
+        dry_run: bool = False,
+        after: str | None = None,
+        **filters: Unpack[RunFilters],
+    ) -> MissingRetry:
+        """Give the missing work of `job` new runs. It is safe to repeat. The filters are those of `missing`.
+
+        It returns early when a queue is half full, so check `is_complete`. Items that may have run before a restore
+        need `include_unknown`. `item` selects one item by its id. `dry_run` only counts.
+        """
+        query = arguments.run_query(filters, self._clock)
+        if item is not None:
+            query["item"] = values.to_text("item", item)
+        query |= {"includeUnknown": include_unknown or None, "dryRun": dry_run or None}
+        total = None
+        while total is None or (after is not None and not total.is_queue_full):
+            path = transport.with_query("/missing/retry", {**query, "after": after})
+            response = self.transport.request("POST", path, is_write=not dry_run, is_idempotent=True)
+            part = MissingRetry({key: value for key, value in response.body.items() if key != "Runs"})
+            total = part if total is None else total.followed_by(part)
+            after = total.next
+        return total
 
     def dismiss(self, job: str, *, reason: str | None = None) -> Dismissal:
         """Give up a job's failures and missing times, so that `attention` no longer lists them.
